@@ -10,10 +10,10 @@ import asyncio
 import logging
 from collections.abc import Callable
 from functools import partial
+from typing import TYPE_CHECKING
 
 from node.controlplane.leadercalls import LeaderCalls
 from node.envoy.manager import EnvoyManager
-from node.envoy.mesh import Member
 from node.host.isolation import Sleep
 from node.network import hostipv6
 from node.network.addresses import AddressBook
@@ -28,6 +28,9 @@ from node.state.assignments import Assignments, Difference
 from steersman.clock import Clock
 from steersman_common import corefile
 from steersman_common.kubelet.events import EventRecorder
+
+if TYPE_CHECKING:  # it loads cryptography
+    from node.envoy.mesh import Member
 
 log = logging.getLogger(__name__)
 
