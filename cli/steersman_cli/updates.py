@@ -7,29 +7,24 @@ for the version that it replaces. Unlike the SDK's `modify`, it needs only the p
 
 from __future__ import annotations
 
-import asyncio
 import copy
 import inspect
 import json
 from collections.abc import Awaitable, Callable
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import click
 
-from steersman._client.watches import Backoff
+from steersman._client.conflicts import retry_on_conflict
 from steersman._mergepatch import create_merge_patch, merge_patch
 from steersman.client import AsyncClient, encode
-from steersman.clock import SystemEntropy
 from steersman.document import Document
-from steersman.errors import ApiError
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
 
-T = TypeVar("T")
 # Edits the object in place and returns None, or returns a strategic merge patch. It may be called several times.
 Change = Callable[[Document], Awaitable[Document | None] | Document | None]
 
-IMMEDIATE_ATTEMPTS: Final = 5  # a controller's status writes come in short bursts; further attempts wait
 APPROVAL: Final = "approval"  # roles for this subresource grant only `update`
 
 
@@ -99,20 +94,3 @@ async def update_object(
         return Update(before, json.loads(answer.object.json), patch, tuple(answer.warnings))
 
     return await (attempt() if resource_version else retry_on_conflict(attempt, timeout))
-
-
-async def retry_on_conflict(attempt: Callable[[], Awaitable[T]], timeout: float = DEFAULT_TIMEOUT_S) -> T:
-    """Repeat a read with its conditional write, until the write does not conflict or `timeout` seconds have passed."""
-    loop = asyncio.get_running_loop()
-    deadline = loop.time() + timeout
-    backoff = Backoff(SystemEntropy())
-    conflicts = 0
-    while True:
-        try:
-            return await attempt()
-        except ApiError as error:
-            if error.reason != "Conflict" or loop.time() >= deadline:
-                raise
-        conflicts += 1
-        if conflicts >= IMMEDIATE_ATTEMPTS:
-            await backoff.pause()

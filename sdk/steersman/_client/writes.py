@@ -20,10 +20,10 @@ import msgspec
 
 from steersman._client.base import K, Kind, call_back, encode, type_of, warn_caller
 from steersman._client.batches import Batches, PatchFormat, Propagation
+from steersman._client.conflicts import ConflictRetries
 from steersman._client.results import WriteResult, write_result
 from steersman._client.rollouts import has_rollouts
 from steersman._client.waits import UNSET_TIMEOUT, Waits, wait_timeout
-from steersman._client.watches import Backoff
 from steersman._objects import (
     Typed,
     decode,
@@ -123,8 +123,7 @@ class Writes(Waits, Batches):
         `change` edits the object in place and returns None, or returns an edited copy. If someone else writes the
         object in between, all three steps are repeated. ApiError `Conflict` is raised only after `timeout` seconds.
         """
-        loop, backoff = asyncio.get_running_loop(), Backoff(self._entropy)
-        deadline = loop.time() + timeout
+        retries = ConflictRetries(timeout, self._entropy)
         while True:
             current = await self._read(kind, name, namespace, timeout)
             obj = decode(kind, current.json, lossless=True)
@@ -138,9 +137,7 @@ class Writes(Waits, Batches):
                 # If a lost response were retried, the write would conflict with itself, and `change` would apply twice.
                 return self._stored(kind, await self._objects("Update", request, timeout, idempotent=False))
             except ApiError as error:
-                if error.reason != "Conflict" or loop.time() >= deadline:
-                    raise
-            await backoff.pause()
+                await retries.wait_or_raise(error)
 
     async def apply(
         self,

@@ -318,7 +318,7 @@ def test_an_object_that_was_created_again_is_not_changed(namespace):
 
 @pytest.mark.usefixtures("steer")
 def test_conflicts_end_at_the_timeout(race, namespace, monkeypatch):
-    monkeypatch.setattr("steersman_cli.updates.IMMEDIATE_ATTEMPTS", 1)
+    monkeypatch.setattr("steersman._client.conflicts.IMMEDIATE_ATTEMPTS", 1)
     race("dbs", THEIR_IMAGE)
     with pytest.raises(ApiError, match="modified"):
         Session().run(

@@ -9,6 +9,7 @@ from typing import Final
 
 import click
 
+from steersman._client.conflicts import retry_on_conflict
 from steersman.answers import Answer, Patch
 from steersman.client import AsyncClient
 from steersman.clock import Clock, SystemClock
@@ -19,7 +20,7 @@ from steersman_cli.framework.confirmation import confirm
 from steersman_cli.framework.onechange import CommandTransport
 from steersman_cli.framework.output import aligned, print_line, print_warnings
 from steersman_cli.framework.session import Session, label_of
-from steersman_cli.updates import retry_on_conflict, update_object
+from steersman_cli.updates import update_object
 from steersman_common import valuetraps
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
