@@ -127,6 +127,32 @@ def test_whatif_does_not_ask_a_hidden_question(steer):
     assert (code, "Nothing was changed" in output) == (0, True)
 
 
+@pytest.mark.parametrize(
+    ("program", "output", "is_list"),
+    [
+        ("steer", "yaml", True),
+        ("steer", "json", False),  # as in release 0.6.0
+        ("steer", "jsonpath={.kind}", False),
+        ("kubectl", "json", True),
+        ("kubectl", "jsonpath={.kind}", True),
+        ("kubectl", "name", False),
+    ],
+)
+@pytest.mark.parametrize("names", ["a", "ab"])
+def test_apply_prints_several_objects_as_a_list(cluster, program, output, is_list, names, tmp_path, capfd):
+    manifest = tmp_path / "maps.yaml"
+    manifest.write_text(
+        yaml.safe_dump_all({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}} for name in names)
+    )
+    words = ["--kubeconfig", str(cluster.kubeconfig), "apply", "-f", str(manifest), "-o", output]
+    assert main.run(words, program) == 0
+    printed = capfd.readouterr().out
+    if is_list or len(names) == 1:
+        assert yaml.safe_load(printed) == yaml.safe_load(kubectl(cluster.kubeconfig, *words[2:]).stdout)
+    else:
+        assert ("List" in printed, printed.lower().count("configmap") >= 2) == (False, True)
+
+
 WEB = """
 apiVersion: apps/v1
 kind: Deployment

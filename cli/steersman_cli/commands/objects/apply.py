@@ -11,12 +11,14 @@ from typing import Any, Final
 import click
 
 from steersman.client import AsyncClient, encode
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.objects.delete import Deletion, cascade_option, grace_option
 from steersman_cli.commands.objects.get import selector_option
 from steersman_cli.commands.objects.recreation import CLAIM, Recreation
 from steersman_cli.commands.objects.writes import WriteOptions, run_all, send_write, write_options
+from steersman_cli.formats.documents import list_of, print_documents, without_managers
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.manifests import (
     Manifest,
@@ -29,6 +31,7 @@ from steersman_cli.framework.manifests import (
 from steersman_cli.framework.merging import overwritten_fields
 from steersman_cli.framework.options import ignored_option, option_group
 from steersman_cli.framework.output import print_warnings
+from steersman_cli.framework.process import program
 from steersman_cli.framework.session import FIELD_MANAGER, Session
 from steersman_cli.framework.units import duration_option
 from steersman_common.changes import LAST_APPLIED
@@ -169,6 +172,7 @@ def apply(
         )
 
     async def work(client: AsyncClient) -> int:
+        nonlocal write_flags
         manifests = read_manifests(files, recursive=recursive, selector=selector)
         for manifest in manifests:
             metadata = manifest.document.get("metadata") or {}
@@ -176,12 +180,30 @@ def apply(
                 raise click.ClickException(f"from {metadata['generateName']}: cannot use generate name with apply")
         if not manifests:
             raise click.ClickException("no objects passed to apply")
-        return await run_all(
+        results: list[Document] = []
+        if len(manifests) > 1 and _prints_list(write_flags.output):
+            write_flags = with_fields(write_flags, collected=results)
+        code = await run_all(
             (f'error when applying "{manifest.source}"', handle_object(client, manifest)) for manifest in manifests
         )
+        if results and write_flags.output:
+            items = results if write_flags.managed else [without_managers(document) for document in results]
+            print_documents([list_of(items) | {"metadata": {}}], write_flags.output, single=True)
+        return code
 
     with _advice_on_interrupt(is_forced=options["force"]):
         return session.run(work)
+
+
+def _prints_list(output: str | None) -> bool:
+    """Whether several results are wrapped in a List, as kubectl does for every format but names.
+
+    Released versions printed JSON and templates for each object, which programs may rely on. These formats therefore
+    follow kubectl only under its name. The YAML that they printed had no separators, and so was not valid.
+    """
+    if not output or output == "name" or output.startswith("custom-columns"):
+        return False
+    return output == "yaml" or program() == "kubectl"
 
 
 @contextmanager

@@ -42,6 +42,7 @@ class WriteOptions:
     field_manager: str = FIELD_MANAGER
     save_config: bool = False
     validation: str = ""
+    collected: list[Document] | None = None  # if set, the results are added to it instead of being printed
     _printed: list[str] = field(default_factory=list)  # the names of the objects that were printed so far
 
     def options(self, client: AsyncClient) -> pb.WriteOptions:
@@ -61,6 +62,9 @@ class WriteOptions:
     def print_result(self, document: Document, outcome: str) -> None:
         """Print the object in the requested format, or else its name and the outcome, such as "created"."""
         name = document["metadata"].get("name", "")
+        if self.collected is not None:
+            self.collected.append(document)
+            return
         if self.output:
             if self.output == "yaml" and self._printed:
                 click.echo("---")
