@@ -3,6 +3,7 @@
 words         what the words of a condition's type, a reason or a phase mean
 conditions    conditions of either polarity
 fields        phases, nested health, error fields and counts of replicas
+runs          which resources are runs of the same task
 status        weighs these signs
 """
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from control.insight.health.cluster import Cluster
-from control.insight.health.conventions import conditions, fields
+from control.insight.health.conventions import conditions, fields, runs
 from control.insight.health.conventions.signs import Sign
 from control.insight.health.result import HEALTHY, Health, Reason, State, fine, unknown, waiting, worst
 from steersman.document import Document
@@ -20,7 +20,36 @@ def of_resource(document: Document, cluster: Cluster, *, expects_status: bool) -
 
 
 def decisive_sign(document: Document, cluster: Cluster, *, expects_status: bool) -> Sign | None:
-    """Return the sign that decides an object's health, or None if the object is healthy.
+    """Return the sign that decides an object's health, or None if the object is healthy."""
+    sign = _own_sign(document, cluster, expects_status=expects_status)
+    if sign is not None and sign.health.reason is Reason.FAILED and _is_superseded(document, cluster):
+        return Sign(fine(Reason.COMPLETED, "it has failed, but a later run has succeeded"), sign.source)
+    return sign
+
+
+def _is_superseded(document: Document, cluster: Cluster) -> bool:
+    """Whether a later run of the same task has succeeded."""
+    task = runs.task_of(document)
+    if not task:
+        return False
+    metadata = document["metadata"]
+    kind = f"{document['apiVersion']}/{document['kind']}"
+    successes = cluster.shared(_last_successes, kind, metadata.get("namespace", ""))
+    return successes.get(task, "") > str(metadata.get("creationTimestamp"))
+
+
+def _last_successes(kind: str, namespace: str, cluster: Cluster) -> dict[str, str]:
+    """Return when the last successful run of each task was created."""
+    times: dict[str, str] = {}
+    for document in cluster.objects.list(kind, namespace):
+        if runs.has_succeeded(document.get("status")) and _own_sign(document, cluster, expects_status=False) is None:
+            task = runs.task_of(document)
+            times[task] = max(times.get(task, ""), document["metadata"].get("creationTimestamp", ""))
+    return times
+
+
+def _own_sign(document: Document, cluster: Cluster, *, expects_status: bool) -> Sign | None:
+    """Weigh the signs of one object.
 
     A reported failure comes first. Then a stop that the user has asked for explains why the object is not ready.
     """

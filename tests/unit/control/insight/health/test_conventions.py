@@ -2,6 +2,7 @@
 
 import datetime as dt
 import random
+from types import SimpleNamespace
 
 import pytest
 
@@ -26,8 +27,9 @@ def conditions(*entries, **fields):
 
 def judge(status, spec=None, *, age_s=3600, generation=1, expects_status=True):
     metadata = {"generation": generation, "creationTimestamp": ago(age_s)}
-    document = {"metadata": metadata, "spec": spec, "status": status}
-    return of_resource(document, Cluster(None, NOW), expects_status=expects_status)
+    document = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": metadata, "spec": spec, "status": status}
+    objects = SimpleNamespace(list=lambda _kind, _namespace: [document])
+    return of_resource(document, Cluster(objects, NOW), expects_status=expects_status)
 
 
 READY = condition("Ready", "True")

@@ -37,6 +37,14 @@ async def test_only_a_reported_failure_is_listed(client, status, state):
     assert (await client.problems("default")).state == state
 
 
+async def test_a_failed_run_is_not_listed_after_a_later_one_has_succeeded(client, cluster):  # noqa: F811
+    await client.create(cron_tab("a", version="1") | {"status": {"phase": "Failed"}})
+    cluster.context.clock.advance(60)
+    await client.create(cron_tab("b", version="1") | {"status": {"phase": "Succeeded"}})
+    assert (await client.problems("default")).state == "fine"
+    assert (await client.why("crontabs", "a")).state == "fine"
+
+
 async def test_the_deepest_failure_is_the_cause_and_is_listed_once(client):
     parent = await client.create(
         cron_tab() | {"status": reports("Ready", "False", "Waiting", "not all parts are ready")}
