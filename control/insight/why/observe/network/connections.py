@@ -175,22 +175,30 @@ def between(view: View, client: Pod, server: Pod, protocol: str, port: int) -> V
     return Verdict(str(decision), denial)
 
 
+def internal_network(view: View, pod: Pod) -> Ref | None:
+    """Return the NetworkPolicy that keeps a pod on an internal Compose network from its node and from outside names."""
+    if pod.spec.host_network:
+        return None
+    for policy in _policies(view, pod.namespace):
+        is_confined = policy.is_internal and policy.subjects.pods.matches(pod.metadata.labels)
+        if is_confined and is_on(view.get(Namespace, "", "kube-system"), INTERNAL_NETWORKS):
+            return Ref("NetworkPolicy", pod.namespace, policy.key.partition("/")[2])
+    return None
+
+
 def _refusal_by_node(view: View, pod: Pod) -> Verdict | None:
     """Return the denial of all connections from a pod to its own node, if the pod is on an internal Compose network."""
-    for policy in _policies(view, pod.namespace):
-        is_confined = (
-            policy.is_internal and not pod.spec.host_network and policy.subjects.pods.matches(pod.metadata.labels)
-        )
-        if is_confined and is_on(view.get(Namespace, "", "kube-system"), INTERNAL_NETWORKS):
-            cause = Cause(
-                "network-policy-blocks",
-                "{object} puts pod {pod} on an internal network, which cannot reach its node",
-                object=Ref("NetworkPolicy", pod.namespace, policy.key.partition("/")[2]),
-                pod=pod.name,
-            )
-            denial = wrong(UNREACHABLE, cause, "add the client's Compose service to a network that is not internal")
-            return Verdict(str(cause), denial, is_refusal=True)
-    return None
+    policy = internal_network(view, pod)
+    if policy is None:
+        return None
+    cause = Cause(
+        "network-policy-blocks",
+        "{object} puts pod {pod} on an internal network, which cannot reach its node",
+        object=policy,
+        pod=pod.name,
+    )
+    denial = wrong(UNREACHABLE, cause, "add the client's Compose service to a network that is not internal")
+    return Verdict(str(cause), denial, is_refusal=True)
 
 
 def _with_missing_label(

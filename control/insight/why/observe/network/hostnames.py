@@ -11,6 +11,7 @@ from control.insight.why.clues import graph
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field, Grade, label, wrong
 from control.insight.why.fixes import Fix, advise_check, fix_spec
+from control.insight.why.observe.network import connections
 from control.insight.why.observe.objects import missing
 from control.insight.why.observe.pods import pods
 from steersman.types import Namespace, Pod, Service, StatefulSet
@@ -30,7 +31,9 @@ def unresolved(view: View, pod: Pod, host: str) -> Explanation | None:
     place = place_of(view, host, pod.namespace)
     service = view.get(Service, *place) if place else None
     if service is not None:
-        return _of_resolver(view, pod, host) or _of_alias(service)
+        return _of_resolver(view, pod, host) or _of_alias(view, pod, service)
+    if place is None and (fault := _of_internal_network(view, pod, host)):
+        return fault
     if place is None and pod.spec.dns_policy == "None":
         return _of_own_servers(view, pod, host)
     if place is None or not view.is_missing(Service, *place):
@@ -172,9 +175,26 @@ def _of_own_servers(view: View, pod: Pod, host: str) -> Explanation:
     return wrong("", cause, fix, Field("dnsPolicy"), Field("dnsConfig"))
 
 
-def _of_alias(service: Service) -> Explanation | None:
+def _of_internal_network(view: View, pod: Pod, host: str) -> Explanation | None:
+    """Explain a name outside the cluster, which the cluster's DNS server does not look up for some pods."""
+    policy = connections.internal_network(view, pod)
+    if policy is None:
+        return None
+    cause = Cause(
+        "internal-network",
+        "{object} puts the pod on an internal network, where outside names such as {host} do not resolve",
+        object=policy,
+        host=host,
+    )
+    return wrong("", cause, "add its Compose service to a network that is not internal, or do without that host")
+
+
+def _of_alias(view: View, pod: Pod, service: Service) -> Explanation | None:
     if service.spec.type != "ExternalName":
         return None
+    target = service.spec.external_name
+    if place_of(view, target, pod.namespace) is None and (fault := _of_internal_network(view, pod, target)):
+        return fault
     cause = Cause(
         "external-name-not-found",
         "{object} is an alias for {external_name}, which does not resolve",

@@ -2,6 +2,8 @@
 
 import pytest
 
+from steersman_common.network.networkpolicies import INTERNAL_NETWORK
+from steersman_common.newdefaults import INTERNAL_NETWORKS
 from steersman_common.nodes.inspections import ListSockets, MeasurePod, Socket, Sockets
 from tests.unit.control.insight.why.situations import RUNNING, VOLUMES, env, failing
 from tests.unit.control.insight.why.world import crashed, pod
@@ -149,3 +151,24 @@ def test_the_output_of_a_killed_run_tells_a_slow_start_from_a_wrong_address(log,
     world.event("Pod", "web", "Unhealthy", "Liveness probe failed: connection refused", container="c")
     world.event("Pod", "web", "Killing", "Container c failed liveness probe, will be restarted", container="c")
     assert cause in world.why("Pod", "web").cause
+
+
+@pytest.mark.parametrize(
+    ("is_adopted", "selector", "code"),
+    [
+        ("true", "{}", "internal-network"),
+        ("false", "{}", "host-not-found"),
+        ("true", "{matchLabels: {app: db}}", "host-not-found"),
+    ],
+)
+def test_an_internal_network_explains_why_an_outside_name_does_not_resolve(is_adopted, selector, code):
+    world = failing("getaddrinfo ENOTFOUND api.example.test")
+    metadata = {"name": "kube-system", "annotations": {INTERNAL_NETWORKS: is_adopted}}
+    world.put({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+    policy = EGRESS.replace("podSelector: {}", f"podSelector: {selector}")
+    world.put(policy.replace("name: closed", f"name: closed, annotations: {{{INTERNAL_NETWORK}: 'true'}}"))
+    assert world.why("Pod", "web").code == code
+    world.logs["web"] = []
+    world.put(pod(state=RUNNING, ready=True))
+    world.agents.replies[MeasurePod] = {"failed_lookups": {"api.example.test": 9}}
+    assert ("internal network" in str(world.why("Pod", "web"))) == (code == "internal-network")
