@@ -135,12 +135,17 @@ class Host:
     def __init__(
         self, node_cgroup: str = "/", root: Path = trees.ROOT, proc: Path = Path("/proc"), data_dir: Path = Path("/")
     ) -> None:
-        mounted = trees.Cgroups(root)
-        self.version, self._has_memory = mounted.version, mounted.memory
+        self._trees = trees.Cgroups(root)
+        self.version = self._trees.version
+        self._has_memory = self._trees.memory
         self.node_cgroup = node_cgroup if node_cgroup.startswith("/") else f"/{node_cgroup}"
         self._root = str(root)
         self._proc = str(proc)
         self._data_dir = data_dir
+
+    def stayed_below_limits(self, path: str) -> bool:
+        """Whether it is certain that no memory limit has caused an OOM kill in a container's cgroup."""
+        return self._trees.stayed_below_limits(path)
 
     def cgroup(self, path: str, *, full: bool = False) -> Cgroup | None:
         """Read a cgroup's statistics. Return None if the cgroup no longer exists."""

@@ -67,7 +67,7 @@ class Sampler:
         interval_s: float = METRICS_INTERVAL_S,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
         claims: Callable[[], Sequence[node_pb2.ClaimSample]] = tuple,
-        oom_killed: Callable[[ContainerKey], None] = lambda _key: None,
+        oom_killed: Callable[[ContainerKey, bool], None] = lambda _key, _by_node: None,
     ) -> None:
         self.interval_s = interval_s
         self.cgroups: dict[ContainerKey, str] = {}  # the paths of the containers that ran at the last measurement
@@ -113,7 +113,8 @@ class Sampler:
             kills = self._oom_kills.get(container.id, 0)
             # Kills from before the agent started were reported by the previous agent.
             if kills > previous_kills.get(container.id, 0 if container.started_at >= self._began else kills):
-                self._oom_killed(container.key)
+                path = container_path(self._parent, container.key.pod_uid, container.id)
+                self._oom_killed(container.key, self._host.stayed_below_limits(path))
         samples.claims.extend(self._claims())
         self._last = sampled_at, samples
         self._send(node_pb2.AgentMessage(samples=samples))

@@ -43,6 +43,7 @@ from steersman_common.kubelet.phase import is_sidecar
 from steersman_common.kubelet.resolution import options_for
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, Running, Terminated, Waiting
+from steersman_common.pods import oomkills
 from steersman_common.pods.containeroptions import IMAGE_INSPECTED, valid_options_of
 
 log = logging.getLogger(__name__)
@@ -348,6 +349,8 @@ class ContainerWorker:
 
     def _ended(self, container_id: str, ended: rt.Exit, started_at: str, ran_s: float) -> None:
         """Record how an instance ended, and whether another will follow."""
+        if oomkills.was_by_node(ended.message):
+            self.event(oomkills.NODE_EVENT, ended.message, warning=True)
         message = termination.message(self._host, self.spec, self._key(), ended)
         terminated = Terminated(
             exit_code=ended.code,

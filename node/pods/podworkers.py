@@ -29,6 +29,7 @@ from steersman.types.core import Pod
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.phase import has_finished
 from steersman_common.kubelet.state import PodLocal
+from steersman_common.pods import oomkills
 from steersman_common.pods.references import claim_name
 
 log = logging.getLogger(__name__)
@@ -228,11 +229,13 @@ class PodWorkers(Mapping[str, PodWorker]):
                     "cannot remove the directory of pod %s, the next cleanup will retry: %s", worker.pod.key, error
                 )
 
-    def record_oom_kill(self, key: ContainerKey) -> None:
+    def record_oom_kill(self, key: ContainerKey, by_node: bool) -> None:
         """Record that a running container lost a process."""
         if (worker := self.get(key.pod_uid)) is not None:
             message = f"A process of container {key.container} was OOM-killed, and the container is still running"
-            self._host.events.pod(worker.pod, "OOMKilling", message, warning=True, container=key.container)
+            if by_node:
+                message += f". {oomkills.NODE_OUT_OF_MEMORY}"
+            self._host.events.pod(worker.pod, oomkills.PROCESS_EVENT, message, warning=True, container=key.container)
 
     def _record_failure(self, pod: Pod, error: Exception) -> None:
         log.error("error syncing pod %s, will retry", pod.key, exc_info=error)

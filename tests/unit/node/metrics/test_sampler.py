@@ -28,6 +28,9 @@ class Groups:
     def cgroup(self, path: str) -> Cgroup | None:
         return self.found.get(path)
 
+    def stayed_below_limits(self, path: str) -> bool:
+        return not self.found[path].failures
+
     def node(self) -> Cgroup:
         return self.own
 
@@ -47,9 +50,11 @@ class Bench:
         self.clock = ManualClock()
         self.groups, self.running = Groups(), Running()
         self.sent: list[node_pb2.ResourceSamples] = []
-        self.oom_killed: list[ContainerKey] = []
+        self.oom_killed: dict[ContainerKey, bool] = {}
         runtime, host = cast(Runtime, self.running), cast(Host, self.groups)
-        self.sampler = Sampler(runtime, host, "parent", self.clock, self._send, 15.0, oom_killed=self.oom_killed.append)
+        self.sampler = Sampler(
+            runtime, host, "parent", self.clock, self._send, 15.0, oom_killed=self.oom_killed.__setitem__
+        )
 
     def _send(self, message: node_pb2.AgentMessage) -> bool:
         self.sent.append(message.samples)
@@ -78,7 +83,17 @@ async def test_an_oom_kill_in_a_running_container_is_reported_once_and_not_again
             bench.groups.found[container_path("parent", container.key.pod_uid, container.id)] = Cgroup(oom_kills=kills)
         bench.oom_killed.clear()
         await bench.sample()
-        assert bench.oom_killed == expected
+        assert list(bench.oom_killed) == expected
+
+
+async def test_an_oom_kill_is_reported_as_the_nodes_if_no_limit_was_reached() -> None:
+    bench = Bench()
+    below, above = bench.run("below"), bench.run("above")
+    for container, failures in ((below, 0), (above, 1)):
+        path = container_path("parent", container.key.pod_uid, container.id)
+        bench.groups.found[path] = Cgroup(oom_kills=1, failures=failures)
+    await bench.sample()
+    assert bench.oom_killed == {below.key: True, above.key: False}
 
 
 async def test_a_sample_has_the_cpu_time_of_its_window() -> None:

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from node.pods.container import ContainerWorker
 from node.pods.worker import PodWorker
 from node.runtime.interface import (
     ERR_IMAGE_PULL,
@@ -20,6 +21,7 @@ from node.runtime.interface import (
 from steersman.types import ConfigMap, Pod, Secret
 from steersman.types.meta import ObjectMeta
 from steersman.types.node import RuntimeClass
+from steersman_common.pods.oomkills import NODE_OUT_OF_MEMORY
 from tests.unit.node.conftest import settle
 
 
@@ -50,6 +52,20 @@ async def test_pod_without_probes_is_ready_as_soon_as_it_runs(node: Any, pod: An
     assert status["podIP"] == node.network.attached["uid-web"]
     assert [event["reason"] for event in node.events] == ["Pulling", "Pulled", "Created", "Started"]
     assert node.events[1]["metadata"]["annotations"] == {"steersman.io/pulled-image": "busybox"}
+
+
+@pytest.mark.parametrize(("message", "events"), [("", []), (NODE_OUT_OF_MEMORY, [NODE_OUT_OF_MEMORY])])
+async def test_a_nodes_oom_kill_has_an_event(node: Any, pod: Any, monkeypatch, message: str, events: list[str]) -> None:
+    worker = await node.start(pod(restartPolicy="Never"))
+    retire = ContainerWorker._retire
+    monkeypatch.setattr(
+        ContainerWorker,
+        "_retire",
+        lambda self, instance, ended: retire(self, instance, replace(ended, message=message)),
+    )
+    await node.exit(code=137, reason="OOMKilled")
+    assert worker.status()["phase"] == "Failed"
+    assert node.messages("NodeOutOfMemory") == events
 
 
 async def test_of_many_pods_the_first_run_before_the_last_have_sandboxes(node: Any, pod: Any, monkeypatch) -> None:

@@ -10,6 +10,7 @@ from typing import Final
 from msgspec import UNSET
 
 from control.admission import limitranger
+from control.insight.health.cluster import last_seen
 from control.insight.health.containers import (
     CRASH_LOOP_RESET_S,
     STABLE_AFTER_S,
@@ -57,7 +58,6 @@ DISK_ERROR: Final = re.compile(r"\b(?:space|full|ENOSPC|read-only file|quota)\b"
 CRASH_CODES: Final = (134, 139)  # the program itself is at fault
 STOP_CODES: Final = (137, 143)  # the exit codes for SIGKILL and SIGTERM
 REBOOT_S: Final = 600  # a container that ended this close to a reboot was stopped by it
-OOM_EVENT: Final = "OOMKilling"  # from the agent, when a process was killed and its container continues
 
 
 def examine(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
@@ -182,10 +182,21 @@ class _Container:
 
     def _process_killed(self) -> Explanation | None:
         """Explain an OOM kill of a process other than the container's main process."""
-        event = next((event for event in reversed(self.events) if event.reason == OOM_EVENT), None)
+        event = next((event for event in reversed(self.events) if event.reason == oomkills.PROCESS_EVENT), None)
         if event is None or self.view.seconds_since(event.last_timestamp) > self.running_s:
             return None
-        return self._out_of_memory(f"a child process in {self.title}").behind("has lost a process", finding_of(event))
+        explain = self._node_out_of_memory if oomkills.was_by_node(event.message) else self._out_of_memory
+        return explain(f"a child process in {self.title}").behind("has lost a process", finding_of(event))
+
+    def _oom_killed(self, ended: ContainerStateTerminated, message: str) -> Explanation:
+        """Tell the node's lack of memory from a limit. If the container left a message, only an event shows which."""
+        reports = (last_seen(event) for event in self.events if event.reason == oomkills.NODE_EVENT)
+        if oomkills.was_by_node(message) or any(time >= (ended.finished_at or "") for time in reports):
+            return self._node_out_of_memory(self.title)
+        explanation = self._out_of_memory(self.title)
+        if message and not self.events and "memory" in self.container.resources.limits:
+            return replace(explanation, cause=explanation.cause.wrapped("{cause}, unless its node ran out of memory"))
+        return explanation
 
     def _out_of_memory(self, victim: str) -> Explanation:
         """The limit hides how much the program needs, so there is no patch."""
@@ -208,11 +219,11 @@ class _Container:
         fix = Fix(f"raise the memory {'limit' if limit else 'request'}, or reduce its memory use", self.workload)
         return wrong("", cause, fix, *self._fields("resources.limits.memory"))
 
-    def _node_out_of_memory(self) -> Explanation:
+    def _node_out_of_memory(self, victim: str) -> Explanation:
         cause = Cause(
             "node-out-of-memory",
             "{container} was OOM-killed below its limits, because node {node} ran out of memory",
-            container=self.title,
+            container=victim,
             node=self.pod.spec.node_name,
         )
         fix = Fix(
@@ -329,7 +340,7 @@ class _Container:
 
     def _exit(self, ended: ContainerStateTerminated, message: str, log: LogReference) -> Explanation:
         if ended.reason == "OOMKilled":
-            return self._node_out_of_memory() if oomkills.was_by_node(message) else self._out_of_memory(self.title)
+            return self._oom_killed(ended, message)
         if reboot := self._interruption(ended):
             remedy = advise_check(
                 "if that was not planned, check the node", "steer why node/{}", self.pod.spec.node_name

@@ -109,6 +109,25 @@ def test_a_memory_limit_is_blamed_only_if_the_container_reached_it(message, caus
     assert ("raise the memory limit" in answer.remedy) == (not message)
 
 
+def oom_killed_with_own_message():
+    world = Scene()
+    limited = {"resources": {"limits": {"memory": "1Gi"}}}
+    world.put(pod(state=crashed(137, "OOMKilled", "loading the index"), container=limited))
+    return world
+
+
+@pytest.mark.parametrize(("reason", "code"), [("NodeOutOfMemory", "node-out-of-memory"), ("Started", "out-of-memory")])
+def test_an_event_tells_a_nodes_oom_kill_if_the_container_has_its_own_message(reason, code):
+    world = oom_killed_with_own_message()
+    world.event("Pod", "web", reason, "", container="c")
+    answer = world.why("Pod", "web")
+    assert (answer.code, "unless" in answer.cause) == (code, False)
+
+
+def test_the_limit_is_not_blamed_for_certain_once_the_events_have_expired():
+    assert "unless its node ran out of memory" in oom_killed_with_own_message().why("Pod", "web").cause
+
+
 def test_a_peer_that_cannot_start_explains_its_missing_name():
     world = Scene()
     world.put(service(WEB, clusterIP="None"))

@@ -9,6 +9,7 @@ import pytest
 
 from steersman.clock import rfc3339
 from steersman.document import Document
+from steersman_common.pods.oomkills import NODE_OUT_OF_MEMORY
 from tests.unit.control.insight.why.situations import OWNER, WEB, deployed
 from tests.unit.control.insight.why.world import START, Scene, node, pod, texts
 
@@ -70,6 +71,15 @@ def test_a_killed_child_process_is_found_behind_a_ready_pod() -> None:
     assert answer.state == "wrong"
     assert "child process" in answer.cause
     assert "24Mi" in answer.cause
+
+
+def test_the_limit_is_not_blamed_for_a_child_process_that_the_node_killed() -> None:
+    world = Scene()
+    running_deployment(world, container={"resources": {"limits": {"memory": "24Mi"}}})
+    world.later(30)
+    world.event("Pod", "web-1-a", "OOMKilling", f"A process was OOM-killed. {NODE_OUT_OF_MEMORY}", container="c")
+    answer = world.why("Deployment", "web")
+    assert (answer.code, "child process" in answer.cause) == ("node-out-of-memory", True)
 
 
 def test_a_ready_container_is_in_a_crash_loop_until_it_outlives_its_previous_run() -> None:
