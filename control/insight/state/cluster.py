@@ -287,6 +287,25 @@ CERTIFICATE_REQUESTS: Final = KindFamilies(
     ),
 )
 
+
+def _webhook_services(document: Document) -> Iterable[Sample]:
+    for webhook in document.get("webhooks") or ():
+        if service := at("clientConfig", "service")(webhook):
+            labels = {
+                "webhook_name": webhook["name"],
+                "service_name": service["name"],
+                "service_namespace": service["namespace"],
+            }
+            yield labels, 1.0
+
+
+def _webhook_families(kind: str) -> KindFamilies:
+    name = f"kube_{kind.lower()}_webhook_clientconfig_service"
+    return KindFamilies(
+        kind, named_cluster(kind.lower()), (Family(name, "Service of each webhook.", _webhook_services),)
+    )
+
+
 ALL_KINDS: Final = (
     NODES,
     NAMESPACES,
@@ -301,4 +320,6 @@ ALL_KINDS: Final = (
     LIMIT_RANGES,
     LEASES,
     CERTIFICATE_REQUESTS,
+    _webhook_families("MutatingWebhookConfiguration"),
+    _webhook_families("ValidatingWebhookConfiguration"),
 )

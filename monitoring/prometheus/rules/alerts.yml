@@ -910,7 +910,28 @@ groups:
             }
           )
 
-      # The message for those alerts. If a route has failed first, its alert was the message. A webhook configuration has
+      # The routes and the webhooks' Services that have a critical alert, or will have one within two minutes.
+      - record: object:ALERTS:critical
+        expr: |
+          group by (namespace, object) (
+            ALERTS{alertname="SteersmanRouteFailing"}
+            or last_over_time(ALERTS{alertname="SteersmanRouteFailing", alertstate="firing"}[3m])
+          )
+          or group by (namespace, object) (
+            label_replace(
+              label_join(
+                (
+                  last_over_time(kube_mutatingwebhookconfiguration_webhook_clientconfig_service{job="kube-state-metrics"}[1m])
+                  or last_over_time(kube_validatingwebhookconfiguration_webhook_clientconfig_service{job="kube-state-metrics"}[1m])
+                )
+                and on (webhook_name) label_join(ALERTS{alertname="KubeWebhookFailing"}, "webhook_name", "", "name"),
+                "namespace", "", "service_namespace"
+              ),
+              "object", "service/$1", "service_name", "(.*)"
+            )
+          )
+
+      # The message for the summarized alerts, unless such a critical alert is the message. A webhook configuration has
       # no namespace, but its origin has. The problem lasts while an object is wrong, except a pod: failed ones are kept.
       - alert: SteersmanApplicationFailing
         expr: |
@@ -919,8 +940,7 @@ groups:
             or on (group, namespace, object) label_join(object:ALERTS:summarized, "origin", "", "object")
           )
           unless on (namespace, origin) (
-            object:steersman_object_health:origin
-            and on (namespace, object) last_over_time(ALERTS{alertname="SteersmanRouteFailing", alertstate="firing"}[3m])
+            object:steersman_object_health:origin and on (namespace, object) object:ALERTS:critical
             or object:steersman_object_health:origin{namespace=""}
             and on (origin) object:steersman_object_health:alerting{namespace!="", kind!="Pod", state="wrong"}
           )

@@ -91,6 +91,35 @@ def test_a_route_that_fails_first_is_the_message(tmp_path: Path) -> None:
     play(tmp_path, crashing_application() | requests, *messages("17m"))
 
 
+def test_a_route_that_is_about_to_fire_is_the_message(tmp_path: Path) -> None:
+    requests = {f'envoy_vhost_route_upstream_rq{{{ROUTE},envoy_response_code="503"}}': "0x14 0+9x99"}
+    play(tmp_path, crashing_application() | requests, *messages("17m"))
+
+
+def test_a_route_that_recovers_before_its_alert_does_not_hide_the_problem(tmp_path: Path) -> None:
+    code = f'envoy_vhost_route_upstream_rq{{{ROUTE},envoy_response_code="{{}}"}}'
+    requests = {code.replace("{}", "503"): "0x16 90x99", code.replace("{}", "200"): "0+9x99"}
+    play(tmp_path, crashing_application() | requests, *messages("8m", WEB))
+
+
+@pytest.mark.xfail(strict=True, reason="no metric links an HTTPRoute to its Services, as health does for an Ingress")
+def test_an_httproute_that_fails_first_is_the_message(tmp_path: Path) -> None:
+    requests = {'envoy_vhost_route_upstream_rq{envoy_route="httproute/shop/web",envoy_response_code="503"}': "0+9x99"}
+    play(tmp_path, crashing_application() | requests, *messages("17m"))
+
+
+@pytest.mark.parametrize(
+    ("kind", "service", "origins"), [("validating", "web", ()), ("mutating", "web", ()), ("mutating", "other", (WEB,))]
+)
+def test_a_webhook_that_fails_first_is_the_message(
+    tmp_path: Path, kind: str, service: str, origins: tuple[str]
+) -> None:
+    labels = f'webhook_name="w",service_namespace="shop",service_name="{service}"'
+    series = {f"kube_{kind}webhookconfiguration_webhook_clientconfig_service{{{labels}}}": "1x99"}
+    series |= CASES["KubeWebhookFailing"].firing
+    play(tmp_path, crashing_application() | series, *messages("17m", *origins))
+
+
 def test_a_flapping_state_or_reason_restarts_no_timer(tmp_path: Path) -> None:
     series = dict(STATEFUL_SET)
     for subject, labels in (("StatefulSet/db", {}), ("Widget/a", {"group": "example.com"})):

@@ -144,6 +144,11 @@ async def test_a_pods_series_say_what_alerts_ask() -> None:
          "volume": {"spec": {"claimRef": {"namespace": "shop", "name": "data"}}}}},
          at("steersman_trashed_volume_expiration_timestamp_seconds", volume="v", node="n", namespace="shop",
           persistentvolumeclaim="data"), 60),
+        ("MutatingWebhookConfiguration", {"metadata": {"name": "c"}, "webhooks": [
+            {"name": "outside", "clientConfig": {"url": "https://example.test"}},
+            {"name": "w", "clientConfig": {"service": {"namespace": "shop", "name": "web"}}}]},
+         at("kube_mutatingwebhookconfiguration_webhook_clientconfig_service", mutatingwebhookconfiguration="c",
+          webhook_name="w", service_namespace="shop", service_name="web"), 1),
         ("Secret", {"metadata": meta("s"), "type": "Opaque", "data": {"key": "c2VjcmV0"}},
          at("kube_secret_type", namespace="shop", secret="s", type="Opaque"), 1),
     ],
