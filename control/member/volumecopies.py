@@ -24,6 +24,7 @@ from control.sessions.feed import Feeds
 from control.store import rebase
 from control.store.interface import Cause, Put, Store, Txn
 from control.transport.duplex import OpenStream
+from control.transport.questions import ListVolumes, ask_agent
 from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
@@ -206,10 +207,6 @@ class CopySearch:
 
     async def _disks_of(self, node: NodeDocument, parents: Sequence[str]) -> Disks | str:
         """Return the volumes on a node's disks, or why they are unknown."""
-        # An empty member does not load `steer why`.
-        from control.api.reads.agents import ask_agent  # noqa: PLC0415
-        from control.insight.why.cluster.inspector import ListVolumes  # noqa: PLC0415
-
         if node.lost:
             return LOST
         with suppress(ApiError, TimeoutError, msgspec.DecodeError):

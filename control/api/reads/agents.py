@@ -5,20 +5,17 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from typing import Final
-from urllib.parse import urlencode
-
-import msgspec
 
 from control.api import audit
 from control.api.context import ApiContext
 from control.api.webhooks import connect
 from control.ca.identity import Caller
-from control.insight.why.cluster.inspector import ListVolumes, Question, Right, Unchecked
+from control.insight.why.cluster.inspector import Right
 from control.insight.why.cluster.source import Source
-from control.transport.duplex import Duplex, OpenStream
+from control.transport.duplex import OpenStream
+from control.transport.questions import Question, Unchecked, ask_agent
 from steersman.errors import ApiError
 from steersman.types import Node
-from steersman.v1.streams_pb2 import InspectStart, PageStart, StreamFrame
 from steersman_common.nodes.inspections import RESPONSE_TIMEOUT_S
 
 QUESTION_TIMEOUT_S: Final = RESPONSE_TIMEOUT_S + 2
@@ -76,31 +73,3 @@ class AgentLink:
             return self._silent.setdefault(node, Unchecked(f"node {node} did not answer in time", is_timeout=True))
         except ApiError as error:
             return Unchecked(f"node {node} cannot be asked: {error.message}")
-
-
-async def ask_agent(open_stream: OpenStream, node: str, question: Question) -> bytes | Unchecked:
-    """Return an agent's reply, or why there is none. It has no time limit. Raises ApiError."""
-    duplex = await open_stream(_first_frame(node, question))
-    try:
-        return await _reply(duplex, node)
-    finally:
-        await duplex.close()
-
-
-def _first_frame(node: str, question: Question) -> StreamFrame:
-    if isinstance(question, ListVolumes):
-        query = urlencode({"parent": question.parents}, doseq=True)
-        return StreamFrame(page=PageStart(node=node, path="volumes", query=query))
-    return StreamFrame(inspect=InspectStart(node=node, question=msgspec.json.encode(question)))
-
-
-async def _reply(duplex: Duplex, node: str) -> bytes | Unchecked:
-    reply = b""
-    while (frame := await duplex.receive()) is not None:
-        if frame.HasField("exit"):
-            return reply
-        if frame.HasField("refused"):
-            is_old = frame.refused.reason == "BadRequest"  # the agent does not know this type of stream
-            return Unchecked(f"the agent of node {node} is too old for this check" if is_old else frame.refused.message)
-        reply += frame.stdout
-    return Unchecked(f"the connection to node {node} was lost")

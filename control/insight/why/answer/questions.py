@@ -10,7 +10,6 @@ from msgspec import structs
 from control.insight.ref import Ref
 from control.insight.why.answer.offers import answer_of
 from control.insight.why.clues import graph, mentions, story
-from control.insight.why.cluster.inspector import Unchecked
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field, Grade, label, listed, warnings
 from control.insight.why.investigate import evidence
@@ -24,6 +23,7 @@ from control.insight.why.observe.scheduling import choice
 from control.insight.why.observe.storage import copies
 from control.insight.why.ranking import with_others
 from control.registry import Resource
+from control.transport.questions import Unchecked
 from steersman import types
 from steersman.answers import Answer, Finding
 from steersman.clock import rfc3339

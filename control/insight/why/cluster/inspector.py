@@ -17,12 +17,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, Protocol
 
 import msgspec
 
-from steersman.answers import Finding
+from control.transport.questions import ListVolumes, Question, Unchecked
 from steersman.types import Pod, Service
 from steersman.types.proxy import Route
 from steersman_common.nodes import inspections
@@ -42,26 +41,7 @@ MAX_PROXIES: Final = 10  # the most proxies whose configurations are compared
 MAX_CONCURRENT: Final = 16  # questions; more could time out in an agent's queue
 
 
-class ListVolumes(NamedTuple):
-    """Asks for an agent's page `volumes`, which agents of earlier versions have too."""
-
-    parents: tuple[str, ...]
-
-
-Question = inspections.Question | ListVolumes
 Questions = dict[tuple[str, Question], Any]  # by node and question: the type of the reply
-
-
-@dataclass(frozen=True, slots=True)
-class Unchecked:
-    """Why a node was not asked, or did not answer."""
-
-    reason: str
-
-    is_timeout: bool = False
-
-    def finding(self, step: str) -> Finding:
-        return Finding(text=f"{step}: not checked, because {self.reason}")
 
 
 class Right(NamedTuple):

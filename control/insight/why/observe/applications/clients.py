@@ -13,7 +13,6 @@ from dataclasses import replace
 from msgspec import structs
 
 from control.insight.why.cause import Cause
-from control.insight.why.cluster.inspector import Unchecked
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Grade, listed, several, symptom, wrong
 from control.insight.why.fixes import advise_check
@@ -22,6 +21,7 @@ from control.insight.why.observe.network import connections, resolution, service
 from control.insight.why.observe.nodes import podnetwork
 from control.insight.why.observe.pods import listeners
 from control.insight.why.ranking import by_severity
+from control.transport.questions import Unchecked
 from steersman.answers import Finding
 from steersman.types import Namespace, Pod, Service
 from steersman.types.core import ServicePort

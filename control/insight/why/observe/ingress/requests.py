@@ -9,12 +9,12 @@ from urllib.parse import urljoin
 
 from control.ingress.nginx.values import PREFIX
 from control.insight.why.cause import Cause
-from control.insight.why.cluster.inspector import Unchecked
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Grade, listed, note, wrong
 from control.insight.why.fixes import Remedy, advise_check
 from control.insight.why.observe.ingress import certificates
 from control.insight.why.observe.network.services import endpoints
+from control.transport.questions import Unchecked
 from steersman.answers import Finding
 from steersman.types import Service
 from steersman.types.proxy import Route

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from control.insight.why.cause import Cause
-from control.insight.why.cluster.inspector import Unchecked
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Grade, listed, wrong
 from control.insight.why.fixes import Fix, Reason, advise_check
 from control.insight.why.observe.pods import pods
+from control.transport.questions import Unchecked
 from steersman.answers import Finding
 from steersman.types import Pod, Service
 from steersman_common.nodes.inspections import Lookup, Resolution

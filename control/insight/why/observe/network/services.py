@@ -16,7 +16,6 @@ from control.insight.health.services import of_service
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import graph
-from control.insight.why.cluster.inspector import Unchecked
 from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import (
     Explanation,
@@ -37,6 +36,7 @@ from control.insight.why.observe.nodes import podnetwork
 from control.insight.why.observe.objects import missing
 from control.insight.why.observe.pods import listeners, pods
 from control.insight.why.ranking import strongest, with_others
+from control.transport.questions import Unchecked
 from steersman.answers import Finding
 from steersman.selectors import from_labels
 from steersman.types import EndpointSlice, Pod, Service

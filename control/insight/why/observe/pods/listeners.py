@@ -12,10 +12,10 @@ from control.controllers.network import endpointslice
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.clues import spelling
-from control.insight.why.cluster.inspector import Unchecked
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field, Grade, listed, note, several
 from control.insight.why.fixes import Fix, Remedy, advise_check, fix_spec
+from control.transport.questions import Unchecked
 from steersman.answers import Finding
 from steersman.types import Pod, Service
 from steersman.types.core import Container, ContainerPort, ServicePort

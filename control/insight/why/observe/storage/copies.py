@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from control.insight.why.cluster.inspector import Unchecked
 from control.insight.why.cluster.view import View, per_view
 from control.insight.why.explanation import listed
 from control.insight.why.fixes import Advice, Remedy, advise
+from control.transport.questions import Unchecked
 from steersman.answers import Finding
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolumeClaim

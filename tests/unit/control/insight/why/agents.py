@@ -7,7 +7,8 @@ from typing import Any
 
 import msgspec
 
-from control.insight.why.cluster.inspector import Question, Right, Unchecked
+from control.insight.why.cluster.inspector import Right
+from control.transport.questions import Question, Unchecked
 
 
 class Agents:

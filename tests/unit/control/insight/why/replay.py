@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from control.insight.why.cluster.inspector import Unchecked
+from control.transport.questions import Unchecked
 from steersman.clock import parse_time
 from steersman.document import Document
 from steersman_common.nodes.inspections import ListSockets, Socket, Sockets

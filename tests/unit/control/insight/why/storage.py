@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from control.insight.why.cluster.inspector import ListVolumes
+from control.transport.questions import ListVolumes
 from steersman_common.volumes import local
 from tests.unit.control.insight.why.world import Scene, node
 

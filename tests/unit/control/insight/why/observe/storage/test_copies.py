@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from control.insight.why.cluster.inspector import ListVolumes
+from control.transport.questions import ListVolumes
 from steersman_common.volumes import local
 from steersman_common.volumes.data import HELD, RESTORING
 from tests.unit.control.insight.why.storage import CLAIM, with_claim, with_missing_data
