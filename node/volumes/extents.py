@@ -7,8 +7,11 @@ from __future__ import annotations
 
 import fcntl
 import os
+import stat
 import struct
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -22,6 +25,7 @@ EXTENTS_PER_CALL: Final = 128
 LAST: Final = 0x1
 SHARED: Final = 0x2000
 END_OF_FILE: Final = 2**63 - 1
+OTHERS: Final = "(others)"  # as a holder of blocks: files that will not be deleted
 
 
 class Extent(NamedTuple):
@@ -36,35 +40,69 @@ def can_share(directory: Path) -> bool:
     return mounts.type_at(directory) in SHARING_FILE_SYSTEMS
 
 
-def shared_extents(file: str | Path) -> list[Extent]:
-    """Return the shared parts of a regular file. Raises OSError."""
-    handle = os.open(file, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
-    try:
-        return [extent for extent in _extents(handle) if extent.flags & SHARED]
-    finally:
-        os.close(handle)
+def shared_extents(file: str | Path, device: int) -> list[Extent]:
+    """Return the shared parts of a regular file on a device. Raises OSError.
 
-
-def repeated_bytes(groups: Sequence[Sequence[Extent]]) -> list[int]:
-    """Count the bytes that several of these extents have in common. Each counts once, for one of its groups.
-
-    The kernel does not say who else shares a block. One that occurs twice here is presumed to have no other user.
+    A pod may have replaced the file or its directory, so nothing else is opened for reading.
     """
-    totals = [0] * len(groups)
-    ranges = sorted(
-        (extent.address, extent.address + extent.length, group)
-        for group, members in enumerate(groups)
-        for extent in members
-    )
-    seen_to = 0
-    counted_to = 0
-    furthest_group = 0  # the group of the extent that ends at `seen_to`
-    for start, end, group in ranges:
-        overlap_end = min(end, seen_to)
-        totals[min(group, furthest_group)] += max(0, overlap_end - max(start, counted_to))
-        counted_to = max(counted_to, overlap_end)
-        if end > seen_to:
-            seen_to, furthest_group = end, group
+    with ExitStack() as stack:
+        location = os.open(file, os.O_PATH | os.O_NOFOLLOW)
+        stack.callback(os.close, location)
+        status = os.fstat(location)
+        if not stat.S_ISREG(status.st_mode) or status.st_dev != device:
+            return []
+        handle = os.open(f"/proc/self/fd/{location}", os.O_RDONLY | os.O_NONBLOCK)
+        stack.callback(os.close, handle)
+        return [extent for extent in _extents(handle) if extent.flags & SHARED]
+
+
+def shared_below(roots: Iterable[Path], device: int, skipped: Iterable[Path]) -> list[Extent]:
+    """Return the shared parts of a device's files at or below `roots`, except those at or below `skipped`.
+
+    Pods are using these files, so any that cannot be read is left out.
+    """
+    seen = set()  # inodes
+    for path in skipped:
+        with suppress(OSError):
+            seen.add(path.lstat().st_ino)
+    found = []
+    waiting = [os.path.realpath(root) for root in roots]
+    while waiting:
+        name = waiting.pop()
+        with suppress(OSError):
+            status = os.lstat(name)
+            if status.st_dev != device or status.st_ino in seen:
+                continue
+            if stat.S_ISDIR(status.st_mode):
+                seen.add(status.st_ino)
+                with os.scandir(name) as entries:
+                    waiting.extend(entry.path for entry in entries)
+            elif status.st_blocks:
+                found.extend(shared_extents(name, device))
+    return found
+
+
+def bytes_by_holders(groups: Mapping[str, Sequence[Extent]]) -> Counter[frozenset[str]]:
+    """Count the bytes of shared extents by the set of groups that hold them. Each block counts once.
+
+    The kernel does not say who else shares a block. One that occurs only once here also has the holder `OTHERS`.
+    """
+    edges = []
+    for name, members in groups.items():
+        for extent in members:
+            edges.append((extent.address, 1, name))
+            edges.append((extent.address + extent.length, -1, name))
+    totals = Counter[frozenset[str]]()
+    references = Counter[str]()  # to the blocks from `previous` on
+    previous = 0
+    for address, change, name in sorted(edges):
+        if references and address > previous:
+            holders = frozenset(references) if references.total() > 1 else frozenset((*references, OTHERS))
+            totals[holders] += address - previous
+        references[name] += change
+        if not references[name]:
+            del references[name]
+        previous = address
     return totals
 
 

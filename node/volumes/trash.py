@@ -15,7 +15,7 @@ import logging
 import math
 import os
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -36,6 +36,7 @@ from node.volumes import (
     trashshares,
 )
 from node.volumes.room import FREEING_S, STALLED_S, Levels, Room
+from node.volumes.trashclones import Usage, apportioned
 from steersman.clock import Clock
 from steersman.types import Namespace, Pod
 from steersman.v1 import node_pb2
@@ -54,7 +55,7 @@ IMAGES_S: Final = 10.0  # how long an early erasure waits for the removal of unu
 CONFIRM_S, CONFIRM_POLLS = 3.0, 60  # how long the control plane may take to confirm an erasure
 RECOUNT_S: Final = 5.0  # the least age of a usage that is counted again, where deleting a clone can change it
 RECOUNT_FACTOR: Final = 10  # counting takes at most a tenth of the time
-RESERVE_SHARE: Final = 0.1  # of the margin: with less free space, any trash is erased, however little that helps
+RESERVE_SHARE: Final = 0.1  # of the margin: with less free space, trash is erased even if it cannot restore the margin
 
 
 @dataclass(slots=True)
@@ -62,7 +63,7 @@ class _Progress:
     """What this agent has learned about a trashed volume. A new agent learns it again from the disk."""
 
     device: int | None = None  # the disk's device, or None until the volume has been unmounted
-    usage: tuple[int, int] | None = None  # bytes and inodes
+    usage: Usage | None = None
     recount_at: float = math.inf
     is_empty: bool = False  # the data is deleted
     is_erased: bool = False  # the description and the note are deleted too
@@ -125,13 +126,16 @@ class Trash:
             return True
         if self._clock.monotonic() - self._worked_at >= STALLED_S:
             return False
-        total = 0
-        for progress in [self._progress[trashed.uid] for trashed in self._unused() if not trashed.is_shared]:
+        entries = []
+        for trashed in self._unused():
+            if trashed.is_shared:
+                continue
+            progress = self._progress[trashed.uid]
             if progress.device in (device, None) and not (progress.is_empty or progress.is_kept or progress.retry_at):
                 if progress.usage is None:
                     return True
-                total += progress.usage[inodes]
-        return total >= max(1, missing)
+                entries.append(_entry(trashed, progress.usage, inodes))
+        return trashshares.freed(entries) >= max(1, missing)
 
     def _is_freeing(self, device: int) -> bool:
         return device in self._freed_at and self._clock.monotonic() - self._freed_at[device] < FREEING_S
@@ -284,26 +288,30 @@ class Trash:
         if self._room.is_writing(device):
             return []
         chosen = self._for_reservations(disk, device, candidates, volumes)
-        return chosen or self._for_shortage(disk, self._room.levels(directory), candidates)
+        return chosen or self._for_shortage(disk, self._room.levels(directory), candidates, volumes)
 
     def _for_reservations(
         self,
         disk: os.statvfs_result,
         device: int,
         candidates: Sequence[TrashedVolume],
-        volumes: Iterable[PersistentVolume],
+        volumes: Sequence[PersistentVolume],
     ) -> list[trashshares.Entry]:
         """The volumes to erase for the first reserved volume that the trash can make room for."""
         for volume in volumes:
             if (missing := _waiting_reservation(device, volume) - disk.f_bavail * disk.f_frsize) > 0:
-                entries = self._entries(candidates, inodes=False)
+                entries = self._entries(candidates, volumes, inodes=False)
                 kept = trashshares.guaranteed(entries, disk.f_blocks * disk.f_frsize)
                 if chosen := trashshares.for_reservation(entries, kept, provisioned.namespace_of(volume), missing):
                     return chosen
         return []
 
     def _for_shortage(
-        self, disk: os.statvfs_result, levels: Levels, candidates: Sequence[TrashedVolume]
+        self,
+        disk: os.statvfs_result,
+        levels: Levels,
+        candidates: Sequence[TrashedVolume],
+        volumes: Sequence[PersistentVolume],
     ) -> list[trashshares.Entry]:
         """The volumes to erase because the disk is low on bytes or, failing that, on inodes."""
         for inodes, capacity, free in (
@@ -313,20 +321,20 @@ class Trash:
             threshold, margin = levels.threshold[inodes], levels.margin[inodes]
             if free >= 2 * max(threshold, margin):  # count the files before the space is needed, as that is slow
                 continue
-            entries = self._entries(candidates, inodes)
+            entries = self._entries(candidates, volumes, inodes)
             kept = trashshares.guaranteed(entries, capacity)
             reserve = max(margin * RESERVE_SHARE, 0 if inodes else diskimage.MINIMUM_ROOM)
             if chosen := trashshares.for_shortage(entries, kept, free, threshold, margin, reserve):
                 return chosen
         return []
 
-    def _entries(self, candidates: Sequence[TrashedVolume], inodes: bool) -> list[trashshares.Entry]:
-        return [
-            trashshares.Entry(trashed.uid, trashed.spec.namespace, usage[inodes])
-            for trashed, usage in zip(candidates, self._usages(candidates), strict=True)
-        ]
+    def _entries(
+        self, candidates: Sequence[TrashedVolume], volumes: Sequence[PersistentVolume], inodes: bool
+    ) -> list[trashshares.Entry]:
+        usages = self._usages(candidates, volumes)
+        return [_entry(trashed, usage, inodes) for trashed, usage in zip(candidates, usages, strict=True)]
 
-    def _usages(self, candidates: Sequence[TrashedVolume]) -> list[tuple[int, int]]:
+    def _usages(self, candidates: Sequence[TrashedVolume], volumes: Sequence[PersistentVolume]) -> list[Usage]:
         """Count each volume once. Where volumes can share blocks, count them together, and repeatedly."""
         progresses = [self._progress.get(trashed.uid) or _Progress() for trashed in candidates]
         began = self._clock.monotonic()
@@ -334,7 +342,9 @@ class Trash:
         if len(current) == len(candidates):
             return current
         if extents.can_share(Path(candidates[0].path).parent):
-            usages = trashfiles.usages(candidates)
+            others = [trashfiles.volume_of(trashed) for trashed in list(self._trash.values())]
+            neighbours = trashfiles.paths_on(trashfiles.device_of(candidates[0]), [*volumes, *others])
+            usages = trashfiles.usages(candidates, neighbours)
             now = self._clock.monotonic()
             for progress, usage in zip(progresses, usages, strict=True):
                 progress.usage = usage
@@ -342,7 +352,7 @@ class Trash:
             return usages
         usages = []
         for trashed, progress in zip(candidates, progresses, strict=True):
-            progress.usage = progress.usage or trashfiles.usage(trashed)
+            progress.usage = progress.usage or Usage(*trashfiles.usage(trashed))
             usages.append(progress.usage)
         return usages
 
@@ -359,10 +369,10 @@ class Trash:
         usages = {trashed.uid: self._progress[trashed.uid].usage for trashed in victims}
         for trashed in self._unused():
             if trashed.uid in requested and (trashed.state == ERASING or trashed is requested[trashed.uid]):
-                size, inodes = usages[trashed.uid] or (0, 0)
+                usage = usages[trashed.uid] or Usage(0, 0)
                 await self._advance(trashed, needs_space=True)
                 if self._progress[trashed.uid].is_empty and not self._progress[trashed.uid].is_kept:
-                    freed = f"{size / 2**20:.1f} MiB and {inodes + 1} inodes"
+                    freed = f"{apportioned(usage.size, usage.joint) / 2**20:.1f} MiB and {usage.inodes + 1} inodes"
                     self._warn(trashed, "TrashErasedEarly", f"was erased from the trash to free disk space: {freed}")
         await self._sleep(SETTLE_S)
 
@@ -385,6 +395,12 @@ class Trash:
         namespace = self._namespaces.get(claim.get("namespace", ""))
         if namespace is not None and namespace.uid == trashed.spec.namespace_uid and {"kind", "uid"} <= claim.keys():
             self._events.about(claim, reason, message, warning=True)  # the claim's users cannot read the node's events
+
+
+def _entry(trashed: TrashedVolume, usage: Usage, inodes: bool) -> trashshares.Entry:
+    if inodes:
+        return trashshares.Entry(trashed.uid, trashed.spec.namespace, usage.inodes)
+    return trashshares.Entry(trashed.uid, trashed.spec.namespace, usage.size, usage.joint)
 
 
 def _waiting_reservation(device: int, volume: PersistentVolume) -> int:

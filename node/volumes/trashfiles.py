@@ -6,13 +6,15 @@ is left alone.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, extents, provisioned, shared, staging
+from node.volumes import diskimage, disks, extents, provisioned, shared, staging, trashclones
 from node.volumes.usage import file_size, tree_size
+from steersman_common.volumes import local
 from steersman_common.volumes.trash import TrashedVolume
 
 
@@ -52,16 +54,41 @@ def device_of(trashed: TrashedVolume) -> int:
 
 
 def usage(trashed: TrashedVolume) -> tuple[int, int]:
-    """The bytes and inodes that erasing a volume would free, not counting its own inode."""
-    return usages([trashed])[0]
+    """The bytes and inodes that erasing a volume would free, not counting its own inode.
+
+    Where files can share blocks, this is an estimate that does not look at other volumes. Decisions use `usages`.
+    """
+    found: list[extents.Extent] = []
+    size, inodes = _own_usage(Path(trashed.path), found)
+    repeated = extents.bytes_by_holders({trashed.path: found})[frozenset((trashed.path,))]
+    return size + repeated, inodes
 
 
-def usages(volumes: Sequence[TrashedVolume]) -> list[tuple[int, int]]:
-    """The `usage` of several volumes of one disk. Blocks that they share with each other count for an earlier one."""
-    shared_extents: list[list[extents.Extent]] = [[] for _ in volumes]
-    own = [_own_usage(Path(trashed.path), found) for trashed, found in zip(volumes, shared_extents, strict=True)]
-    repeated = extents.repeated_bytes(shared_extents)
-    return [(size + more, inodes) for (size, inodes), more in zip(own, repeated, strict=True)]
+def usages(volumes: Sequence[TrashedVolume], neighbours: Iterable[Path]) -> list[trashclones.Usage]:
+    """Measure the trashed volumes of a disk whose files can share blocks.
+
+    If a block occurs twice in the trash, the volumes' directories and `neighbours` are searched for its other holders.
+    """
+    paths = {trashed.uid: Path(trashed.path) for trashed in volumes}
+    found: dict[str, list[extents.Extent]] = {uid: [] for uid in paths}
+    own = {uid: trashclones.Usage(*_own_usage(path, found[uid])) for uid, path in paths.items()}
+    by_holders = extents.bytes_by_holders(found)
+    if any(extents.OTHERS not in holders for holders in by_holders):
+        roots = {*neighbours, *(path.parent for path in paths.values())}
+        measured = [*paths.values(), *map(staging.image_at, paths.values())]
+        found[extents.OTHERS] = extents.shared_below(roots, device_of(volumes[0]), measured)
+        by_holders = extents.bytes_by_holders(found)
+    return list(trashclones.freeable(own, by_holders).values())
+
+
+def paths_on(device: int, volumes: Iterable[PersistentVolume]) -> Iterator[Path]:
+    """Yield the directories and images of the provisioned local volumes on a disk."""
+    for volume in volumes:
+        if local.is_local(volume) and "local" in volume.spec:
+            path = provisioned.path_of(volume)
+            with suppress(OSError):
+                if path.parent.stat().st_dev == device:
+                    yield from (path, staging.image_at(path))
 
 
 def _own_usage(path: Path, shared_extents: list[extents.Extent]) -> tuple[int, int]:

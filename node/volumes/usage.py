@@ -17,7 +17,7 @@ def file_size(path: str | Path, status: os.stat_result, shared: list[extents.Ext
     size = status.st_blocks * 512  # st_blocks is always in units of 512 bytes
     if shared is None or not size or not stat.S_ISREG(status.st_mode):
         return size
-    found = extents.shared_extents(path)
+    found = extents.shared_extents(path, status.st_dev)
     shared.extend(found)
     return max(0, size - sum(extent.length for extent in found))
 

@@ -6,9 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from node.host import mounts
 from node.host.commands import run
 from node.volumes import devicegrowth, diskimage, trashfiles
 from node.volumes.local import LocalPlugin
+from steersman_common.volumes.trash import TrashedVolume
 from tests.integration.volumes.conftest import MIB, Disk, free
 from tests.integration.volumes.trashhost import Host
 from tests.support.patience import until
@@ -127,3 +129,51 @@ async def test_blocks_that_only_the_trash_shares_are_freed(disk: Disk, copy: str
     host.trashed |= trashed
     async with host.running():
         await until(lambda: free(host.parent) > 30 * MIB)
+
+
+def clone(original: Path, copy: Path) -> None:
+    run("cp", "--archive", "--reflink=always", str(original), str(copy))
+
+
+async def names_after_filling(host: Host, *trashed: TrashedVolume, free_mib: int = 10) -> list[str]:
+    """Fill the disk, and return the volumes that remain once the newest one has been erased."""
+    run("sync", "--file-system", str(host.parent))
+    run("fallocate", "--length", str(free(host.parent) - free_mib * MIB), str(host.parent / "other"))
+    host.trashed |= {volume.name: volume for volume in trashed}
+    async with host.running():
+        await until(lambda: trashed[-1].name not in host.trashed)
+    return host.names()
+
+
+@pytest.mark.parametrize("kind", ["xfs", "btrfs"])
+@pytest.mark.parametrize("copy", ["pvc-1/copy", "pvc-2/rows"], ids=["in the volume", "in other trash"])
+async def test_trash_that_shares_its_blocks_with_a_live_volume_too_is_kept(disk: Disk, kind: str, copy: str) -> None:
+    host = host_on(disk, kind)
+    first = host.deleted("pvc-1", mebibytes=30)
+    second = host.deleted("pvc-2", mebibytes=0)
+    clone(host.parent / "pvc-1", host.parent / "live")
+    clone(host.parent / "pvc-1/rows", host.parent / copy)
+    assert "pvc-1" in await names_after_filling(host, first, second, host.deleted("pvc-3", mebibytes=30))
+
+
+async def test_a_live_clone_in_the_directory_of_another_class_is_found(disk: Disk) -> None:
+    host = host_on(disk, "xfs")
+    trashed = host.deleted("pvc-1", mebibytes=30)
+    clone(host.parent / "pvc-1/rows", host.parent / "pvc-1/copy")
+    other_class = disk.folder / "other class"
+    other_class.mkdir()
+    (host.parent / "hidden").mkdir()
+    run("mount", "--bind", str(host.parent / "hidden"), str(other_class))
+    clone(host.parent / "pvc-1", other_class / "live")
+    mounts.mount_tmpfs(host.parent / "hidden")
+    host.volumes["live"] = host.volume("live", "directory")
+    host.volumes["live"].spec["local"]["path"] = str(other_class / "live")
+    assert await names_after_filling(host, trashed, host.deleted("pvc-2", mebibytes=30)) == ["pvc-1"]
+
+
+async def test_a_clone_that_frees_next_to_nothing_survives_a_full_disk(disk: Disk) -> None:
+    host = host_on(disk, "xfs")
+    trashed = host.deleted("pvc-1", mebibytes=30)
+    clone(host.parent / "pvc-1", host.parent / "live")
+    (host.parent / "pvc-1/changes").write_bytes(b"x" * 100_000)
+    assert await names_after_filling(host, trashed, host.deleted("pvc-2", mebibytes=1), free_mib=2) == ["pvc-1"]
