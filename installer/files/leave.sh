@@ -49,6 +49,10 @@ if [ -e $units/$shared ]; then
 fi
 # Pods' volumes and namespaces are mounts.
 if [ -d "$data/node" ]; then
+  # An agent that was stopped during a container's start leaves peers of the host's mounts, which must stay mounted.
+  for pin in "$data"/node/startpins/*/*; do
+    ! mountpoint --quiet "$pin" || mount --make-rslave "$pin"
+  done
   for directory in "$data/node" "$data/volumes" /var/lib/kubelet; do
     mounts=$(mounts_below "$directory")
     [ -n "$mounts" ] || continue

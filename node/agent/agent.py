@@ -205,6 +205,8 @@ class Agent:
         for uid, record in records.items():
             if record.local.ip:
                 parts.data_plane.addresses.adopt(uid, record.local.ip, record.local.second_ip)
+        for uid in parts.volumes.start_pins.pods():  # the previous agent may have exited during a start
+            parts.volumes.start_pins.release(uid)
         parts.fencer.restore_lease()
         parts.workers.adopt(records)
         parts.device_allocator.restore()

@@ -21,6 +21,7 @@ MS_RDONLY, MS_NOSUID, MS_NODEV, MS_NOEXEC, MS_REMOUNT, MS_BIND, MS_REC, MS_PRIVA
     1 << 18,
     1 << 20,
 )
+MS_UNBINDABLE = 1 << 17
 MS_SLAVE = 1 << 19
 MNT_DETACH = 2
 MOUNT_ATTR_IDMAP = 0x00100000
@@ -93,12 +94,13 @@ def mount_idmapped(source: str | Path, target: str | Path, user_namespace: str |
         os.close(tree)
 
 
-def unmount(target: str | Path) -> None:
-    """Unmount lazily, so that files still open in a terminating container do not block it.
+def unmount(target: str | Path, *, lazily: bool = True) -> None:
+    """Unmount, by default lazily, so that files still open in a terminating container do not block it.
 
     A target that is not mounted is ignored. Raises OSError.
     """
-    if _libc.umount2(os.fsencode(target), MNT_DETACH) != 0 and ctypes.get_errno() not in (errno.EINVAL, errno.ENOENT):
+    flags = MNT_DETACH if lazily else 0
+    if _libc.umount2(os.fsencode(target), flags) != 0 and ctypes.get_errno() not in (errno.EINVAL, errno.ENOENT):
         raise _errno_error(f"unmount {target}")
 
 

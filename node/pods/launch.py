@@ -14,6 +14,7 @@ from steersman_common.kubelet.resolution import options_for
 from steersman_common.kubelet.state import Terminated
 from steersman_common.newdefaults import KUBELET_RULES
 from steersman_common.pods.containeroptions import NamespaceKind
+from steersman_common.process.cancellation import is_cancelled
 
 
 async def wait_for_turn(pod: PodContext, name: str) -> None:
@@ -39,6 +40,24 @@ async def start_instance(
 
     Raises Stopping, RuntimeFailure, ConfigError or VolumeError.
     """
+    host = worker.pod.host
+    try:
+        return await _start_instance(worker, spec, image, file_values, joined, is_restart=is_restart)
+    finally:
+        has_sub_path = any(mount.sub_path or mount.sub_path_expr for mount in spec.volume_mounts)
+        if has_sub_path and not is_cancelled():  # the runtime continues a cancelled start
+            await host.in_thread(host.volumes.start_pins.release, worker.pod.pod.uid, spec.name)
+
+
+async def _start_instance(
+    worker: ContainerContext,
+    spec: Container,
+    image: rt.Image,
+    file_values: FileValues,
+    joined: dict[NamespaceKind, Owner],
+    *,
+    is_restart: bool,
+) -> rt.Container:
     pod, local = worker.pod, worker.local
     host, pod_level = pod.host, pod.pod.spec.resources
     local.healthcheck = healthcheck.resolve(options_for(pod.pod, spec), spec, image.healthcheck)

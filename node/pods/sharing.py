@@ -133,7 +133,8 @@ def _owners_volume(context: PodContext, owner: Owner, path: str) -> rt.Mount | N
     if all(mount.mount_path != path for mount in container.volume_mounts):
         return None
     mount = next(mount for mount in resolve_mounts(owner.pod, container, {}) if mount.destination == path)
-    own = replace(mount, id=f"{mount.id}-{context.pod.uid}")  # preparing a subPath again would replace the owner's
+    # Preparing a subPath again under the same ID would replace the owner's. Only the source is used.
+    own = replace(mount, id=f"{mount.id}-{context.pod.uid}", propagation="None")
     return context.host.volumes.mounts(owner.pod, [own])[0]
 
 

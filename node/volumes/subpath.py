@@ -36,7 +36,7 @@ def bind_host_path(top: Path, parts: Iterable[str], place: Path) -> Path:
     """Like `bind_mount`, but with the host's mounts below the subPath. Raises OSError."""
     unmount_host_path(place)
     bind_mount(top, parts, place, kernel.MS_REC)
-    _isolate(place)
+    isolate(place)
     return place
 
 
@@ -45,11 +45,11 @@ def unmount_host_path(place: Path) -> None:
     # What the host has mounted on the subPath since is stacked on top.
     for _layer in range(kernel.mounts_below(place.parent).count(place.parent.resolve() / place.name)):
         if kernel.has_shared_mounts(place):  # an agent was killed just after it mounted
-            _isolate(place)
+            isolate(place)
         kernel.unmount(place)
 
 
-def _isolate(place: Path) -> None:
+def isolate(place: Path) -> None:
     """Make the mounts at `place` follow the host's in one direction only. Fails or hangs if an NFS mount is stale.
 
     Otherwise, unmounting `place` would also unmount the host's own mounts below the subPath.

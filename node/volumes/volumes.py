@@ -27,6 +27,7 @@ from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits
 from node.volumes.plugin import NodeIsFullError, NotReadyYetError, VolumePlugin, VolumeUsage
 from node.volumes.provisioned import KeepFree, keep_all
 from node.volumes.served import MountedVolume, ServedVolumes
+from node.volumes.startpins import StartPins
 from node.volumes.subpath import bind_host_path, bind_mount, opened, unmount_host_path
 from steersman.types.core import Container, Pod, Volume
 from steersman_common.kubelet.claims import mode_mismatch
@@ -40,6 +41,7 @@ IN_MEMORY = "_memory"  # in PARTS: a tmpfs for the subPaths of volumes that must
 # Beside the pods' directories:
 CLAIM_PARTS = "claimparts"  # subPath mounts of claims and hostPaths
 OF_HOST = "_host-"  # in CLAIM_PARTS: the prefix of a hostPath's subPath
+START_PINS = "startpins"  # subPath mounts of hostPaths that last only for a start (`startpins`)
 PROVISIONED_RECORDS = "claimvolumes"  # notes of provisioned volumes (`provisioned`)
 POD_MOUNTS = "podmounts"  # plug-ins' per-pod mounts
 
@@ -59,6 +61,7 @@ class Volumes:
         self._kubelet_paths = kubeletpaths.KubeletPaths(kubelet_dir)
         self._root = pods_root
         self._parts = pods_root.parent / CLAIM_PARTS
+        self.start_pins = StartPins(pods_root.parent / START_PINS)
         self.notes = pods_root.parent / PROVISIONED_RECORDS
         self._served = ServedVolumes(
             (*claims.sources(self.notes, pods_root.parent / POD_MOUNTS, keep_free), *plugins), self._kubelet_paths
@@ -258,8 +261,8 @@ class Volumes:
                 return bind_mount(top, path.relative_to(top).parts, self._parts / pod.uid / name)
             if volume.empty_dir is not None:
                 return bind_mount(top, path.relative_to(top).parts, self._root / pod.uid / PARTS / name)
-            if volume.host_path is not None and path != top and self._can_pin(path, mount):
-                return bind_host_path(top, path.relative_to(top).parts, self._parts / pod.uid / f"{OF_HOST}{name}")
+            if volume.host_path is not None and path != top:
+                return self._pin_host_path(pod, mount, top, path)
             if _has_payload(volume) and path != top and not relative.startswith(".."):
                 return self._copy_sub_path(pod, top, relative, name)
             if not path.exists():
@@ -270,13 +273,11 @@ class Volumes:
             ) from error
         return path
 
-    def _can_pin(self, path: Path, mount: ResolvedMount) -> bool:
-        """Whether the subPath of a hostPath gets a bind mount.
-
-        That mount cannot pass a privileged container's mounts to the host. And the mount of a directory above the
-        agent's own would copy all earlier ones. Whoever can replace such a directory controls the node anyway.
-        """
-        return mount.propagation != "Bidirectional" and not self._parts.resolve().is_relative_to(path)
+    def _pin_host_path(self, pod: Pod, mount: ResolvedMount, top: Path, path: Path) -> Path:
+        parts = path.relative_to(top).parts
+        if self.start_pins.is_needed(path, mount):
+            return self.start_pins.add(pod.uid, mount, top, parts)
+        return bind_host_path(top, parts, self._parts / pod.uid / f"{OF_HOST}{mount.id}")
 
     def _copy_sub_path(self, pod: Pod, top: Path, relative: str, name: str) -> Path:
         """Give a container its own copy of a part of a volume, because an update deletes the volume's files."""
@@ -292,12 +293,13 @@ class Volumes:
         return directory / name
 
     def pods(self) -> set[str]:
-        """Return the UIDs of the pods that plug-ins have records of."""
-        return self._served.pods()
+        """Return the UIDs of the pods that plug-ins have records of, or that may have pins."""
+        return self._served.pods() | self.start_pins.pods()
 
     def tear_down(self, uid: str) -> None:
         """Unmount a pod's volumes and delete the ephemeral ones. Raises ConfigError or OSError if a mount remains."""
         self._pod_locks.pop(uid, None)
+        self.start_pins.tear_down(uid)
         for place in (self._parts / uid).glob(f"{OF_HOST}*"):
             unmount_host_path(place)
         kernel.remove_mount_points(self._parts / uid)

@@ -52,6 +52,11 @@ def resolve_mounts(
     return tuple(sorted(mounts, key=lambda mount: depth(mount.destination)))
 
 
+def container_of(mount_id: str) -> str:
+    """Return the name of the container that a `ResolvedMount.id` belongs to."""
+    return mount_id.rpartition("-")[0]
+
+
 def mounted(pod: Pod) -> frozenset[str]:
     """Return the names of the volumes that a pod's containers mount or use as devices."""
     containers = (*pod.spec.init_containers, *pod.spec.containers, *pod.spec.ephemeral_containers)
