@@ -27,6 +27,7 @@ class FrameHeader(ctypes.Structure):
 # Arrays of these are packed with `struct`, which is several times faster than filling ctypes structures.
 NAME_VALUE: Final = struct.Struct("PPNNB0P")  # nghttp2_nv: name, value, their lengths, flags
 SETTING: Final = struct.Struct("iI")  # nghttp2_settings_entry
+PRIORITY: Final = struct.Struct("Ii")  # nghttp2_extpri: urgency, whether it is incremental
 DATA_PROVIDER: Final = struct.Struct("PP")  # nghttp2_data_provider: source, read callback
 
 ON_BEGIN_HEADERS: Final = CFUNCTYPE(c_int, pointer, pointer, user_data)
@@ -73,6 +74,7 @@ _NEWER_FUNCTIONS: Final[dict[str, tuple[Any, tuple[Any, ...]]]] = {
     "option_set_max_continuations": (None, (pointer, c_size_t)),
     "option_set_no_rfc9113_leading_and_trailing_ws_validation": (None, (pointer, c_int)),
     "option_set_stream_reset_rate_limit": (None, (pointer, c_uint64, c_uint64)),
+    "session_change_extpri_stream_priority": (c_int, (pointer, c_int32, c_char_p, c_int)),
 }
 
 

@@ -24,6 +24,7 @@ PING: Final = 6
 END_STREAM: Final = 1  # a flag of DATA and HEADERS
 MAX_CONCURRENT_STREAMS: Final = 3  # settings
 MAX_HEADER_LIST_SIZE: Final = 6
+NO_RFC7540_PRIORITIES: Final = 9
 FIELD_OVERHEAD: Final = 32  # bytes that each header counts beside its name and value (RFC 9113, section 6.5.2)
 MAX_FIELDS: Final = HEADERS_LIMIT + 4  # with the method, scheme, authority and path
 ABORT_HEADER_BYTES: Final = 2 * ALL_HEADERS_BYTES  # ends the connection, because one byte can repeat a long header
@@ -33,6 +34,9 @@ _DEFERRED: Final = -508  # results of callbacks
 _CALLBACK_FAILURE: Final = -902
 _EOF: Final = 1
 _UNLIMITED: Final = 1 << 30
+# Responses with this priority (RFC 9218) take turns. By default, version 1.65 and later send one after the other, so
+# that a download would delay the watches on its connection.
+_INCREMENTAL: Final = library.PRIORITY.pack(3, True)
 
 Field = tuple[bytes, bytes]  # a header's name and value
 
@@ -115,7 +119,10 @@ class Session:
         # The windows keep their default sizes, because the connection may still be handed over to gRPC.
         settings = library.SETTING.pack(MAX_CONCURRENT_STREAMS, MAX_STREAMS)
         settings += library.SETTING.pack(MAX_HEADER_LIST_SIZE, ALL_HEADERS_BYTES)
-        self._library.nghttp2_submit_settings(self._session, 0, settings, 2)
+        self._set_priority = getattr(self._library, "nghttp2_session_change_extpri_stream_priority", None)
+        if self._set_priority is not None:  # it has no effect without this setting
+            settings += library.SETTING.pack(NO_RFC7540_PRIORITIES, 1)
+        self._library.nghttp2_submit_settings(self._session, 0, settings, len(settings) // library.SETTING.size)
 
     def close(self) -> None:
         """Free the library's memory."""
@@ -165,6 +172,8 @@ class Session:
             array.append(library.NAME_VALUE.pack(address, value_address, len(name), len(value), 0))
             address = value_address + len(value)
         provider = _DATA_PROVIDER if has_body else None
+        if self._set_priority is not None:
+            self._set_priority(self._session, stream_id, _INCREMENTAL, True)  # overrides the client's priority
         self._library.nghttp2_submit_response(self._session, stream_id, b"".join(array), len(array), provider)
 
     def resume(self, stream_id: int) -> None:

@@ -356,7 +356,6 @@ async def test_a_complete_response_that_is_read_slowly_is_not_reset():
 
 
 async def test_a_complete_response_that_waits_for_a_slow_download_is_not_reset():
-    """Since version 1.65, libnghttp2 sends one response after the other. Earlier versions let them take turns."""
     async with served() as (server, client):
         await client.ask("GET", "/plain")
         (accepted,) = server.connections
@@ -375,6 +374,23 @@ async def test_a_complete_response_that_waits_for_a_slow_download_is_not_reset()
         accepted.resume_writing()
         await client.until(lambda: download.is_over and waiting.is_over)
         assert (download.reset, waiting.reset) == (None, None)
+
+
+@pytest.mark.parametrize("priority", [[], [("priority", "u=0")]])
+async def test_a_download_does_not_delay_a_watch(priority):
+    """By default, libnghttp2 1.65 and later send one response after the other."""
+    async with served() as (server, client):
+        await client.ask("GET", "/plain")
+        (accepted,) = server.connections
+        client.h2.update_settings({SettingCodes.INITIAL_WINDOW_SIZE: WIDE_WINDOW})
+        accepted.pause_writing()
+        download = client.start("GET", "/large", AUTHENTICATED + priority)
+        watch = client.start("GET", "/stream", AUTHENTICATED)
+        client.flush()
+        await until(lambda: server.started == 4)  # a streamed request is handled twice
+        accepted.resume_writing()
+        await client.until(lambda: watch.body)
+        assert len(download.body) < 4 << 20
 
 
 async def test_an_unread_response_does_not_keep_a_blocked_connection_open():
