@@ -26,6 +26,7 @@ from control.api.authentication import peer_certificate
 from control.api.rest.outbox import Outbox
 from control.api.rest.request import LongRunningError, Request
 from control.api.rest.responses import Response
+from control.api.rest.streams.tcp import ReadProgress
 
 log = logging.getLogger("control.api")
 
@@ -102,7 +103,8 @@ class Connection(asyncio.Protocol):
         http2: creates the protocol for a client that starts HTTP/2.
         connections: the set of open connections. This connection adds and removes itself.
         outbox: sends the short responses.
-        idle_s: seconds without a request, or with an unread response, after which the connection is closed.
+        idle_s: seconds without a request after which the connection is closed. A client that stops reading a response
+            is disconnected after at most twice that time.
     """
 
     def __init__(
@@ -124,6 +126,7 @@ class Connection(asyncio.Protocol):
         self._outbox = outbox
         self._idle_s = idle_s
         self._active_at = loop.time()
+        self._progress = ReadProgress()
         self._timer: asyncio.TimerHandle | None = None
         self._received = b""  # the raw bytes of the current request
         self._slow_timer: asyncio.TimerHandle | None = None  # set while a request is incomplete
@@ -293,6 +296,8 @@ class Connection(asyncio.Protocol):
 
     def _close_if_idle(self) -> None:
         """Close the connection if the client has neither sent a request nor read its response for too long."""
+        if self._progress.is_catching_up(self.transport):
+            self._active_at = self._loop.time()
         is_unread = self._drained is not None
         idle = 0.0 if self.under_way and not is_unread else self._loop.time() - self._active_at
         if idle < self._idle_s:

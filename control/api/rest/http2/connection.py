@@ -24,7 +24,7 @@ from control.api.rest.http2 import adapter, handover, limits
 from control.api.rest.http2.session import Closed, Data, Ended, ErrorCode, Headers, ProtocolError, Session
 from control.api.rest.http2.starter import Starter
 from control.api.rest.http2.stream import Stream
-from control.api.rest.streams.tcp import keepalive
+from control.api.rest.streams.tcp import ReadProgress, keepalive
 from control.watchdog.timeslice import SLICE_S
 from steersman._validity import validity_of
 from steersman.clock import SystemClock
@@ -70,6 +70,7 @@ class Http2Connection(asyncio.Protocol):
         self._authenticated = False  # whether any request has been authenticated
         self._uncounted_bytes = 0
         self._sent_at_last_check = 0  # bytes of response bodies
+        self._progress = ReadProgress()
         self._opening: handover.Opening | None = handover.Opening()  # until the first request
         self._unread = b""  # what did not fit into a time slice
         self._flush_is_due = False
@@ -275,10 +276,14 @@ class Http2Connection(asyncio.Protocol):
     def reset_unread_responses(self, now: float) -> None:
         """Free the complete responses that the client does not read. No handler is left to limit their time.
 
-        Since version 1.65, libnghttp2 sends one response after the other. A response that only waits for its turn stays.
+        A response that only waits for its turn on a slow connection stays.
         """
         is_reading = self.session.sent_body_bytes > self._sent_at_last_check
         self._sent_at_last_check = self.session.sent_body_bytes
+        if self._progress.is_catching_up(self.transport):
+            is_reading = True
+            if self._authenticated:  # the end of a closed stream's response may still be in the buffers
+                self._active_at = self._loop.time()
         for stream in list(self._streams.values()):
             if is_reading and self.session.has_window(stream.id):
                 stream.mark_read()

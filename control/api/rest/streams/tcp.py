@@ -21,6 +21,7 @@ MAX_RETRANSMISSIONS: Final = 8  # the kernel doubles the delay each time, so thi
 RESET: Final = 7  # the TCP_CLOSE state, which an event loop does not notice unless it reads or writes
 HUNG_UP: Final = (RESET, 8)  # and TCP_CLOSE_WAIT
 TCP_STATE_POLL_S: Final = 5.0  # the interval between checks of a connection's TCP state
+BYTES_ACKED: Final = slice(120, 128)  # the position of tcpi_bytes_acked in struct tcp_info
 KEEPALIVE: Final = {
     "TCP_KEEPIDLE": 30,  # seconds
     "TCP_KEEPALIVE": 30,  # the same option on macOS
@@ -68,6 +69,27 @@ def has_unsent_output(sock: socket.socket) -> bool:
         return _tcp_info(sock).state != RESET and any(fcntl.ioctl(sock.fileno(), termios.TIOCOUTQ, bytes(4)))
     except (OSError, ValueError):  # macOS, or a closed socket
         return False
+
+
+class ReadProgress:
+    """Tells a slow client from one that has stopped reading.
+
+    The event loop cannot: the kernel buffers megabytes, and accepts another write only when a third of them is sent.
+    """
+
+    __slots__ = ("_acknowledged",)
+
+    def __init__(self) -> None:
+        self._acknowledged = b""
+
+    def is_catching_up(self, transport: asyncio.BaseTransport | None) -> bool:
+        """Return whether output waits for the client, and the client has received some since the last call."""
+        sock = socket_of(transport)
+        if sock is None or not hasattr(socket, "TCP_INFO") or not has_unsent_output(sock):
+            return False
+        previous = self._acknowledged
+        self._acknowledged = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, BYTES_ACKED.stop)[BYTES_ACKED]
+        return self._acknowledged != previous
 
 
 @asynccontextmanager
