@@ -88,7 +88,7 @@ def select(files: Mapping[Path, Document], name: str) -> Context:
     cluster = _entry(files, "cluster", context.get("cluster", ""))
     user = _entry(files, "user", context.get("user", ""))
     if cluster.get("proxy-url"):
-        raise LoginError("proxy-url is not supported: set the variable HTTPS_PROXY instead")
+        raise LoginError("proxy-url is not supported: set the variable https_proxy instead")
     server = str(cluster.get("server") or "").rstrip("/")
     address = _address(server)
     trust, ca, presented_name = _anchor(cluster, server)
@@ -160,9 +160,7 @@ def _anchor(cluster: Document, server: str) -> _Anchor:
     try:
         presented = _trust.presented(url.hostname or "", url.port or 443, cluster.get("tls-server-name") or "")
     except (OSError, ValueError) as error:
-        raise LoginError(
-            f"cannot reach {server}: {error}. With insecure-skip-tls-verify, the connection cannot use a proxy"
-        ) from None
+        raise LoginError(f"cannot reach {server}: {error}") from None
     return _Anchor(Trust.NOTHING, _in_memory(presented.certificates), presented.name)
 
 

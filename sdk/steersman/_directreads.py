@@ -15,9 +15,10 @@ import grpc
 from google.protobuf.message import Message
 
 from steersman._client.thread import LoopThread
+from steersman._proxies import LOOPBACK_PREFIXES
 from steersman.client import AsyncClient
 from steersman.errors import DETAILS_KEY, ApiError
-from steersman.transport import _LOOPBACK_PREFIXES, _NO_PROXY, FIXED_WINDOW, GrpcTransport, _connection_error
+from steersman.transport import _NO_PROXY, FIXED_WINDOW, GrpcTransport, _connection_error
 from steersman.v1.objects_pb2_grpc import ObjectsStub
 
 R = TypeVar("R")
@@ -73,7 +74,7 @@ class _DirectReads:
             options = (
                 *transport._options,
                 *FIXED_WINDOW,
-                *(_NO_PROXY if member.startswith(_LOOPBACK_PREFIXES) else ()),
+                *(_NO_PROXY if member.startswith(LOOPBACK_PREFIXES) else ()),
             )
             channel = grpc.secure_channel(member, transport._credentials, options)
             transport._stubs[member, self._key] = ObjectsStub(channel)  # it connects at the next read

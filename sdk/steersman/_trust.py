@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import os
 import re
 import socket
@@ -10,8 +11,9 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, NamedTuple
+from urllib.parse import SplitResult, unquote, urlsplit
 
-from steersman import _der
+from steersman import _der, _proxies
 from steersman._cabundles import SYSTEM_BUNDLES
 
 HANDSHAKE_TIMEOUT_S: Final = 10.0
@@ -82,13 +84,49 @@ def presented(host: str, port: int, server_name: str) -> Presented:
     """
     wanted = server_name or host
     with (
-        socket.create_connection((host, port), HANDSHAKE_TIMEOUT_S) as connection,
+        _connect(host, port) as connection,
         unverified_context().wrap_socket(connection, server_hostname=wanted) as tls,
     ):
         chain = unverified_chain(tls)
     names = _der.alternative_names(chain[0])
     name = wanted if wanted in names or not names else names[0].replace("*", "any")
     return Presented("".join(map(ssl.DER_cert_to_PEM_cert, chain)).encode(), name)
+
+
+def _connect(host: str, port: int) -> socket.socket:
+    """Connect to a server by the way that gRPC will take: directly, or through a proxy."""
+    address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    variable = "" if address.startswith(_proxies.LOOPBACK_PREFIXES) else _proxies.grpc_variable(host, os.environ)
+    proxy = urlsplit(os.environ[variable] if variable else "")
+    if proxy.scheme != "http":  # gRPC ignores other proxies
+        return socket.create_connection((host, port), HANDSHAKE_TIMEOUT_S)
+    try:
+        return _tunnel(proxy, address)
+    except OSError as error:
+        raise OSError(f"the proxy in {variable} failed: {error}") from None
+
+
+def _tunnel(proxy: SplitResult, address: str) -> socket.socket:
+    """Return a connection to `address` through an HTTP proxy. Raises OSError."""
+    from http.client import HTTPException, HTTPResponse  # noqa: PLC0415 - slow to load, and rarely needed
+
+    request = f"CONNECT {address} HTTP/1.1\r\nHost: {address}\r\n"
+    if credentials := unquote(proxy.netloc.rpartition("@")[0]):
+        request += f"Proxy-Authorization: Basic {base64.b64encode(credentials.encode()).decode()}\r\n"
+    try:
+        port = proxy.port or 443  # gRPC's default
+    except ValueError:  # its message could quote a part of the password
+        raise OSError("its URL has an invalid port") from None
+    with socket.create_connection((proxy.hostname or "", port), HANDSHAKE_TIMEOUT_S) as connection:
+        connection.sendall(f"{request}\r\n".encode())
+        with HTTPResponse(connection, method="CONNECT") as response:
+            try:
+                response.begin()
+            except HTTPException:
+                raise OSError("it sent no HTTP response") from None
+        if response.status // 100 != 2:
+            raise OSError(f"{response.status} {response.reason}")
+        return connection.dup()
 
 
 def unverified_chain(tls: ssl.SSLSocket) -> list[bytes]:

@@ -25,6 +25,7 @@ from google.protobuf.message import Message
 
 from steersman import _tlsfiles, _validity
 from steersman._contexts import Login
+from steersman._proxies import LOOPBACK_PREFIXES
 from steersman._tokens import LoginError
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
 from steersman.config import ClusterConfig, ConfigError
@@ -53,7 +54,6 @@ CHANNEL_OPTIONS = (
 
 # gRPC sends even loopback connections to the proxy in $https_proxy. kubectl does not.
 _NO_PROXY = (("grpc.enable_http_proxy", 0),)
-_LOOPBACK_PREFIXES = ("127.", "localhost:", "[::1]:")
 
 # Disable automatic window sizing. It sends a ping after nearly every isolated message, which adds two round trips to
 # each heartbeat.
@@ -230,7 +230,7 @@ class GrpcTransport:
         if stub is None:
             channel = self._channels.get(member)
             if channel is None:
-                options = (*self._options, *(_NO_PROXY if member.startswith(_LOOPBACK_PREFIXES) else ()))
+                options = (*self._options, *(_NO_PROXY if member.startswith(LOOPBACK_PREFIXES) else ()))
                 channel = grpc.aio.secure_channel(member, self._credentials, options=options)
                 self._channels[member] = channel
             module = import_module(f"steersman.v1.{_STUB_MODULES[service]}")
@@ -405,7 +405,11 @@ def _connection_error(problem: ApiError, member: str, timeout: float) -> ApiErro
         return ApiError("Timeout", f"{member} did not respond within {timeout:g} s")
     if problem.reason == "ServiceUnavailable":
         detail = problem.message.rpartition("last error: ")[2]
-        if "CERTIFICATE_VERIFY_FAILED" in detail:
+        if "certificate has expired" in detail:
+            advice = (
+                "check the clock, and renew the certificate. It must be current even with insecure-skip-tls-verify."
+            )
+        elif "CERTIFICATE_VERIFY_FAILED" in detail:
             advice = "check that the configured CA certificate belongs to this cluster, and that the clock is correct."
         elif "WRONG_VERSION_NUMBER" in detail:
             detail = "the server answered with plain HTTP or another protocol, not with TLS"
@@ -417,7 +421,7 @@ def _connection_error(problem: ApiError, member: str, timeout: float) -> ApiErro
             advice = "check that the cluster is running, and that its CA signed the client certificate."
         else:
             advice = "check that the cluster is running at this address."
-            if member.startswith(_LOOPBACK_PREFIXES):
+            if member.startswith(LOOPBACK_PREFIXES):
                 advice += " After a reboot or `steer lab stop`, resume a lab with `steer lab start`."
         return ApiError(
             "ServiceUnavailable",

@@ -2,32 +2,19 @@
 
 from __future__ import annotations
 
-import ipaddress
 from collections.abc import Mapping
 from typing import Final
 
+from steersman import _proxies
 from steersman_common.checks.findings import Finding, Status, ok
 from steersman_common.images.proxies import is_loopback
 
 CHECK: Final = "proxy"
-GRPC_VARIABLES: Final = ("grpc_proxy", "https_proxy", "http_proxy")  # the first that is set counts; lower case only
 
 
 def grpc_variable(host: str, environment: Mapping[str, str]) -> str:
     """The variable that sends gRPC connections to this host through a proxy, or ""."""
-    variable = next((name for name in GRPC_VARIABLES if name in environment), "")
-    if not environment.get(variable) or is_loopback(host):
-        return ""
-    exempt = environment.get("no_grpc_proxy", environment.get("no_proxy", ""))
-    entries = filter(None, (entry.strip().lower() for entry in exempt.split(",")))
-    return "" if any(host.lower().endswith(entry) or _in_range(host, entry) for entry in entries) else variable
-
-
-def _in_range(host: str, entry: str) -> bool:
-    try:
-        return "/" in entry and ipaddress.ip_address(host) in ipaddress.ip_network(entry, strict=False)
-    except ValueError:
-        return False
+    return "" if is_loopback(host) else _proxies.grpc_variable(host, environment)
 
 
 def judge_grpc(captured: Mapping[str, str], *, connected: bool) -> list[Finding]:
