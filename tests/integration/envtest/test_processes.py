@@ -73,6 +73,22 @@ def test_notice_reaches_the_output_of_go_which_hides_that_of_a_passing_test(asse
     assert "steer envtest: etcd cannot start" in result.stderr
 
 
+@pytest.mark.parametrize("mode", ["w", "a"])
+@pytest.mark.parametrize("hidden", ["", "2>/dev/null"], ids=["from a test", "from go test"])
+def test_notice_in_a_file_is_not_overwritten(assets, tmp_path, mode, hidden):
+    """As in `make test >log 2>&1`: the test, go and make all continue to write at the position that they share."""
+    (tmp_path / "go").symlink_to("/bin/sh")
+    test = shlex.join(["sh", "-c", '("$0" unexpected 2>/dev/null); echo PASS >&2', str(assets / "etcd")])
+    go = shlex.join([str(tmp_path / "go"), "-c", f"({test} {hidden}); echo ok"])
+    log = tmp_path / "log"
+    with log.open(mode) as output:
+        make = ["sh", "-c", f"{go}; sleep 0.5; echo done"]
+        subprocess.run(make, stdout=output, stderr=output, check=True, start_new_session=True)
+    wait_until(lambda: "etcd" in log.read_text())
+    assert "steer envtest: etcd cannot start" in log.read_text()
+    assert {"ok", "done"} <= set(log.read_text().splitlines())
+
+
 def test_port_in_use_fails_at_once(assets, tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         plane = ControlPlane(assets, tmp_path, {"secure-port": str(taken.getsockname()[1])})
