@@ -9,6 +9,7 @@ back to the history. The watch ends with Expired only if that history has been c
 
 When a custom kind's definition changes, its watches deliver the earlier changes and end. As in Kubernetes, they cannot
 be resumed from before the change, so clients list again and replace the copies that the old definition gave them.
+A gRPC cache could not list a version that is no longer served, so its watch continues until that version returns.
 After a deletion, a gRPC watch with bookmarks ends only when the kind is defined again.
 
 `follow` yields the stored bytes, which REST sends directly. `watch` wraps them in gRPC's messages.
@@ -70,15 +71,22 @@ class WatchReader:
         stream = await self.follow(
             resource, request.namespace, caller, selection, after=request.revision, initial=not request.revision
         )
+        if request.bookmarks:  # a cache, which lists again at once. Up to SDK 0.7, NotFound stops its program.
+            stream.may_expire = lambda: self._is_served(request.type)
         async with aclosing(stream):
             async for batch in stream:
                 if batch.changes or batch.initial is not None or request.bookmarks:
                     for part in _split(batch):
                         yield self._response(resource, part) if tables is None else _response(resource, part, tables)
             if stream.is_outdated:
-                if request.bookmarks:  # a cache, which lists again at once. Up to SDK 0.7, NotFound stops its program.
-                    await stream.idle_until(lambda: resource.prefix in self._context.registry.by_prefix)
                 raise _definition_changed(resource)
+
+    def _is_served(self, type_ref: pb.Type) -> bool:
+        try:
+            self._context.resource(type_ref)
+        except ApiError:
+            return False
+        return True
 
     def _response(self, resource: Resource, batch: Batch) -> pb.WatchResponse:
         """Build the message for a batch. Watchers that get the same batch share the message, so it must not be modified."""
@@ -189,6 +197,7 @@ class WatchStream:
 
     Attributes:
         is_outdated: whether the watch has ended because its kind's definition changed.
+        may_expire: while this returns False, the watch continues with its old definition.
     """
 
     def __init__(
@@ -206,6 +215,8 @@ class WatchStream:
         self._present = initial_state
         self._selection = selection
         self.is_outdated = False
+        self.may_expire: Callable[[], bool] = lambda: True
+        self._revision = 0  # of the last batch that was delivered in full
         if resource.lifetime is not None:
             resource.lifetime.on_end[self] = changes.progress  # wakes the reader
 
@@ -228,24 +239,15 @@ class WatchStream:
         if self._error is not None:
             raise self._error
 
-    async def idle_until(self, condition: Callable[[], bool]) -> None:
-        """Discard changes until a condition holds. It is checked at each change and progress report. Raises ApiError."""
-        try:
-            while not condition() and await anext(self._changes, None) is not None:
-                pass
-        except StoreError as error:
-            raise from_store(error) from None
-        if self._error is not None:
-            raise self._error
-
     def _within_lifetime(self, batch: EventBatch) -> EventBatch:
         """Return the part of a batch that precedes a change of the kind's definition."""
         lifetime = self._resource.lifetime
         end = lifetime.ended_at() if lifetime is not None else 0
-        if not end or batch.revision < end:
+        if not end or batch.revision < end or not self.may_expire():
+            self._revision = batch.revision
             return batch
         self.is_outdated = True
-        return EventBatch(tuple(event for event in batch.events if event.revision < end), end - 1)
+        return EventBatch(tuple(event for event in batch.events if event.revision < end), max(end - 1, self._revision))
 
     def forward(self, take: Callable[[Sequence[Event]], bool]) -> None:
         """Deliver events directly. See `Watcher.forward`: the store's own events, neither converted nor selected."""

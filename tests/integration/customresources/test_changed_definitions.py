@@ -169,6 +169,47 @@ async def test_a_released_sdk_can_list_again_when_its_watch_expires(things: Thin
         await things.create("a", {})
 
 
+async def until_expired(responses: AsyncIterator[Any]) -> list[Any]:
+    """Return the remaining responses of a watch that must expire."""
+    remaining = []
+
+    async def read() -> None:
+        while True:
+            remaining.append(await anext(responses))
+
+    with pytest.raises(ApiError, match="too old resource version"):
+        await asyncio.wait_for(read(), PATIENCE_S)
+    return remaining
+
+
+async def test_a_released_sdk_keeps_watching_an_unserved_version(things: Things, client: AsyncClient) -> None:
+    """As on a 0.6.0 member. After Expired, its cache would list again, get NotFound, and stop its program."""
+    await things.define(SIZE)
+    responses = client.watch_batches(f"{things.group}/v1beta1/Thing")
+    await anext(responses)
+    await things.define(SIZE, unserved="v1beta1")
+    await things.create("a", {})
+    async with asyncio.timeout(PATIENCE_S):
+        while not (response := await anext(responses)).events or not response.events[0].object.name:
+            pass
+        assert json.loads(response.events[0].object.json)["apiVersion"] == f"{things.group}/v1beta1"
+        await things.define(COPIES)
+        await things.create("b", {})
+    for later in await until_expired(responses):
+        assert later.revision >= response.revision
+        assert not any(event.object.name for event in later.events)
+
+
+async def test_a_watch_without_a_version_expires_with_its_version(things: Things, client: AsyncClient) -> None:
+    """Its next list gets another version, so it must not keep the old one."""
+    await things.define(SIZE)
+    responses = client.watch_batches(f"things.{things.group}")
+    await anext(responses)
+    patch = [{"op": "replace", "path": "/spec/versions/0/served", "value": False}]
+    await things.api.ask("PATCH", things.definition, patch, Content_Type="application/json-patch+json")
+    await until_expired(responses)
+
+
 async def test_the_sdks_watch_reports_new_defaults_and_outlives_a_deletion(things: Things, client: AsyncClient) -> None:
     await things.define(SIZE)
     await things.create("a", {})
