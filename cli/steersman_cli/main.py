@@ -15,8 +15,9 @@ import click
 
 from steersman.config import ConfigError
 from steersman.errors import ApiError
-from steersman_cli.framework.arguments import reorder_arguments
+from steersman_cli.framework.arguments import FOREIGN_SYNTAX, reorder_arguments
 from steersman_cli.framework.groups import ExtensibleGroup
+from steersman_cli.framework.options import ignored_option
 from steersman_cli.framework.process import completion_variable, run_process
 from steersman_cli.framework.session import Session, default_kubeconfig
 from steersman_cli.framework.units import duration_option
@@ -173,6 +174,13 @@ class _Steer(ExtensibleGroup):
     help="Use this context of the kubeconfig. Without --kubeconfig, reads $KUBECONFIG or ~/.kube/config.",
 )
 @click.option(
+    "--user",
+    "login",
+    default="",
+    metavar="NAME",
+    help="With --kubeconfig or --context, log in as this user of the kubeconfig.",
+)
+@click.option(
     "--as",
     "user",
     default="",
@@ -191,6 +199,9 @@ class _Steer(ExtensibleGroup):
     "--insecure-skip-tls-verify", is_flag=True, help="Do not verify the server. Others can then intercept requests."
 )
 @duration_option("--request-timeout", default="30", text="How long to wait for a single request, such as 5, 30s or 2m.")
+@click.option("--warnings-as-errors", is_flag=True, help="Exit with 1 if the server sends a warning.")
+@ignored_option("--cache-dir")
+@ignored_option("--disable-compression", is_flag=True)
 @click.pass_context
 def steer(
     ctx: click.Context,
@@ -204,6 +215,8 @@ def steer(
     user: str,
     groups: tuple[str, ...],
     uid: str,
+    login: str,
+    warnings_as_errors: bool,
     **overrides: Any,
 ) -> None:
     """Control Steersman clusters. Most commands work like kubectl's.
@@ -222,6 +235,14 @@ def steer(
         if config or cluster:
             raise click.UsageError("--kubeconfig and --context cannot be combined with --config or --cluster")
         config, cluster = kubeconfig or default_kubeconfig(), context
+        if login:
+            from steersman_cli.commands.access.overrides import with_user  # noqa: PLC0415 - seldom needed
+
+            config = with_user(config, context, login)
+    elif login:
+        raise click.UsageError("--user names a user of a kubeconfig, and needs --kubeconfig or --context")
+    if warnings_as_errors and ctx.invoked_subcommand in FOREIGN_SYNTAX:
+        raise click.UsageError(f"--warnings-as-errors does not work with `{ctx.invoked_subcommand}`")
     acting = (("user", user), *(("group", group) for group in groups), ("uid", uid))
     ctx.obj = Session(
         cluster=cluster,
@@ -235,6 +256,16 @@ def steer(
         from steersman_cli.commands.access.overrides import Overrides, override_connection  # noqa: PLC0415 - seldom needed
 
         override_connection(ctx.obj, Overrides(**overrides), ", ".join(flags))
+
+
+@steer.result_callback()
+def _fail_on_warnings(code: object, /, warnings_as_errors: bool, **_options: Any) -> object:
+    if warnings_as_errors:
+        from steersman_cli.framework.output import WARNING_COUNT  # noqa: PLC0415 - not every command needs the module
+
+        if count := click.get_current_context().meta.get(WARNING_COUNT):
+            raise click.ClickException(f"{count} {'warning' if count == 1 else 'warnings'} received")
+    return code
 
 
 def main() -> None:

@@ -2,12 +2,14 @@ steer: {does: group}
 steer --as: {takes: text}
 steer --as-group: {takes: text, repeatable: true}
 steer --as-uid: {takes: text}
+steer --cache-dir: {takes: text}
 steer --certificate-authority: {takes: text}
 steer --client-certificate: {takes: text}
 steer --client-key: {takes: text}
 steer --cluster: {takes: text}
 steer --config: {takes: path}
 steer --context: {takes: text}
+steer --disable-compression: {takes: nothing}
 steer --insecure-skip-tls-verify: {takes: nothing}
 steer --kubeconfig: {takes: file}
 steer --namespace: {takes: text}
@@ -15,6 +17,8 @@ steer --request-timeout: {takes: duration, default: '30'}
 steer --server: {takes: text}
 steer --tls-server-name: {takes: text}
 steer --token: {takes: text}
+steer --user: {takes: text}
+steer --warnings-as-errors: {takes: nothing}
 steer -n: {takes: text}
 steer -s: {takes: text}
 steer annotate: {does: command}
@@ -730,6 +734,7 @@ steer create --kustomize: {takes: text}
 steer create --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create --no-windows-line-endings: {takes: nothing}
 steer create --output: {takes: form}
+steer create --raw: {takes: text}
 steer create --recursive: {takes: nothing}
 steer create --save-config: {takes: nothing}
 steer create --selector: {takes: text}
@@ -1312,6 +1317,7 @@ steer delete --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer delete --no-wait: {takes: nothing, default: true}
 steer delete --now: {takes: nothing}
 steer delete --output: {takes: form}
+steer delete --raw: {takes: text}
 steer delete --recursive: {takes: nothing}
 steer delete --selector: {takes: text}
 steer delete --template: {takes: text}
@@ -1496,6 +1502,7 @@ steer get --no-headers: {takes: nothing}
 steer get --no-server-print: {takes: nothing, default: true}
 steer get --output: {takes: form}
 steer get --output-watch-events: {takes: nothing}
+steer get --raw: {takes: text}
 steer get --recursive: {takes: nothing}
 steer get --selector: {takes: text}
 steer get --server-print: {takes: nothing, default: true}
@@ -2209,6 +2216,7 @@ steer replace --grace-period: {takes: duration}
 steer replace --kustomize: {takes: text}
 steer replace --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer replace --output: {takes: form}
+steer replace --raw: {takes: text}
 steer replace --recursive: {takes: nothing}
 steer replace --save-config: {takes: nothing}
 steer replace --show-managed-fields: {takes: nothing}
@@ -2939,6 +2947,7 @@ steer whatif create --kustomize: {takes: text}
 steer whatif create --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create --no-windows-line-endings: {takes: nothing}
 steer whatif create --output: {takes: form}
+steer whatif create --raw: {takes: text}
 steer whatif create --recursive: {takes: nothing}
 steer whatif create --save-config: {takes: nothing}
 steer whatif create --selector: {takes: text}
@@ -3487,6 +3496,7 @@ steer whatif delete --no-allow-missing-template-keys: {takes: nothing, default: 
 steer whatif delete --no-wait: {takes: nothing, default: true}
 steer whatif delete --now: {takes: nothing}
 steer whatif delete --output: {takes: form}
+steer whatif delete --raw: {takes: text}
 steer whatif delete --recursive: {takes: nothing}
 steer whatif delete --selector: {takes: text}
 steer whatif delete --template: {takes: text}
@@ -3604,6 +3614,7 @@ steer whatif replace --grace-period: {takes: duration}
 steer whatif replace --kustomize: {takes: text}
 steer whatif replace --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif replace --output: {takes: form}
+steer whatif replace --raw: {takes: text}
 steer whatif replace --recursive: {takes: nothing}
 steer whatif replace --save-config: {takes: nothing}
 steer whatif replace --show-managed-fields: {takes: nothing}

@@ -36,6 +36,10 @@ CONNECTION: Final = (
     "--certificate-authority",
     "--tls-server-name",
     "--insecure-skip-tls-verify",
+    "--user",
+    "--warnings-as-errors",
+    "--cache-dir",
+    "--disable-compression",
 )
 FOREIGN_SYNTAX: Final = ("compose", "lab", "package")  # after these commands, no CONNECTION option is steer's
 IMPLIED_VALUES: Final = {"--validate": "strict", "--cascade": "background"}  # kubectl takes these flags without a value
@@ -114,6 +118,7 @@ def _normalize_flags(group: click.Group, context: click.Context, words: Sequence
     normalized: list[str] = []
     connection: list[str] = []
     postponed: list[str] = []  # in `create --dry-run -o yaml job`, the flags are meant for `job`
+    is_foreign = False  # the next words are another program's, as in `exec POD psql --user NAME`
     remaining = deque(words)
     while remaining and remaining[0] != "--":
         word = remaining.popleft()
@@ -132,10 +137,12 @@ def _normalize_flags(group: click.Group, context: click.Context, words: Sequence
             (postponed if is_early else normalized).extend(option_words)
             continue
         # -s could belong to a container's command without --, as in `exec POD curl -s URL`.
-        if name in CONNECTION and name != "-s" and words[0] not in FOREIGN_SYNTAX:
+        if name in CONNECTION and name != "-s" and words[0] not in FOREIGN_SYNTAX and not is_foreign:
             connection += _connection_words(group, context, word, remaining)
             continue
         normalized.append(word)
+        if not word.startswith("-") and command.context_settings.get("allow_interspersed_args") is False:
+            is_foreign = "--" not in remaining
         if not word.startswith("-") and isinstance(command, click.Group):
             command = command.get_command(context, word) or command
             options |= {name: each for each in command.params if isinstance(each, click.Option) for name in each.opts}

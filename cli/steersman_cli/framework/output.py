@@ -16,6 +16,8 @@ from steersman_cli.framework.options import F
 from steersman_cli.framework.yamltext import yaml_text
 from steersman_common.text.terminal import CELL_ESCAPES, printable
 
+WARNING_COUNT: Final = "warning_count"  # the key in the `meta` of click's context
+
 
 def rows_of(table: dict[str, Any], *, wide: bool, headers: bool, namespaces: bool) -> list[list[str]]:
     """The cells of a meta.k8s.io/v1 Table; columns of priority above 0 only when `wide`."""
@@ -92,5 +94,8 @@ def print_line(text: str, *, err: bool = False) -> None:
 
 
 def print_warnings(warnings: Iterable[str]) -> None:
+    context = click.get_current_context(silent=True)
     for warning in warnings:
+        if context is not None:
+            context.meta[WARNING_COUNT] = context.meta.get(WARNING_COUNT, 0) + 1
         click.secho(f"Warning: {printable(warning)}", err=True, fg="yellow")

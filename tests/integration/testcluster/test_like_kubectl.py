@@ -1,5 +1,6 @@
 """`steer` has the commands and flags of the installed kubectl, and they do the same on a test cluster."""
 
+import json
 import os
 import re
 import shlex
@@ -12,7 +13,7 @@ import click
 import pytest
 import yaml
 
-from steersman import config
+from steersman import config, kubeconfig
 from steersman.testing import local_cluster
 from steersman_cli import main
 
@@ -23,8 +24,8 @@ GUIDE = PAGE.partition("## Differences from kubectl")[2].partition("\n## ")[0]
 DESCRIBED = Path(__file__).with_name("data") / "described.yaml"
 
 
-def kubectl(kubeconfig: Path | str, *words: str) -> subprocess.CompletedProcess[str]:
-    command = ["kubectl", f"--kubeconfig={kubeconfig}", *words]
+def kubectl(file: Path | str, *words: str) -> subprocess.CompletedProcess[str]:
+    command = ["kubectl", f"--kubeconfig={file}", *words]
     environment = os.environ | {"GOGC": "off", "GOMAXPROCS": "1"}
     return subprocess.run(command, input="", capture_output=True, text=True, env=environment, check=False)
 
@@ -122,6 +123,34 @@ def test_flags_choose_the_server_and_the_user(cluster, steer, login, is_configur
     assert ("system:serviceaccount:default:default" in capfd.readouterr().out) == (login == "token")
 
 
+def test_raw_requests_create_replace_and_delete(cluster, steer, tmp_path):
+    path = "/api/v1/namespaces/default/configmaps"
+    body = tmp_path / "body.json"
+    for verb, url in (("create", path), ("replace", f"{path}/raw")):
+        body.write_text(json.dumps({"metadata": {"name": "raw"}, "data": {"by": verb}}))
+        code, output = steer(verb, "--raw", url, "-f", str(body))
+        assert (code, json.loads(output)["data"]) == (0, {"by": verb})
+    assert steer("get", "--raw", f"{path}/raw")[1] == kubectl(cluster.kubeconfig, "get", "--raw", f"{path}/raw").stdout
+
+    assert steer("whatif", "delete", "--raw", f"{path}/raw")[0] == 1
+    assert steer("delete", "--dry-run=server", "--raw", f"{path}/raw")[0] == 1
+    assert steer("delete", "--raw", f"{path}/raw")[0] == 0
+    assert steer("get", "configmap", "raw")[0] == 1
+
+
+def test_user_chooses_a_user_of_the_kubeconfig(cluster, steer, tmp_path, capfd):
+    document = kubeconfig.document(config.load(cluster.kubeconfig))
+    document["users"].append({"name": "robot", "user": {"token": steer("create", "token", "default")[1].strip()}})
+    file = tmp_path / "kubeconfig"
+    file.write_text(yaml.safe_dump(document))
+    words = ["auth", "whoami", "-o", "jsonpath={..username}", "--user"]
+
+    assert main.run(["--kubeconfig", str(file), *words, "robot"]) == 0
+    assert capfd.readouterr().out == kubectl(file, *words, "robot").stdout == "system:serviceaccount:default:default"
+    assert main.run(["--kubeconfig", str(file), *words, "nobody"]) == 1
+    assert 'user "nobody" does not exist' in capfd.readouterr().err
+
+
 def test_whatif_does_not_ask_a_hidden_question(steer):
     code, output = steer("whatif", "delete", "-i", "serviceaccount", "default")
     assert (code, "Nothing was changed" in output) == (0, True)
@@ -171,6 +200,22 @@ SCENARIOS = {
         "get deploy web -o name --tls-server-name other.test --insecure-skip-tls-verify",
         "get deploy web -o name --certificate-authority web.yaml --insecure-skip-tls-verify",
         "get deploy web -o name --token",
+    ],
+    "raw": [
+        "get --raw /healthz",
+        "get --raw /healthz --cache-dir cache --disable-compression",
+        "get --raw /api/v1/nosuch",
+        "get --raw /api/v1/secrets --as ann",
+        "get --raw /api/v1/namespaces/$NS/secrets/x --as ann --as-group system:masters --as-group other",
+        "get --raw /livez/ping --as ann --as-group system:masters --as-group other",
+        "get --raw /healthz -o yaml",
+        "get pods --raw /healthz",
+        "create --raw /api/v1/namespaces/$NS/configmaps",
+    ],
+    "warnings": [
+        "get deploy -o name --warnings-as-errors",
+        "apply -f unknown.yaml --validate=warn --warnings-as-errors",
+        "apply -f unknown.yaml --validate=warn --warnings-as-errors=false -o name",
     ],
     "templates": [
         "get deploy web --template={{.spec.replicas}}",
@@ -238,6 +283,7 @@ def test_flags_give_kubectls_output_and_exit_code(cluster, steer, scenario, tmp_
     monkeypatch.chdir(tmp_path)
     Path("web.yaml").write_text(WEB)
     Path("other.yaml").write_text(WEB.replace("app: web", "app: other"))
+    Path("unknown.yaml").write_text(WEB + "unknown: 1\n")
     transcripts = []
     for program in (real, steer):
         namespace = f"{scenario}-{len(transcripts)}"
@@ -247,7 +293,7 @@ def test_flags_give_kubectls_output_and_exit_code(cluster, steer, scenario, tmp_
         cluster.client.wait_for_rollout("deployments", "web", namespace)
         transcript = []
         for line in SCENARIOS[scenario]:
-            code, output = program("-n", namespace, *shlex.split(line))
+            code, output = program("-n", namespace, *shlex.split(line.replace("$NS", namespace)))
             result = re.sub("Waiting for.*\n", "", output).replace(namespace, "NS")
             transcript.append((line, code, "" if code else result))
         transcripts.append(transcript)

@@ -5,6 +5,7 @@ The result is a private kubeconfig, so that the session's child processes use th
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import NamedTuple
 
@@ -40,6 +41,21 @@ def override_connection(session: Session, overrides: Overrides, source: str) -> 
         return configuration.load(session.config, session.cluster)
     except configuration.ConfigError as error:
         raise configuration.ConfigError(f"cannot apply {source}: {error}") from None
+
+
+def with_user(files: Path, context: str, user: str) -> Path:
+    """Return a list of kubeconfigs in which a context has another user, until the command ends. Raises ConfigError."""
+    paths = [Path(part) for part in str(files).split(os.pathsep) if part]
+    documents = [kubeconfig.read(path) for path in paths]
+    name = context or next(filter(None, (document.get("current-context") for document in documents)), "")
+    for document in documents:
+        for entry in document.get("contexts") or ():
+            if entry.get("name") == name:
+                changed = {"name": name, "context": (entry.get("context") or {}) | {"user": user}}
+                content = yaml.safe_dump({"apiVersion": "v1", "kind": "Config", "contexts": [changed]})
+                first = click.get_current_context().with_resource(private_file(content))
+                return Path(f"{first}{os.pathsep}{files}")  # the first file that defines a context wins
+    raise configuration.ConfigError(f'cannot apply --user: {files} has no context "{name}"')
 
 
 def _overridden(document: Document, overrides: Overrides) -> Document:

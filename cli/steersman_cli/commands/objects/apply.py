@@ -32,6 +32,7 @@ from steersman_cli.framework.merging import overwritten_fields
 from steersman_cli.framework.options import ignored_option, option_group
 from steersman_cli.framework.output import print_warnings
 from steersman_cli.framework.process import program
+from steersman_cli.framework.rawoption import raw_option
 from steersman_cli.framework.session import FIELD_MANAGER, Session
 from steersman_cli.framework.units import duration_option
 from steersman_common.changes import LAST_APPLIED
@@ -253,6 +254,7 @@ async def _check_nothing_is_overwritten(session: Session, client: AsyncClient, m
 @click.option(
     "--subresource", type=click.Choice(["status", "scale"]), default=None, help="Replace only this subresource."
 )
+@raw_option("PUT")
 @click.pass_obj
 def replace(
     session: Session,

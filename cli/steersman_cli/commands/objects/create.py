@@ -17,6 +17,7 @@ from steersman_cli.framework.manifests import (
     read_manifests,
     recursive_option,
 )
+from steersman_cli.framework.rawoption import raw_option
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.yamltext import yaml_text
 
@@ -60,6 +61,7 @@ ALIASES = {
 @selector_option
 @line_endings_option
 @click.option("--edit", is_flag=True, help="Edit the manifests in $EDITOR before creating the objects.")
+@raw_option("POST")
 @click.pass_context
 def create(
     context: click.Context,

@@ -17,6 +17,7 @@ from steersman_cli.framework.errors import print_errors, with_context
 from steersman_cli.framework.manifests import select_manifests
 from steersman_cli.framework.options import dry_run_option
 from steersman_cli.framework.output import print_line, print_warnings
+from steersman_cli.framework.rawoption import raw_option
 from steersman_cli.framework.session import Session, Target, label_of, qualified
 from steersman_cli.framework.units import GRACE_PERIOD, optional_timeout
 
@@ -142,6 +143,7 @@ class Deletion:
 @click.option("-i", "--interactive", is_flag=True, help="List the objects, and ask before deleting them.")
 @dry_run_option(client=False)
 @output_option()
+@raw_option("DELETE")
 @click.pass_obj
 def delete(session: Session, /, what: tuple[str, ...], **options: Any) -> int:
     """Delete objects by name, selector or manifest.

@@ -20,6 +20,7 @@ from steersman_cli.framework.errors import print_errors
 from steersman_cli.framework.manifests import files_option, recursive_option, select_manifests
 from steersman_cli.framework.options import chunk_size_option
 from steersman_cli.framework.output import headers_option, print_rows, print_warnings, rows_of
+from steersman_cli.framework.rawoption import raw_option
 from steersman_cli.framework.session import Session, Target, label_of, namespace_for, targets
 
 T = TypeVar("T")
@@ -71,6 +72,7 @@ all_namespaces_option = click.option("-A", "--all-namespaces", is_flag=True, hel
     metavar="REVISION|10m|TIME",
     help="Show the state at an earlier point: a revision, a duration ago or a time.",
 )
+@raw_option("GET")
 @click.pass_obj
 def get(session: Session, /, what: tuple[str, ...], files: tuple[str, ...], recursive: bool, **options: Any) -> int:
     """Display one or many objects.

@@ -1,0 +1,22 @@
+"""A global flag after the command is steer's, unless it belongs to a program that the command runs."""
+
+import click
+import pytest
+
+from steersman_cli import main
+from steersman_cli.framework.arguments import reorder_arguments
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("exec db psql --user ann", "exec db psql --user ann"),
+        ("exec db vault --token x", "exec db vault --token x"),
+        ("test-cluster pytest --cache-dir x", "test-cluster pytest --cache-dir x"),
+        ("exec -c main --user ann db psql", "--user ann exec -c main db psql"),
+        ("exec db --user ann -- psql", "--user ann exec db -- psql"),
+        ("create rolebinding b --user ann", "create rolebinding b --user ann"),
+    ],
+)
+def test_another_programs_flags_stay_in_place(line, expected):
+    assert reorder_arguments(main.steer, click.Context(main.steer), line.split()) == expected.split()
