@@ -92,7 +92,7 @@ def test_the_hosts_alertmanager_sends_an_alert(site: Site, receiver: Receiver) -
     site.steer("create", "job", "failing", "--image", BUSYBOX, "--", "false")
     site.steer("patch", "job", "failing", "-p", '{"spec": {"backoffLimit": 0}}')
     (message,) = eventually(lambda: receiver.messages_since(began), "a message", COMMAND_S, every=1)
-    assert message.summary == "Job default/failing failed"
+    assert message.summary == "job/failing in namespace default is failing"
     site.steer("delete", "job", "failing")
 
 

@@ -67,7 +67,7 @@ def test_the_hosts_alertmanager_sends_an_alert(lab: Lab, receiver: Receiver) -> 
     lab.steer("create", "job", "failing", "--image", BUSYBOX, "--", "false")
     lab.steer("patch", "job", "failing", "-p", '{"spec": {"backoffLimit": 0}}')
     (message,) = eventually(lambda: receiver.messages_since(began), "a message", every=1)
-    assert message.summary == "Job default/failing failed"
+    assert message.summary == "job/failing in namespace default is failing"
     assert message.commands == ["steer why -n default job/failing"]
 
 
