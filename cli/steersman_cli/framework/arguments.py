@@ -149,7 +149,14 @@ def _normalize_flags(group: click.Group, context: click.Context, words: Sequence
             if not isinstance(command, click.Group):
                 normalized += postponed
                 postponed = []
+            is_foreign = _takes_any_option(command)
     return [*connection, *normalized, *postponed, *remaining]
+
+
+def _takes_any_option(command: click.Command) -> bool:
+    """Whether a command accepts unknown options in every position, as an extension that wraps a program does."""
+    settings = command.context_settings
+    return bool(settings.get("ignore_unknown_options") and settings.get("allow_interspersed_args", True))
 
 
 def _connection_words(group: click.Group, context: click.Context, word: str, remaining: deque[str]) -> list[str]:
