@@ -330,3 +330,9 @@ def test_refused_websocket_has_the_advice_in_its_status_line(cluster):
         headers = {"Connection": "Upgrade", "Upgrade": "websocket"}
         connection.request("GET", "/api/v1/namespaces/default/pods/web/exec?command=ls&stdout=true", headers=headers)
         assert SWITCH in connection.getresponse().reason
+
+
+@pytest.mark.xfail(strict=True, reason="only an agent's registration sets it, and not a controller as in Kubernetes")
+def test_a_simulated_node_has_the_ttl_annotation(cluster):
+    annotations = [node.metadata.annotations.get("node.alpha.kubernetes.io/ttl") for node in cluster.client.list(Node)]
+    assert set(annotations) == {"0"}
