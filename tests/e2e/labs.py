@@ -76,11 +76,15 @@ def assert_nothing_left(lab: Lab) -> None:
         names = [document["metadata"]["name"] for document in lab.client.list("namespaces").items]
         return not [name for name in names if name.startswith(("test-", "drill-"))]
 
+    def has_only_built_in_services() -> bool:
+        kept = {service["metadata"]["name"] for service in lab.client.list("services").items}
+        assert kept == {"kubernetes", "kube-dns"}
+        return True
+
     lab.run("delete", "deploy,pod", "--all", "-n", "default")
     eventually(gone, "the tests' namespaces are gone")
     eventually(lambda: not lab.pods(""), "no pod is left")
-    kept = {service["metadata"]["name"] for service in lab.client.list("services").items}
-    assert kept == {"kubernetes", "kube-dns"}
+    eventually(has_only_built_in_services, "the proxies' Service has followed its last route")
     eventually(lambda: _nodes_are_clean(lab), "every node is clean", every=0.5)
 
 
