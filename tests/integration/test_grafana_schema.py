@@ -1,11 +1,11 @@
 """The dashboards match the types in Grafana's own npm package, in the version that `steer monitoring install` runs."""
 
 import json
-import re
 import subprocess
 
 import pytest
 
+from monitoring.images import GRAFANA_IMAGE
 from tests.check.parts import ROOT
 
 pytestmark = pytest.mark.suite("grafana")
@@ -23,7 +23,7 @@ def without_interval_settings(fields):
 
 
 def test_the_dashboards_match_the_schema(tmp_path):
-    version = re.search(r"grafana/grafana:([\d.]+)", (ROOT / "monitoring/manifests.py").read_text())[1]
+    version = GRAFANA_IMAGE.rpartition(":")[2]
     packages = [f"@grafana/schema@{version}", "typescript@5"]
     subprocess.run(["npm", "install", "--prefix", tmp_path, "--no-audit", "--ignore-scripts", *packages], check=True)
     program = TYPES
