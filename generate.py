@@ -20,7 +20,9 @@ class GeneratedBuildHook(BuildHookInterface[Any]):
         sdk["generate_control"](root)
         sdk["generate"](root / "proto", "node/**/*.proto", root)
         sys.path.insert(0, str(root))  # the dashboards' modules import each other
-        runpy.run_path(str(root / "monitoring" / "grafana" / "dashboards.py"), run_name="__main__")
+        dashboards = runpy.run_path(str(root / "monitoring" / "grafana" / "dashboards.py"))
+        for name, text in dashboards["files"]().items():
+            sdk["write_if_changed"](dashboards["DIRECTORY"] / name, text.encode())
         if self.target_name == "wheel":
             build_data["force_include"]["lab/steersman_root.pth"] = "steersman_root.pth"
         if self.target_name == "wheel" and version == "standard":  # an editable installation imports it in place

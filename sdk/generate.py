@@ -8,12 +8,27 @@ import os
 import runpy
 import shutil
 import sys
+import tempfile
 from pathlib import Path
 from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 KUBERNETES_VERSION = "v1.37.0"
+
+
+def write_if_changed(file: Path, content: bytes) -> None:
+    """Leave a file alone if it is current, because a lab that runs from this clone may be importing it."""
+    if not file.is_file() or file.read_bytes() != content:
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_bytes(content)
+
+
+def copy_changed(source: Path, target: Path) -> None:
+    """Copy the files below `source` that differ below `target`."""
+    for file in source.rglob("*"):
+        if file.is_file():
+            write_if_changed(target / file.relative_to(source), file.read_bytes())
 
 
 def schemas() -> bytes:
@@ -32,16 +47,18 @@ def generate_sdk(root: Path, sdk: Path) -> None:
     """Write the stubs, a copy of their .proto files, and the models into the package below `sdk`."""
     include = root / "proto"
     generate(include, "steersman/**/*.proto", sdk)
-    shutil.copytree(include / "steersman", sdk / "steersman" / "proto" / "steersman", dirs_exist_ok=True)
-    shutil.copy(include / "buf.yaml", sdk / "steersman" / "proto")
+    copy_changed(include / "steersman", sdk / "steersman" / "proto" / "steersman")
+    write_if_changed(sdk / "steersman" / "proto" / "buf.yaml", (include / "buf.yaml").read_bytes())
     generate_models = runpy.run_path(str(sdk / "generate_models.py"))["generate_models"]
-    generate_models(schemas(), built_in_crds(root), sdk / "steersman" / "models")
+    models = sdk / "steersman" / "models"
+    for name, text in generate_models(schemas(), built_in_crds(root), models).items():
+        write_if_changed(models / name, text.encode())
 
 
 def generate_control(root: Path) -> None:
     """Write the control plane's stubs and its copy of the schemas, for the installations that include it."""
     generate(root / "proto", "control/**/*.proto", root)
-    (root / "control" / "registry" / "schemas.json.gz").write_bytes(gzip.compress(schemas(), mtime=0))
+    write_if_changed(root / "control" / "registry" / "schemas.json.gz", gzip.compress(schemas(), mtime=0))
 
 
 def moved_module_stubs(sdk: Path) -> dict[str, str]:
@@ -78,12 +95,14 @@ def generate(include: Path, pattern: str, out: Path) -> None:
         for name in ("protoc-gen-mypy", "protoc-gen-mypy_grpc")
         if (path := shutil.which(name, path=scripts))
     ]
-    outputs = [f"--python_out={out}", f"--grpc_python_out={out}"]
-    if len(plugins) == 2:
-        outputs += [f"--mypy_out={out}", f"--mypy_grpc_out={out}"]
-    code = protoc.main(["protoc", f"-I{include}", f"-I{well_known}", *plugins, *outputs, *files])
-    if code != 0:
-        raise RuntimeError(f"protoc exited with code {code} for {files}")
+    with tempfile.TemporaryDirectory() as compiled:
+        outputs = [f"--python_out={compiled}", f"--grpc_python_out={compiled}"]
+        if len(plugins) == 2:
+            outputs += [f"--mypy_out={compiled}", f"--mypy_grpc_out={compiled}"]
+        code = protoc.main(["protoc", f"-I{include}", f"-I{well_known}", *plugins, *outputs, *files])
+        if code != 0:
+            raise RuntimeError(f"protoc exited with code {code} for {files}")
+        copy_changed(Path(compiled), out)
 
 
 class StubsBuildHook(BuildHookInterface[Any]):

@@ -48,8 +48,8 @@ METADATA_PROPERTIES = '''
 '''
 
 
-def generate_models(schemas: bytes, crds: list[dict[str, Any]], out: Path) -> None:
-    """Write one module for each API group and version to `out`, and the index of their classes."""
+def generate_models(schemas: bytes, crds: list[dict[str, Any]], out: Path) -> dict[str, str]:
+    """Return the files for the package `out`: one module for each API group and version, and the index of their classes."""
     definitions = json.loads(schemas)["$defs"]
     for crd in crds:
         add_custom_kind(crd["spec"], definitions)
@@ -60,16 +60,16 @@ def generate_models(schemas: bytes, crds: list[dict[str, Any]], out: Path) -> No
     for module in (*reversed(modules), *PREFERRED, "_unpublished"):
         text = "\n".join(modules[module]) if module in modules else (out / f"{module}.py").read_text(encoding="utf-8")
         index |= dict.fromkeys(re.findall(r"^class (\w+)\(", text, re.MULTILINE), f"steersman.models.{module}")
+    files = {}
     for module, lines in modules.items():
         body = "\n".join(lines).replace(f"{module}.", "")
         imports = [f"import steersman.models.{other} as {other}\n" for other in modules if f"{other}." in body]
         imports += ["from steersman.models._base import Resource\n"] if "(Resource," in body else []
         header = HEADER.format(title=module.replace("_", "/"))
-        (out / f"{module}.py").write_text(f"{header}{''.join(imports)}{body}\n", encoding="utf-8")
-    (out / "_index.py").write_text(f'"""The module of each model. Generated; do not edit."""\nMODULES = {index!r}\n')
-    (out / "_index.pyi").write_text(
-        "".join(f"from {module} import {name} as {name}\n" for name, module in index.items())
-    )
+        files[f"{module}.py"] = f"{header}{''.join(imports)}{body}\n"
+    files["_index.py"] = f'"""The module of each model. Generated; do not edit."""\nMODULES = {index!r}\n'
+    files["_index.pyi"] = "".join(f"from {module} import {name} as {name}\n" for name, module in index.items())
+    return files
 
 
 def add_custom_kind(spec: dict[str, Any], definitions: dict[str, Any]) -> None:
