@@ -83,12 +83,15 @@ class Snapshot:
 
     def get(self, kind: Kind, namespace: str, name: str) -> Any:
         if isinstance(kind, str):  # from an owner reference, which may name any kind, in any version
-            api_version, _, kind_name = kind.rpartition("/")
-            resource = self._resources.get((api_version.rpartition("/")[0], kind_name))
+            resource = self._in_any_version(kind)
             if resource is None:
                 return None
             return self._objects(name_of(resource), namespace if resource.namespaced else "").get(name)
         return self._objects(kind, namespace).get(name)
+
+    def _in_any_version(self, kind: str) -> Resource | None:
+        api_version, _, kind_name = kind.rpartition("/")
+        return self._resources.get((api_version.rpartition("/")[0], kind_name))
 
     def is_missing(self, kind: Kind, namespace: str, name: str) -> bool:
         return self.get(kind, namespace, name) is None and self.may_list(kind, namespace)
@@ -106,6 +109,8 @@ class Snapshot:
         return self._events[namespace].get(uid, ())
 
     def list(self, kind: Kind, namespace: str = "", selector: Selector | None = None) -> Any:
+        if isinstance(kind, str):  # a stored document keeps the version in which it was last written
+            kind = name_of(self._in_any_version(kind) or kind)
         objects = self._objects(kind, namespace)
         if selector is None:
             return [*objects.values()]

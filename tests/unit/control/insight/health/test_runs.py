@@ -1,11 +1,15 @@
 """A custom resource that has failed stops being a problem when a later run of the same task succeeds."""
 
+import json
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
 from control.insight.health import Cluster
 from control.insight.health.conventions import of_resource
+from control.insight.health.snapshot import Snapshot
+from control.registry import Resource
 from tests.unit.control.insight.why.world import START
 
 COMPLETED = {"phase": "Completed"}
@@ -51,3 +55,16 @@ def test_the_runs_of_a_schedule_are_one_task_although_its_template_was_repaired(
 
 def test_objects_without_a_spec_are_not_one_task():
     assert state_of(backup(2, {"phase": "Failed"}, database=""), backup(3, COMPLETED, database="")) == "wrong"
+
+
+@pytest.mark.parametrize(("later", "state"), [({"phase": "Running"}, "wrong"), (COMPLETED, "fine")])
+def test_a_run_is_judged_although_it_was_stored_in_an_earlier_version(later, state):
+    failed = backup(2, {"phase": "Failed"}) | {"apiVersion": "example.com/v1beta1"}
+    resource = Mock(Resource, group="example.com", api_version="example.com/v1", kind="Backup", prefix="/backups/")
+    resource.namespaced = True
+    stored = [
+        SimpleNamespace(key=f"/backups/default/{document['metadata']['name']}", value=json.dumps(document))
+        for document in (failed, backup(3, later))
+    ]
+    cluster = Cluster(Snapshot([(resource, stored)]), START)
+    assert of_resource(failed, cluster, expects_status=True).state == state
