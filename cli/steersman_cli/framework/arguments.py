@@ -142,7 +142,8 @@ def _normalize_flags(group: click.Group, context: click.Context, words: Sequence
             continue
         normalized.append(word)
         if not word.startswith("-") and command.context_settings.get("allow_interspersed_args") is False:
-            is_foreign = "--" not in remaining
+            # Only in `exec POD FLAGS -- COMMAND` does a later -- start the other program.
+            is_foreign = "--" not in remaining or not command.context_settings.get("ignore_unknown_options")
         if not word.startswith("-") and isinstance(command, click.Group):
             command = command.get_command(context, word) or command
             options |= {name: each for each in command.params if isinstance(each, click.Option) for name in each.opts}

@@ -13,6 +13,7 @@ from steersman_cli.framework.arguments import reorder_arguments
         ("exec db psql --user ann", "exec db psql --user ann"),
         ("exec db vault --token x", "exec db vault --token x"),
         ("test-cluster pytest --cache-dir x", "test-cluster pytest --cache-dir x"),
+        ("test-cluster pytest --cache-dir x -- y", "test-cluster pytest --cache-dir x -- y"),
         ("exec -c main --user ann db psql", "--user ann exec -c main db psql"),
         ("exec db --user ann -- psql", "--user ann exec db -- psql"),
         ("create rolebinding b --user ann", "create rolebinding b --user ann"),
