@@ -32,12 +32,14 @@ def request(cluster: ClusterConfig, method: str, path: str, body: bytes, timeout
         *(cluster.login.impersonation if cluster.login else ()),
     ]
     tls = https.tls_context(cluster)
+    is_sent = False
     try:
         with closing(http.client.HTTPSConnection(server.netloc, timeout=timeout, context=tls)) as connection:
             connection.putrequest(method, quote(path, safe=URL_CHARACTERS))
             for name, value in headers:
                 connection.putheader(name, value.encode())
             connection.endheaders(body)
+            is_sent = True
             socket = connection.sock
             response = connection.getresponse()
             print_warnings(_warning_text(header) for header in response.headers.get_all("Warning", []))
@@ -45,9 +47,9 @@ def request(cluster: ClusterConfig, method: str, path: str, body: bytes, timeout
                 raise _error_of(response)
             socket.settimeout(None)  # a watch or a log can be quiet for a long time
             _print_body(response)
-    except BrokenPipeError:  # such as after `| head`
-        raise
     except (OSError, http.client.HTTPException) as error:
+        if is_sent and isinstance(error, BrokenPipeError):  # of standard output, such as after `| head`
+            raise
         raise click.ClickException(
             f"the request to {server.geturl()} failed: {networkerrors.describe(error)}"
         ) from None
