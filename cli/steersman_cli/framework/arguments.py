@@ -119,6 +119,7 @@ def _normalize_flags(group: click.Group, context: click.Context, words: Sequence
     connection: list[str] = []
     postponed: list[str] = []  # in `create --dry-run -o yaml job`, the flags are meant for `job`
     is_foreign = False  # the next words are another program's, as in `exec POD psql --user NAME`
+    is_exec = "exec" in words[:1]  # steer's options may follow the pod, as in `exec POD FLAGS -- COMMAND`
     remaining = deque(words)
     while remaining and remaining[0] != "--":
         word = remaining.popleft()
@@ -142,22 +143,15 @@ def _normalize_flags(group: click.Group, context: click.Context, words: Sequence
             continue
         normalized.append(word)
         if not word.startswith("-") and command.context_settings.get("allow_interspersed_args") is False:
-            # Only in `exec POD FLAGS -- COMMAND` does a later -- start the other program.
-            is_foreign = "--" not in remaining or not command.context_settings.get("ignore_unknown_options")
+            is_foreign = not (is_exec and "--" in remaining)
         if not word.startswith("-") and isinstance(command, click.Group):
             command = command.get_command(context, word) or command
             options |= {name: each for each in command.params if isinstance(each, click.Option) for name in each.opts}
             if not isinstance(command, click.Group):
                 normalized += postponed
                 postponed = []
-            is_foreign = _takes_any_option(command)
+            is_foreign = not is_exec and bool(command.context_settings.get("ignore_unknown_options"))  # an extension
     return [*connection, *normalized, *postponed, *remaining]
-
-
-def _takes_any_option(command: click.Command) -> bool:
-    """Whether a command accepts unknown options in every position, as an extension that wraps a program does."""
-    settings = command.context_settings
-    return bool(settings.get("ignore_unknown_options") and settings.get("allow_interspersed_args", True))
 
 
 def _connection_words(group: click.Group, context: click.Context, word: str, remaining: deque[str]) -> list[str]:

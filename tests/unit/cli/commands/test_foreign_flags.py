@@ -23,7 +23,9 @@ def test_another_programs_flags_stay_in_place(line, expected):
     assert reorder_arguments(main.steer, click.Context(main.steer), line.split()) == expected.split()
 
 
-def test_an_extension_that_passes_on_unknown_options_keeps_them() -> None:
-    group = click.Group(params=main.steer.params, commands=[click.Command("db", {"ignore_unknown_options": True})])
+@pytest.mark.parametrize("is_interspersed", [True, False])
+def test_an_extension_that_passes_on_unknown_options_keeps_them(is_interspersed) -> None:
+    settings = {"ignore_unknown_options": True, "allow_interspersed_args": is_interspersed}
+    group = click.Group(params=main.steer.params, commands=[click.Command("db", settings)])
     words = ["db", "--user", "ann", "--token=secret"]
     assert reorder_arguments(group, click.Context(group), words) == words
