@@ -23,9 +23,8 @@ import grpc
 import grpc.aio
 from google.protobuf.message import Message
 
-from steersman import _tlsfiles, _validity
+from steersman import _proxies, _tlsfiles, _validity
 from steersman._contexts import Login
-from steersman._proxies import LOOPBACK_PREFIXES
 from steersman._tokens import LoginError
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
 from steersman.config import ClusterConfig, ConfigError
@@ -230,7 +229,7 @@ class GrpcTransport:
         if stub is None:
             channel = self._channels.get(member)
             if channel is None:
-                options = (*self._options, *(_NO_PROXY if member.startswith(LOOPBACK_PREFIXES) else ()))
+                options = (*self._options, *(_NO_PROXY if member.startswith(_proxies.LOOPBACK_PREFIXES) else ()))
                 channel = grpc.aio.secure_channel(member, self._credentials, options=options)
                 self._channels[member] = channel
             module = import_module(f"steersman.v1.{_STUB_MODULES[service]}")
@@ -421,7 +420,7 @@ def _connection_error(problem: ApiError, member: str, timeout: float) -> ApiErro
             advice = "check that the cluster is running, and that its CA signed the client certificate."
         else:
             advice = "check that the cluster is running at this address."
-            if member.startswith(LOOPBACK_PREFIXES):
+            if member.startswith(_proxies.LOOPBACK_PREFIXES):
                 advice += " After a reboot or `steer lab stop`, resume a lab with `steer lab start`."
         return ApiError(
             "ServiceUnavailable",

@@ -214,7 +214,7 @@ async def test_proxy_variables_are_read_as_grpc_reads_them(environment, proxy, m
 async def test_a_captured_address_is_reported_without_the_proxys_password(config, proxy, monkeypatch):
     monkeypatch.setenv("https_proxy", proxy[0])
     monkeypatch.setattr(proxies, "is_loopback", lambda _: False)
-    monkeypatch.setattr("steersman.transport.LOOPBACK_PREFIXES", ())
+    monkeypatch.setattr("steersman._proxies.LOOPBACK_PREFIXES", ())
     finding = (await cluster.check(config, "config.yaml", os.environ, CLOCK))[-1]
     assert (finding.check, finding.status, finding.fix) == ("proxy", "error", 'export no_proxy="$no_proxy,127.0.0.1"')
     assert "secret" not in str(finding)
