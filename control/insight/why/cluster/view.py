@@ -111,6 +111,8 @@ class View:
 
     def _read_list(self, kind: type[K] | str, namespace: str, selector: Selector | None) -> Sequence[Any]:
         resource = self.resource(kind)
+        if resource is None and isinstance(kind, str):  # a document keeps the version in which it was last written
+            resource = self._in_any_version(kind)
         if resource is None:
             return []
         keys: Sequence[str] | None = None
@@ -125,6 +127,11 @@ class View:
         else:
             objects = [_decoded(kind, kv) for kv in self._load_all(resource, namespace, keys)]
         return objects if selector is None else [obj for obj in objects if selector.matches(_labels(obj))]
+
+    def _in_any_version(self, kind: str) -> Resource | None:
+        api_version, _, name = kind.rpartition("/")
+        group = api_version.rpartition("/")[0]
+        return next((resource for resource in self.kinds() if (resource.group, resource.kind) == (group, name)), None)
 
     def search_kind(self, resource: Resource, namespace: str, markers: Sequence[bytes]) -> Iterator[Document]:
         """Yield the objects whose JSON contains a marker, without decoding the others. A forbidden kind is not recorded."""

@@ -1,11 +1,13 @@
 """Custom resources are explained by their conditions and by what they own."""
 
+import asyncio
 import random
 
 import pytest
 
 from tests.e2e.diagnoses.shorthand import manifest
-from tests.unit.control.api.customresources.conftest import cluster, cron_tab, definition  # noqa: F401 - a fixture
+from tests.support.patience import PATIENCE_S
+from tests.unit.control.api.customresources.conftest import CRD, cluster, cron_tab, definition  # noqa: F401 - a fixture
 
 ANYTHING = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
 
@@ -43,6 +45,22 @@ async def test_a_failed_run_is_not_listed_after_a_later_one_has_succeeded(client
     await client.create(cron_tab("b", version="1") | {"status": {"phase": "Succeeded"}})
     assert (await client.problems("default")).state == "fine"
     assert (await client.why("crontabs", "a")).state == "fine"
+
+
+@pytest.mark.parametrize(("phase", "state"), [("Succeeded", "fine"), ("Running", "wrong")])
+async def test_a_later_run_is_found_if_the_stored_version_is_not_served(client, cluster, phase, state):  # noqa: F811
+    await client.create(cron_tab("a", version="1") | {"status": {"phase": "Failed"}})
+    document = await client.get(CRD, "crontabs.stable.example.com")
+    (old,) = document["spec"]["versions"]
+    document["spec"]["versions"] = [old | {"served": False, "storage": False}, old | {"name": "v2"}]
+    changed = cluster.context.registry.changed
+    await client.update(document)
+    await asyncio.wait_for(changed.wait(), PATIENCE_S)
+    cluster.context.clock.advance(60)
+    later = cron_tab("b", version="1") | {"apiVersion": "stable.example.com/v2", "status": {"phase": phase}}
+    await client.create(later)
+    assert (await client.why("crontabs", "a")).state == state
+    assert (await client.problems("default")).state == state
 
 
 async def test_the_deepest_failure_is_the_cause_and_is_listed_once(client):
