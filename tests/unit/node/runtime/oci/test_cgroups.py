@@ -123,3 +123,16 @@ def test_v1_tells_a_kill_below_the_limits(v1, tmp_path, container, pod, expected
         (tmp_path / "memory/parent" / path / "memory.max_usage_in_bytes").write_text(f"{peak}\n")
         (tmp_path / "memory/parent" / path / "memory.limit_in_bytes").write_text("1000\n")
     assert v1.stayed_below_limits("/parent/poduid/c1") is expected
+
+
+@pytest.mark.xfail(strict=True, reason="cgroup v1 does not count a limit's OOMs, so a peak near the limit is blamed")
+def test_v1_tells_a_kill_by_the_node_after_a_peak_near_the_limit(v1, tmp_path):
+    """The failure counters are no safe substitute: page cache raises them, and some kernels leave memsw's at 0."""
+    limit = 1 << 30
+    for path in ("poduid/c1", "poduid"):
+        directory = tmp_path / "memory/parent" / path
+        for counter in ("memory", "memory.memsw"):
+            (directory / f"{counter}.max_usage_in_bytes").write_text(f"{limit - (50 << 20)}\n")
+            (directory / f"{counter}.limit_in_bytes").write_text(f"{limit}\n")
+            (directory / f"{counter}.failcnt").write_text("0\n")
+    assert v1.stayed_below_limits("/parent/poduid/c1")
