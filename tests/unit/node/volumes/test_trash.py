@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
@@ -12,7 +13,7 @@ import pytest
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import erasure as erasure_code
-from node.volumes import lineage, provisioned, replaced, staging, trashfiles
+from node.volumes import extents, lineage, provisioned, replaced, staging, trashfiles
 from node.volumes.room import FREEING_S, STALLED_S, Room
 from node.volumes.trash import SETTLE_S, TICK_S, Trash
 from steersman.clock import ManualClock
@@ -390,3 +391,28 @@ async def test_a_volume_that_needs_the_control_plane_does_not_shield_the_others(
     for _ in range(4):
         await host.tick()
     assert host.names() == ["pvc-1"]
+
+
+SNAPSHOT_UNSEEN = pytest.mark.xfail(strict=True, reason="the search for a block's other holders misses Btrfs snapshots")
+
+
+@pytest.mark.parametrize("copies", [1, pytest.param(2, marks=SNAPSHOT_UNSEEN)])
+async def test_trash_whose_blocks_a_btrfs_snapshot_holds_is_kept(host, monkeypatch, copies):
+    """Each volume has `copies` clones of one file. A snapshot marks all blocks as shared, and keeps them allocated."""
+    names = ["pvc-1", "pvc-2", "pvc-3"]
+
+    def shared_extents(file, _device):
+        address = names.index(Path(file).parent.name) * 60 * MIB
+        return [extents.Extent(0, address, 60 * MIB, extents.SHARED)]
+
+    for name in names:
+        host.delete(name, size=0)  # what its erasure adds to the free space
+        for copy in range(copies):
+            (host.parent / name / f"rows-{copy}").write_bytes(b"x" * 4096)
+    monkeypatch.setattr(extents, "can_share", lambda _: True)
+    monkeypatch.setattr(extents, "shared_extents", shared_extents)
+    monkeypatch.setattr(extents, "shared_below", lambda *_: [])  # the snapshot is another subvolume
+    host.free_mib = 40
+    for _ in range(2 * len(names)):  # an erasure takes two ticks
+        await host.tick()
+    assert host.names() == names
