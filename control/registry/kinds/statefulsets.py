@@ -6,6 +6,7 @@ Source: Kubernetes' apps defaulting and validation.
 from __future__ import annotations
 
 import datetime as dt
+import re
 from collections.abc import Mapping
 from itertools import zip_longest
 from typing import Any, Final
@@ -220,6 +221,7 @@ STATEFUL_SETS = Resource(
 # --- DaemonSet ------------------------------------------------------------------------------------------------------
 
 TEMPLATE_GENERATION: Final = "deprecated.daemonset.template.generation"
+_GENERATION_DIGITS: Final = re.compile(r"[0-9]{1,18}")  # fits into the 64 bits that Kubernetes has for it
 
 
 def _default_daemon_set(document: Document) -> None:
@@ -235,14 +237,19 @@ def _default_daemon_set(document: Document) -> None:
     default_template(spec.setdefault("template", {}))
 
 
+def _template_generation(document: Document) -> int:
+    """Return the annotation's number, or 1 if it is no positive number. Pods get it as a label."""
+    text = document["metadata"].get("annotations", {}).get(TEMPLATE_GENERATION, "")
+    return max(int(text), 1) if _GENERATION_DIGITS.fullmatch(text) else 1
+
+
 def _prepare_daemon_set(document: Document) -> None:
-    document["metadata"].setdefault("annotations", {}).setdefault(TEMPLATE_GENERATION, "1")
+    document["metadata"].setdefault("annotations", {})[TEMPLATE_GENERATION] = str(_template_generation(document))
 
 
 def _update_template_generation(new: Document, old: Document) -> None:
     """Increment the deprecated template generation annotation if the template changed. Old clients may read it."""
-    before = old["metadata"].get("annotations", {}).get(TEMPLATE_GENERATION, "1")
-    count = int(before) if before.isdecimal() else 1
+    count = _template_generation(old)
     if new["spec"]["template"] != old["spec"]["template"]:
         count += 1
     new["metadata"].setdefault("annotations", {})[TEMPLATE_GENERATION] = str(count)

@@ -539,3 +539,25 @@ def test_some_names_are_free(client, kind, place, value):
     document = manifest(kind)
     put(document, place, value)
     assert client.create(document)["metadata"]["uid"]
+
+
+@pytest.mark.parametrize(
+    ("given", "stored"),
+    [
+        ("7", "7"),
+        ("007", "7"),
+        ("0", "1"),
+        ("-3", "1"),
+        ("", "1"),
+        ("not a label", "1"),
+        ("\u0663", "1"),
+        ("9" * 5000, "1"),
+    ],
+    ids=lambda text: text[:12],
+)
+def test_a_daemon_sets_template_generation_is_a_positive_number(client, given, stored):
+    """Its pods get the value as a label, so other text could keep them from being created."""
+    annotation = "deprecated.daemonset.template.generation"
+    document = manifest("DaemonSet")
+    document["metadata"]["annotations"] = {annotation: given}
+    assert client.create(document)["metadata"]["annotations"] == {annotation: stored}
