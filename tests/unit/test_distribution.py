@@ -27,24 +27,33 @@ ROOT = Path(__file__).resolve().parents[2]
 NOT_BUILT = (
     ".*",
     "__pycache__",
-    "ansible",
-    "bench",
     "build",
     "dashboards",
-    "docs",
-    "tests",
     "core_v1.py",
     "gateway_v1.py",
     "_index.pyi",
 )
 
 
+def packed_by_vagrant() -> list[str]:
+    """The files and directories of the checkout from which `vagrant up` builds the release."""
+    script = (ROOT / "scripts/vagrant/sources.rb").read_text()
+    return script.partition("ENTRIES = %w[")[2].partition("]")[0].split()
+
+
 @pytest.fixture(scope="module")
 def wheels(tmp_path_factory: pytest.TempPathFactory) -> dict[str, ZipFile]:
-    """All wheels, built of a copy: a build writes generated files, which others read just now."""
+    """All wheels, built of a copy: a build writes generated files, which others read just now.
+
+    The copy has only what Vagrant's machines get, so the build fails here if a source is not packed for them.
+    """
     copy = tmp_path_factory.mktemp("build") / "source"
-    shutil.copytree(ROOT, copy, ignore=shutil.ignore_patterns(*NOT_BUILT))
-    shutil.copy(ROOT / ".gitignore", copy)
+    copy.mkdir()
+    for name in packed_by_vagrant():
+        if (ROOT / name).is_dir():
+            shutil.copytree(ROOT / name, copy / name, ignore=shutil.ignore_patterns(*NOT_BUILT))
+        else:
+            shutil.copy(ROOT / name, copy)
     found = {}
     for name, folder in {"whole": copy, "light": copy / "light", "client": copy / "sdk"}.items():
         out = copy.parent / name
