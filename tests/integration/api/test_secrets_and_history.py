@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from control.ca import files
+from control.member.backups import DIRECTORY as SNAPSHOTS
 from steersman.errors import ApiError
 from steersman.v1 import encryption_pb2
 from steersman.v1 import objects_pb2 as pb
@@ -77,7 +78,8 @@ async def test_secrets_are_on_no_disk_and_keys_rotate_without_a_stop(three: Cont
         status = await until(client, lambda status: status.done)
         assert list(status.droppable) == [old.id]
         assert on_disk(three, KNOWN) == []
-        assert on_disk(three, f"\x00st1{old.id}") == []
+        # A member saves its first scheduled snapshot after a minute. Such a backup keeps the key of its time.
+        assert [file for file in on_disk(three, f"\x00st1{old.id}") if Path(file).parent.name != SNAPSHOTS] == []
 
         files.change_keys(ca, [], drop=old.id)
         for copy in copies:

@@ -19,7 +19,6 @@ from control.ca import files
 from steersman import ApiError
 from steersman.clock import SystemClock
 from steersman.simulation import simulate
-from steersman.v1 import objects_pb2 as pb
 from tests.integration.api.conftest import ControlPlane
 from tests.kubectl.versions import chosen
 from tests.support.copies import quick_steer
@@ -255,7 +254,8 @@ async def test_the_audit_log_shows_what_undo_history_and_simulations_access(plan
         async with simulate(client) as simulation:
             await simulation.client.patch("secrets", "indirect", {"metadata": {"labels": {"a": "b"}}}, "default")
         await client.changes()
-        await client.undo(pb.ChangeName(revision=int(created["metadata"]["resourceVersion"])))
+        # On a busy machine, the undo's own simulation can run out of time, and the undo then needs a confirmation.
+        assert (await client.undo(int(created["metadata"]["resourceVersion"]), confirm="all")).done
     history = "/ui/api/history?apiVersion=v1&kind=Secret&namespace=default&name=indirect"
     assert plane.members[0].ask(history, "admin")[0] == 200
 
