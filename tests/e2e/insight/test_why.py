@@ -40,12 +40,12 @@ def test_generated_faults_are_named_and_repaired(lab: Lab, namespace: str) -> No
         for result in results:
             assert result.answer, f"{result.case} does no harm"
             assert verdict(result.case, result.answer) == Verdict.RIGHT, f"{result.case}: {result.answer.answer}"
+        assert any(result.answer.patch for result in results), [result.answer.fix for result in results]
         return results
 
     with Judge(lab, f"{namespace}-judge") as judge:
         judge.start(cases)
-        fixed = judge.fix(eventually(right_answers, "every answer is right", every=2))
-        assert fixed
+        fixed = judge.fix(eventually(right_answers, "every answer is right, and one has a patch", every=2))
         eventually(lambda: judge.check_repairs(fixed), "every fix repairs its application", every=2)
 
 
