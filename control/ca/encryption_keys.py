@@ -5,7 +5,7 @@ They are in `encryption-keys.json`, beside the certificates and never in the dat
     {"keys": [{"id": "5f0c…", "key": "BASE64 of 32 bytes"}, …]}
 
 The first key encrypts, all of them decrypt. Every member needs the same file. A rotation puts a new key first and keeps
-the old ones until `steer cluster rotate-encryption` says that nothing needs them. Members read the file again when it
+the old ones until `steer cluster rotate-encryption` says that no member needs them. Members read the file again when it
 changes.
 """
 
@@ -70,5 +70,8 @@ def without(keys: Sequence[EncryptionKey], identity: str) -> list[EncryptionKey]
     if identity not in (key.id for key in keys):
         raise CertificateError(f"encryption key {identity} not found: the keys are {', '.join(key.id for key in keys)}")
     if keys[0].id == identity:
-        raise CertificateError(f"{identity} is the active encryption key: rotate first, then drop the old key")
+        raise CertificateError(
+            f"{identity} is the active encryption key: rotate first, and run `steer cluster rotate-encryption`, "
+            "which says when the old key can be dropped"
+        )
     return [key for key in keys if key.id != identity]

@@ -118,7 +118,12 @@ def pki_renew(certificate: Path, ca_dir: Path | None, output: str) -> None:
 @pki.command("encryption-key")
 @_dir_option(help="Directory with the CA and the key file.")
 @click.option("--rotate", is_flag=True, help="Add a new active key. The old keys can still decrypt.")
-@click.option("--drop", default="", metavar="ID", help="Remove an old key that is no longer in use.")
+@click.option(
+    "--drop",
+    default="",
+    metavar="ID",
+    help="Remove an old key. Older snapshots still need it, so save a copy of the key file first.",
+)
 @_copy_to_option(help="Also copy the key file to this member's --pki-dir. Repeatable.")
 def pki_encryption_key(folder: Path, rotate: bool, drop: str, copy_to: tuple[Path, ...]) -> None:
     """Create, rotate, drop or list the keys that encrypt Secrets.

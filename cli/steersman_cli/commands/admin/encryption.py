@@ -37,7 +37,8 @@ def rotate_encryption(session: Session, timeout: float, output: str) -> None:
     """Re-encrypt the stored data on every member with the newest key.
 
     First create a key with `steer-control pki encryption-key --rotate --dir PKI_DIR`, and copy encryption-keys.json
-    to every member. Afterwards this command lists the old keys that can be removed.
+    to every member. Afterwards this command lists the old keys that no member needs. Older snapshots still need them,
+    so save a copy of the file before you remove one.
 
     \b
     Examples:
@@ -71,7 +72,8 @@ def rotate_encryption(session: Session, timeout: float, output: str) -> None:
         return
     for key in answer.droppable:
         click.echo(
-            f"key {key} is no longer needed: remove it with `steer-control pki encryption-key --drop {key} "
+            f"key {key} is no longer needed by the members. Older snapshots still need it, so save a copy of "
+            f"encryption-keys.json. Then remove the key with `steer-control pki encryption-key --drop {key} "
             "--dir PKI_DIR`"
         )
 

@@ -71,7 +71,9 @@ def test_keys_and_rotation_are_printed_as_json() -> None:
     answer.done = True
     answer.droppable.append("o")
     assert json.loads(output_of(encryption.rotate_encryption, answer, "-o", "json"))["droppable"] == ["o"]
-    assert "key o is no longer needed" in output_of(encryption.rotate_encryption, answer)
+    advice = output_of(encryption.rotate_encryption, answer)
+    assert "key o is no longer needed" in advice
+    assert "Older snapshots still need it, so save a copy" in advice.partition("--drop o")[0]
 
 
 def test_where_the_state_is_in_etcd_its_members_decide_what_may_be_lost() -> None:
