@@ -122,7 +122,7 @@ def pki_renew(certificate: Path, ca_dir: Path | None, output: str) -> None:
     "--drop",
     default="",
     metavar="ID",
-    help="Remove an old key. Older snapshots still need it, so save a copy of the key file first.",
+    help="Remove an old key that no member needs. Older snapshots still do, so save a copy of the key file first.",
 )
 @_copy_to_option(help="Also copy the key file to this member's --pki-dir. Repeatable.")
 def pki_encryption_key(folder: Path, rotate: bool, drop: str, copy_to: tuple[Path, ...]) -> None:
