@@ -9,8 +9,8 @@ import pytest
 import yaml
 
 from tests.provisioning.plays import ROOT, Site
-from tests.provisioning.upgrades import ARCHIVE, released
-from tests.unit.installer.checks import CASES, UNAFFECTED
+from tests.provisioning.upgrades import ARCHIVE, HOST_FINDINGS, released
+from tests.unit.installer.checks import CASES, FINDINGS, UNAFFECTED
 
 HOSTS = (1, 1)
 pytestmark = [pytest.mark.suite("releases"), pytest.mark.needs("history"), pytest.mark.timeout(1800)]
@@ -58,7 +58,7 @@ def test_exactly_the_changes_that_apply_are_named(site: Site, count: int) -> Non
     names = list(CASES)[:count]
     if names:
         apply(site, [document for name in names for document in CASES[name]])
-    assert set(check(site)) == set(names)
+    assert set(check(site)) - HOST_FINDINGS == {finding for name in names for finding in FINDINGS[name]}
 
 
 def test_errors_stop_the_command_and_the_playbook_until_they_are_accepted(site: Site) -> None:

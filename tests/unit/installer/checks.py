@@ -12,6 +12,7 @@ from tests.support.clusters import add_k3s_objects, bootstrapped
 
 CASES = yaml.safe_load(Path(__file__).with_name("upgrade_cases.yaml").read_text())
 UNAFFECTED = CASES.pop("unaffected")
+FINDINGS = {name: [name] for name in CASES} | {"compose": ["compose", "compose-volumes"]}  # the checks of each case
 
 
 def checks(*ignored, old_settings=None):

@@ -18,7 +18,7 @@ from steersman.version import VERSION
 from steersman_common.volumes import local
 from tests.support.clusters import new_cluster
 from tests.support.objects import pod
-from tests.unit.installer.checks import CASES, UNAFFECTED
+from tests.unit.installer.checks import CASES, FINDINGS, UNAFFECTED
 
 NODE = {
     "kind": "Node",
@@ -69,7 +69,7 @@ def secured(*tls):
 
 @pytest.mark.parametrize("name", CASES)
 def test_only_the_matching_check_reports_an_object(name):
-    assert list(results(old_cluster(*CASES[name]))) == ([name, "compose-volumes"] if name == "compose" else [name])
+    assert list(results(old_cluster(*CASES[name]))) == FINDINGS[name]
 
 
 CONFINED = app(securityContext={"appArmorProfile": {"type": "Localhost", "localhostProfile": "strict"}})
