@@ -8,6 +8,7 @@ from steersman_common.cluster import versions
 
 # The commit of each version, the newest first.
 RELEASES: Final = {
+    "0.7.0": "4fc744590",
     "0.6.0": "108bb344",
     "0.5.0": "28dce8f1",
     "0.4.0": "2e121bd1",
