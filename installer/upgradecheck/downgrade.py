@@ -19,7 +19,7 @@ from steersman_common import foreign
 from steersman_common.checks.findings import Status
 from steersman_common.cluster import versions
 from steersman_common.foreign.values import TRAEFIK_CLASS
-from steersman_common.network import nodebalancer
+from steersman_common.network import ingressproxy, nodebalancer
 from steersman_common.network.ipfamilies import IPV6
 from steersman_common.newdefaults import DEFAULTS, Default
 from steersman_common.pods import exits
@@ -30,6 +30,8 @@ from steersman_common.volumes.data import HELD
 
 Find = Callable[[AsyncClient, Namespace], AsyncIterator[str]]  # describes the objects that depend on a feature
 Describe = Callable[[Pod], Iterator[str]]  # says what would happen to a pod, as the rest of a sentence
+
+STOP_ENVOY: Final = f"pkill -U {ingressproxy.USER} -f /envoy/bootstrap.json"
 
 
 async def _k3s(client: AsyncClient, settings: Namespace) -> AsyncIterator[str]:
@@ -112,6 +114,11 @@ async def _exited_services(client: AsyncClient, _settings: Namespace) -> AsyncIt
                 yield f"{label('replicaset', replica_set)} has exited, and would run again once its pod is gone"
 
 
+async def _envoy_sandbox(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+    for node in await client.list(Node):
+        yield f"{label('node', node)} would give no new routes or endpoints to an Envoy that is already running"
+
+
 async def _reopened(default: Default, _client: AsyncClient, settings: Namespace) -> AsyncIterator[str]:
     is_in_use = settings.metadata.annotations.get(default.annotation, "false") != "false"
     if is_in_use and (effect := default.loss or default.risk):
@@ -134,6 +141,13 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
     "held-claims": (_held_claims, "run `steer why` for each claim, and follow its advice"),
     "volume-groups": (_volume_groups, "add the group to the pods' supplementalGroups, and remove the annotation"),
     "exited-services": (_exited_services, "if a service must not run again, run `steer compose stop SERVICE`"),
+    "envoy-sandbox": (
+        _envoy_sandbox,
+        (
+            f"after the rollback, run `{STOP_ENVOY}` as root on one node at a time. This drops the node's Ingress and "
+            "mesh connections, until its agent starts a new Envoy some seconds later"
+        ),
+    ),
     **{
         feature.check: (
             partial(_pods, partial(_agent_feature, feature)),
@@ -143,11 +157,12 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
     },
 }
 # A rollback is an emergency path, so findings that may be harmless do not stop it.
-WARNINGS: Final = frozenset(("nested-files", "exited-services"))
+WARNINGS: Final = frozenset(("nested-files", "exited-services", "envoy-sandbox"))
 SINCE: Final = {
     **{name: default.since for name, default in DEFAULTS.items()},
     **{feature.check: feature.since for feature in FEATURES},
     "container-options": RECENT_SINCE,
+    "envoy-sandbox": "0.3.0",
     "ipv6": "0.4.0",
     "probe-variables": "0.7.0",
     "nested-mounts": "0.7.0",

@@ -80,6 +80,11 @@ class Applications:
 
         eventually(ready, f"{count} pods with {labels} are ready", every=1)
 
+    def add_ingress(self, host: str) -> None:
+        """Create an Ingress, and wait until every node serves it."""
+        self.client.create(_ingress(host))
+        self._await_ingress(host)
+
     def _await_ingress(self, host: str) -> None:
         for node in self.nodes:
             curl = ("curl", "-fm5", "--noproxy", "*", "-H", f"Host: {host}", node.address)
@@ -147,7 +152,7 @@ class Applications:
         return {base64.b64decode(secret["data"].get("name", "")).decode() for secret in secrets}
 
     @contextmanager
-    def undisturbed(self) -> Iterator[None]:
+    def undisturbed(self, *, new_ingress: bool = True) -> Iterator[None]:
         """Fail if a request fails, a write is lost or a container restarts.
 
         Afterwards, the cluster must start pods, serve a new Ingress, and delete the pods of the previous step.
@@ -163,8 +168,8 @@ class Applications:
                 yield
                 stop.wait(OBSERVE_S)
                 self._start_clients(generation)
-                self.client.create(_ingress(f"{generation}.example"))
-                self._await_ingress(f"{generation}.example")
+                if new_ingress:
+                    self.add_ingress(f"{generation}.example")
         finally:
             stop.set()
         written, requests, after = writer.result(), self._requests_of_pods(), self._containers()

@@ -175,12 +175,17 @@ class Trial:
 
     def rollback(self) -> None:
         """Change a flag, and roll all hosts back to their earlier release, flags and files."""
-        with self._applications.undisturbed():
+        adopts_envoy = self.version != "0.2.0"
+        with self._applications.undisturbed(new_ingress=adopts_envoy):
             self.site.on(self.first, "steer cluster init --node-flag=--pod-max-pids=5000")
             if self.rolls_back_with_ansible:
                 self.site.must_play("upgrade.yml", steersman_release=str(self.archive))
             else:
                 self._upgrade("--rollback")
+        if not adopts_envoy:  # follow the advice of the check envoy-sandbox
+            for node in self.nodes:
+                self.site.on(node, downgrade.STOP_ENVOY)
+            self._applications.add_ingress("replaced.example")
         self._expect_upgraded()
         before, after = json.loads((self.site.home / "configuration.json").read_text()), self._configuration()
         if self.rolls_back_with_ansible:  # which applies the inventory, and restores no files

@@ -41,6 +41,15 @@ async def test_a_dual_stack_cluster_is_stopped():
     assert (report.errors, report.findings[0].objects) == (["ipv6"], ["node/n has the pod range fd00::/64"])
 
 
+async def test_a_rollback_to_version_0_2_0_warns_that_envoy_must_be_replaced():
+    client = await bootstrapped({})
+    await client.create(Node(metadata=ObjectMeta(name="n")))
+    assert not (await downgrade.examine(client, downgrade.lost_features(VERSION, "0.3.0"), [])).findings
+    (finding,) = (await downgrade.examine(client, downgrade.lost_features(VERSION, "0.2.0"), [])).findings
+    assert (finding.check, finding.status) == ("envoy-sandbox", "warning")
+    assert finding.objects[0].startswith("node/n ")
+
+
 def test_a_rollback_that_loses_nothing_is_not_stopped():
     assert not checks(old_settings={}).before_rollback("0.4.0", "0.3.0")
     assert not checks().before_rollback("0.4.1", "0.4.0")
