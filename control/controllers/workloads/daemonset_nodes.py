@@ -20,11 +20,9 @@ from control.views.kinds import DaemonSet, Pod, PodSpec
 from steersman.document import Document
 from steersman.types import Node, View
 from steersman.types.core import Taint, Toleration
+from steersman_common.pods.daemonsets import GENERATION_LABEL, TEMPLATE_GENERATION
 from steersman_common.pods.nodeselector import selects
 
-# An annotation of the DaemonSet. Its pods have the same number in a label.
-GENERATION: Final = "deprecated.daemonset.template.generation"
-GENERATION_LABEL: Final = "pod-template-generation"
 TOLERATED: Final = (  # the tolerations that all DaemonSet pods get
     (NOT_READY, NO_EXECUTE),
     (UNREACHABLE, NO_EXECUTE),
@@ -110,7 +108,7 @@ def daemon_pod(ds: DaemonSet, template: Document, digest: str, node: str) -> Doc
     """Build the pod for a node. `digest` is the hash of its revision."""
     document = pod_document(ds, template)
     labels = {**document["metadata"].get("labels", {}), HASH_LABEL: digest}
-    if generation := ds.metadata.annotations.get(GENERATION):
+    if generation := ds.metadata.annotations.get(TEMPLATE_GENERATION):
         labels[GENERATION_LABEL] = generation
     document["metadata"]["labels"] = labels
     spec = document["spec"]

@@ -31,6 +31,7 @@ from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import NONE, created, selector_text
 from steersman import quantity
 from steersman.document import Document
+from steersman_common.pods.daemonsets import TEMPLATE_GENERATION
 
 # --- StatefulSet ----------------------------------------------------------------------------------------------------
 
@@ -220,8 +221,7 @@ STATEFUL_SETS = Resource(
 
 # --- DaemonSet ------------------------------------------------------------------------------------------------------
 
-TEMPLATE_GENERATION: Final = "deprecated.daemonset.template.generation"
-_GENERATION_DIGITS: Final = re.compile(r"[0-9]{1,18}")  # fits into the 64 bits that Kubernetes has for it
+_GENERATION_NUMBER: Final = re.compile(r"[+-]?[0-9]{1,18}")  # fits into the 64 bits that Kubernetes has for it
 
 
 def _default_daemon_set(document: Document) -> None:
@@ -240,11 +240,17 @@ def _default_daemon_set(document: Document) -> None:
 def _template_generation(document: Document) -> int:
     """Return the annotation's number, or 1 if it is no positive number. Pods get it as a label."""
     text = document["metadata"].get("annotations", {}).get(TEMPLATE_GENERATION, "")
-    return max(int(text), 1) if _GENERATION_DIGITS.fullmatch(text) else 1
+    return max(int(text), 1) if _GENERATION_NUMBER.fullmatch(text) else 1
 
 
-def _prepare_daemon_set(document: Document) -> None:
-    document["metadata"].setdefault("annotations", {})[TEMPLATE_GENERATION] = str(_template_generation(document))
+def _prepare_daemon_set(document: Document) -> list[str]:
+    annotations = document["metadata"].setdefault("annotations", {})
+    given = annotations.get(TEMPLATE_GENERATION)
+    annotations[TEMPLATE_GENERATION] = str(_template_generation(document))
+    if given is None or _GENERATION_NUMBER.fullmatch(given):
+        return []
+    problem = "replaced by 1, because it is not a number of at most 18 digits; remove it, since the server sets it"
+    return [f"metadata.annotations[{TEMPLATE_GENERATION}]: {problem}"]
 
 
 def _update_template_generation(new: Document, old: Document) -> None:

@@ -546,6 +546,7 @@ def test_some_names_are_free(client, kind, place, value):
     [
         ("7", "7"),
         ("007", "7"),
+        ("+7", "7"),
         ("0", "1"),
         ("-3", "1"),
         ("", "1"),
@@ -561,3 +562,14 @@ def test_a_daemon_sets_template_generation_is_a_positive_number(client, given, s
     document = manifest("DaemonSet")
     document["metadata"]["annotations"] = {annotation: given}
     assert client.create(document)["metadata"]["annotations"] == {annotation: stored}
+
+
+@pytest.mark.parametrize(("given", "count"), [(None, 0), ("7", 0), ("-3", 0), ("", 1), ("seven", 1), ("9" * 20, 1)])
+def test_a_template_generation_that_kubernetes_refuses_gets_a_warning(client, given, count):
+    annotation = "deprecated.daemonset.template.generation"
+    document = manifest("DaemonSet")
+    if given is not None:
+        document["metadata"]["annotations"] = {annotation: given}
+    resource, decoded, _ = client.decode(document)
+    warnings = prepare_create(resource, decoded, client.context)
+    assert len([warning for warning in warnings if annotation in warning]) == count
