@@ -227,7 +227,7 @@ def listed_parts(view: View, manager: Key) -> list[Key]:
     """Return the objects that a resource's status lists. They may not exist."""
     keys = []
     for group, kind, namespace, name in islice(_inventory(last_state(view, manager).get("status")), MAX_MANAGED):
-        if resource := _by_group(view).get((group, kind)):
+        if resource := view.stored_kind(group, kind):
             keys.append(Key(resource, (namespace or manager.namespace) if resource.namespaced else "", name))
     return keys
 
@@ -247,11 +247,6 @@ def _inventory(status: Any) -> Iterator[tuple[str, str, str, str]]:
             case {"id": str(identifier)} if identifier.count("_") == 3 and "/" not in identifier:
                 namespace, name, group, kind = identifier.split("_")
                 yield group, kind, namespace, name
-
-
-@per_view
-def _by_group(view: View) -> dict[tuple[str, str], Resource]:
-    return {(resource.group, resource.kind): resource for resource in view.kinds()}
 
 
 @per_view

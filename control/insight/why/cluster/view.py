@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from functools import partial, wraps
+from functools import cached_property, partial, wraps
 from itertools import takewhile
 from typing import Any, Concatenate, ParamSpec, TypeVar, cast, overload
 
@@ -112,7 +112,8 @@ class View:
     def _read_list(self, kind: type[K] | str, namespace: str, selector: Selector | None) -> Sequence[Any]:
         resource = self.resource(kind)
         if resource is None and isinstance(kind, str):  # a document keeps the version in which it was last written
-            resource = self._in_any_version(kind)
+            api_version, _, name = kind.rpartition("/")
+            resource = self.stored_kind(api_version.rpartition("/")[0], name)
         if resource is None:
             return []
         keys: Sequence[str] | None = None
@@ -127,11 +128,6 @@ class View:
         else:
             objects = [_decoded(kind, kv) for kv in self._load_all(resource, namespace, keys)]
         return objects if selector is None else [obj for obj in objects if selector.matches(_labels(obj))]
-
-    def _in_any_version(self, kind: str) -> Resource | None:
-        api_version, _, name = kind.rpartition("/")
-        group = api_version.rpartition("/")[0]
-        return next((resource for resource in self.kinds() if (resource.group, resource.kind) == (group, name)), None)
 
     def search_kind(self, resource: Resource, namespace: str, markers: Sequence[bytes]) -> Iterator[Document]:
         """Yield the objects whose JSON contains a marker, without decoding the others. A forbidden kind is not recorded."""
@@ -173,6 +169,14 @@ class View:
     def kinds(self) -> Iterable[Resource]:
         """All kinds that are stored, each in one version."""
         return self._registry.by_prefix.values()
+
+    def stored_kind(self, group: str, kind: str) -> Resource | None:
+        """Look up a kind regardless of its version."""
+        return self._stored_kinds.get((group, kind))
+
+    @cached_property
+    def _stored_kinds(self) -> dict[tuple[str, str], Resource]:
+        return {(resource.group, resource.kind): resource for resource in self.kinds()}
 
     def events(self, uid: str, namespace: str) -> Sequence[Event]:
         """Return an object's events, oldest first."""
