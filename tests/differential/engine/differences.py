@@ -11,6 +11,7 @@ from tests.differential.engine.documents import ABSENT, Json, differing_values
 from tests.differential.engine.steps import Step
 
 MAX_PER_STEP = 16
+MESSAGE_START, MESSAGE_END = 600, 200  # characters that are kept of a long message
 # After a difference in these fields, both clusters still store the same spec.
 _SUPERFICIAL = re.compile(
     r"\.(reason|causes|warned|columns|rows|items|remaining|events|noop|values|compiles|reviews|output|shown)"
@@ -64,13 +65,19 @@ def _shape(value: Json) -> str:
     return json.dumps(value) if value in (ABSENT, None, "", 0, [], {}) else type(value).__name__
 
 
+def _shortened(message: str) -> str:
+    """Keep the start and the end of a long message. A patch's error quotes the whole object before its cause."""
+    text = " ".join(message.split())
+    return text if len(text) <= MESSAGE_START + MESSAGE_END else f"{text[:MESSAGE_START]} ... {text[-MESSAGE_END:]}"
+
+
 def unlisted(differences: list[Difference]) -> list[Difference]:
     return [difference for difference in differences if not difference.accepted_as]
 
 
 def compare(steps: list[Step], kubernetes: Json, steersman: Json) -> list[Difference]:
     """Compare the observations of the last of these steps."""
-    messages = [" ".join(observation.get("message", "").split())[:600] for observation in (kubernetes, steersman)]
+    messages = [_shortened(observation.get("message", "")) for observation in (kubernetes, steersman)]
     message = "Kubernetes: {} Steersman: {}".format(*messages) if any(messages) else ""
     if kubernetes.get("code") != steersman.get("code"):
         values = [(".code", kubernetes.get("code"), steersman.get("code"))]
