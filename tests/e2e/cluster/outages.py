@@ -42,6 +42,9 @@ MORTAL = "sleep 4713000"  # one process that never forks: a child has its parent
 ROUNDS = 6  # of killing each agent
 PAUSE_S = 3.0
 PATIENCE_S = 30  # of a visitor for one request: a busy machine is no failure, and the longest wait is shown
+# The frontend exits at once on SIGTERM. An agent that resumes stops its replaced pods while it updates its Services, so
+# they must serve a little longer, as under Kubernetes.
+PRE_STOP_S = 5
 ROOM = 768 << 20  # bytes on the disk of the node that is filled: for what its pods need, and some more
 
 
@@ -69,7 +72,10 @@ class Outages:
         """What runs throughout: the Service, its visitors, and a container that will be killed."""
         lab = self.lab
         config = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "conf"}, "data": {"greeting": "hello"}}
-        self.apply(config, deployment("web", 2 * len(lab.nodes)), service("web"))
+        web = deployment("web", 2 * len(lab.nodes), terminationGracePeriodSeconds=2 * PRE_STOP_S)
+        (frontend,) = web["spec"]["template"]["spec"]["containers"]
+        frontend["lifecycle"] = {"preStop": {"sleep": {"seconds": PRE_STOP_S}}}
+        self.apply(config, web, service("web"))
         lab.wait_count(self.namespace, "app=web", 2 * len(lab.nodes))
         for node in lab.nodes:
             script = visitor("http://web/", PATIENCE_S, pause_s=self.pause_s)
