@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import errno
+import fnmatch
 import os
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -52,10 +54,17 @@ class Disk:
 @pytest.fixture
 def disk(tmp_path: Path) -> Iterator[Disk]:
     yield Disk(tmp_path)
+    detach_images(tmp_path)  # first, because an image on a small disk cannot be found after its unmount
     for place in mounts.mounts_below(tmp_path):
         mounts.unmount(place)
-    for image in tmp_path.rglob("*.img"):
-        diskimage.detach(image)
+
+
+def detach_images(folder: Path) -> None:
+    """Free the loop devices of the images below a folder, in which a thread of the trash may still be erasing."""
+    for parent, _, names in os.walk(folder):
+        for name in fnmatch.filter(names, "*.img"):
+            with suppress(FileNotFoundError):
+                diskimage.detach(Path(parent, name))
 
 
 def free(place: Path) -> int:

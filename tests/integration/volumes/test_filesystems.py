@@ -92,8 +92,6 @@ def host_on(disk: Disk, kind: str) -> Host:
 def test_blocks_that_a_clone_shares_do_not_count_as_trash(disk: Disk, kind: str, layout: str) -> None:
     host = host_on(disk, kind)
     trashed = host.deleted("pvc-1", layout)
-    for image in host.parent.glob("*.img"):
-        diskimage.detach(image)  # the fixture cannot find it once its disk is unmounted
     run("sync", "--file-system", str(host.parent))
     assert trashfiles.usage(trashed)[0] >= 10 * MIB
     original = host.parent / ("pvc-1.img" if layout == "block" else "pvc-1")

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from node.host.isolation import in_thread
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, health, provisioned, shared
+from node.volumes import health, provisioned, shared
 from node.volumes.room import Room
 from node.volumes.trash import Trash
 from steersman.clock import ManualClock
@@ -55,8 +55,6 @@ class Host:
         task.cancel()
         with suppress(asyncio.CancelledError):
             await task
-        for image in self.parent.glob("*.img"):
-            diskimage.detach(image)
 
     async def sleep(self, seconds: float) -> None:
         self.clock.advance(seconds / 50)
