@@ -110,6 +110,7 @@ class Agent:
         """The loops that start first, because Services must work even while the container runtime is down."""
         data_plane = self.parts.data_plane
         return {
+            "event loop lag": self.parts.stalls.run,
             "network sync": data_plane.run_network,
             "network setup": data_plane.network.retry_setup,
             "load balancer ports": data_plane.balancers.run,

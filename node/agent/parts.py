@@ -27,6 +27,7 @@ from node.devices.allocator import DeviceAllocator, WaitingUser
 from node.devices.registry import DeviceRegistry
 from node.host.isolation import Sleep, Slots, in_thread
 from node.host.notifier import Notifier
+from node.host.stalls import Stalls
 from node.inspection.measurements import Meter
 from node.inspection.server import InspectionServer
 from node.metrics import NodeMetrics
@@ -97,6 +98,8 @@ class Parts:
         self.clock = clock
         self.sleep = sleep
         self.status_changed = Notifier()  # any part calls this when the Node's status may have changed
+        self.stalls = Stalls(clock, metrics.loop_lag.observe, sleep)
+        metrics.disk_wait.set_function(self.stalls.disk_wait_s)
         self._build_state()
         self._build_reporting()
         self._build_network(make_network)

@@ -7,6 +7,7 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 from node.metrics.probes import ProbeMetrics
 
 START_BUCKETS = (0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60)
+LAG_BUCKETS = (0.01, 0.05, 0.1, 0.25, 0.5, 1, 2, 5, 10, 30)
 
 
 class NodeMetrics:
@@ -63,6 +64,17 @@ class NodeMetrics:
         )
         self.heartbeat = Histogram(
             "steersman_node_heartbeat_seconds", "Round-trip time of heartbeats in seconds.", registry=registry
+        )
+        self.loop_lag = Histogram(
+            "steersman_node_event_loop_lag_seconds",
+            "Delay of the agent's event loop in seconds, sampled twice a second. Heartbeats and probes are equally late.",
+            buckets=LAG_BUCKETS,
+            registry=registry,
+        )
+        self.disk_wait = Gauge(
+            "steersman_node_disk_wait_seconds",
+            "Number of seconds for which the disk of the agent's data directory has not responded.",
+            registry=registry,
         )
         self.reports = Counter(
             "steersman_node_status_reports_total",
