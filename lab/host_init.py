@@ -71,7 +71,11 @@ def prepare(description: dict[str, Any]) -> None:
         mount(device, target, "ext4", data="discard")
         with open(device, "rb") as loop:
             fcntl.ioctl(loop, LOOP_CLR_FD)  # takes effect when the host's mounts are gone
-    os.makedirs(OWN_FILES, exist_ok=True)
+    # The host's boot ID covers a file of /proc. A pod with a user namespace can mount /proc only if the host has a
+    # mount of it in which nothing is covered. That mount need not be reachable, so the next one hides it.
+    os.makedirs(f"{OWN_FILES}/proc", exist_ok=True)
+    mount("proc", f"{OWN_FILES}/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC)
+    mount("tmpfs", OWN_FILES, "tmpfs", MS_NOSUID | MS_NODEV, "mode=755")
     for number, text in enumerate(description["files"].values()):
         with open(f"{OWN_FILES}/{number}", "w", encoding="utf-8") as file:
             file.write(text)

@@ -38,6 +38,7 @@ from node.checks import ports
 from node.volumes import freezer
 from steersman._files import write_atomically
 from steersman_cli.machine.invoker import PROXY_VARIABLES
+from steersman_common.volumes.room import BOOT_ID, LAB_MACHINE_BOOT_ID
 
 OPEN_FILES = 65536
 PKI = "/etc/steersman/pki"
@@ -219,6 +220,8 @@ def _description(topology: Topology, host: Host, secrets: dict[str, str]) -> dic
             "/etc/hosts": f"127.0.0.1 localhost\n{names}",
             "/etc/resolv.conf": _resolv_conf(topology),
             "/etc/hostname": f"{host.name}\n",
+            str(BOOT_ID): BOOT_ID.with_name("uuid").read_text(),  # the kernel generates one for each read
+            str(LAB_MACHINE_BOOT_ID): BOOT_ID.read_text(),
             **({"/etc/passwd": restrictions.accounts()} if host.role == "control" else {}),
         },
         "services": _services(topology, host, secrets),

@@ -10,12 +10,16 @@ import sys
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import ClassVar, NamedTuple, Self
+from typing import ClassVar, Final, NamedTuple, Self
 
 import msgspec
 
 from steersman.types.meta import KubeObject
 from steersman_common.nodes.conditionfields import ANNOTATION, ConditionFields
+
+BOOT_ID: Final = Path("/proc/sys/kernel/random/boot_id")
+# A lab's host has a boot ID of its own, but shares its disks with the machine, whose boot ID is in this file.
+LAB_MACHINE_BOOT_ID: Final = Path("/run/lab/machine-boot-id")
 
 
 class NoRoomError(OSError):
@@ -102,7 +106,8 @@ def disk_id(directory: Path) -> str:
     """
     boot_id = ""
     with suppress(OSError):
-        boot_id = Path("/proc/sys/kernel/random/boot_id").read_text(encoding="utf-8").strip()
+        file = LAB_MACHINE_BOOT_ID if os.access(LAB_MACHINE_BOOT_ID, os.R_OK) else BOOT_ID
+        boot_id = file.read_text(encoding="utf-8").strip()
     return f"{directory.stat().st_dev}-{statvfs(directory).f_fsid}-{boot_id}"
 
 

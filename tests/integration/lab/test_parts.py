@@ -13,9 +13,10 @@ from typing import Any
 
 import pytest
 
-from lab import cgroups, hosts, images, network, registry_images
+from lab import cgroups, faults, hosts, images, network, registry_images
 from lab.balancer import write_routes
 from lab.topology import REGISTRY_ADDRESS, REGISTRY_PORT, LabError
+from steersman_common.volumes.room import BOOT_ID, disk_id
 from tests.support.patience import PATIENCE_S, wait_until
 from tests.support.ports import free_ports
 
@@ -79,6 +80,29 @@ def test_a_killed_host_keeps_its_disk_and_nothing_else(parts: Any) -> None:
     wait_until(lambda: answers(parts), "the registry answers again")
     argv = ["ip", "netns", "exec", t.switch, "curl", "-s", "-H", f"Accept: {images.MANIFEST_TYPE}", manifest]
     assert subprocess.run(argv, check=True, capture_output=True).stdout == image.manifest.data
+
+
+def output_on_host(parts: Any, *command: str) -> str:
+    wait_until(lambda: hosts.services(parts.topology, parts.registry), "the host has booted")
+    return subprocess.check_output(hosts.enter_argv(parts.topology, parts.registry, list(command)), text=True).strip()
+
+
+def test_boot_id_changes_with_a_boot_but_not_with_a_restart_of_a_service(parts: Any) -> None:
+    first = output_on_host(parts, "cat", str(BOOT_ID))
+    faults.kill_service(parts.topology, parts.registry, "registry")
+    assert output_on_host(parts, "cat", str(BOOT_ID)) == first
+    hosts.kill(parts.topology, parts.registry)
+    hosts.boot(parts.topology, parts.registry, {})
+    assert output_on_host(parts, "cat", str(BOOT_ID)) != first
+
+
+def test_a_disk_has_the_same_id_on_a_host_and_on_the_machine(parts: Any) -> None:
+    script = "from steersman_common.volumes.room import Path, disk_id; print(disk_id(Path('/usr')))"
+    assert output_on_host(parts, sys.executable, "-c", script) == disk_id(Path("/usr"))
+
+
+def test_a_user_namespace_on_a_host_can_mount_proc(parts: Any) -> None:
+    assert output_on_host(parts, "unshare", "--map-root-user", "--pid", "--fork", "--mount-proc", "echo", "ok") == "ok"
 
 
 def test_a_paused_host_stands_still_with_its_connections_open(parts: Any) -> None:
