@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
+from contextlib import aclosing
 from pathlib import Path
 
 import grpc
@@ -39,7 +40,6 @@ from steersman_common.process.cancellation import cancel_all
 log = logging.getLogger(__name__)
 
 LOG_FRAME_BYTES = 32 << 10  # a WebSocket client receives each frame of a log as one message
-BUFFERED = 1 << 20  # bytes of log read ahead of a slow reader
 DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 
 LOOPBACK = ("127.0.0.1", "::1")
@@ -251,6 +251,7 @@ class StreamServer:
             tail_lines=request.tail_lines if request.HasField("tail_lines") else None,
             since=log_start(request, self._clock.now()),
             stream=log_stream(request),
+            timestamps=request.timestamps,
         )
         await peer.send(Frame(stdout=b""))  # confirm the request at once, even if the log stays empty
         reading = asyncio.create_task(self._send_lines(path, options, request, peer))
@@ -265,46 +266,16 @@ class StreamServer:
         await peer.send(Frame(exit=streams_pb2.ExitStatus()))
 
     async def _send_lines(self, path: str, options: LogOptions, request: streams_pb2.LogsRequest, peer: Peer) -> None:
-        """Send log lines without delay, and batch the lines that are ready together."""
-        buffer = bytearray()
-        filled, emptied = asyncio.Event(), asyncio.Event()
-        ended = False
         left = request.limit_bytes or None
-
-        async def read() -> None:
-            nonlocal ended, left
-            try:
-                async for line in self._runtime.logs(path, options):
-                    text = f"{line.time} ".encode() + line.text if request.timestamps else line.text
-                    if left is not None:
-                        text = text[:left]
-                        left -= len(text)
-                    buffer.extend(text)
-                    filled.set()
-                    if left == 0:
+        async with aclosing(self._runtime.logs(path, options)) as chunks:
+            async for chunk in chunks:
+                text = chunk[:left]
+                for offset in range(0, len(text), LOG_FRAME_BYTES):
+                    await peer.send(Frame(stdout=text[offset : offset + LOG_FRAME_BYTES]))
+                if left is not None:
+                    left -= len(text)
+                    if left <= 0:
                         return
-                    while len(buffer) > BUFFERED:
-                        emptied.clear()
-                        await emptied.wait()
-            finally:
-                ended = True
-                filled.set()
-
-        reader = asyncio.create_task(read())
-        try:
-            while not ended or buffer:
-                await filled.wait()
-                filled.clear()
-                while buffer:
-                    chunk = bytes(buffer[:LOG_FRAME_BYTES])
-                    del buffer[:LOG_FRAME_BYTES]
-                    emptied.set()
-                    await peer.send(Frame(stdout=chunk))
-                if ended:
-                    filled.set()
-            await reader
-        finally:
-            await cancel_all(reader)
 
 
 async def _send_whole(body: bytes, peer: Peer) -> None:

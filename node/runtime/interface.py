@@ -22,7 +22,7 @@ from __future__ import annotations
 
 import datetime as dt
 import hashlib
-from collections.abc import AsyncIterator, Collection, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Collection, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal, Protocol, Self, TypeAlias
@@ -355,15 +355,7 @@ class LogOptions:
     tail_lines: int | None = None
     since: dt.datetime | None = None
     stream: Stream | None = None  # None: both
-
-
-@dataclass(frozen=True, slots=True)
-class LogLine:
-    """One line; `text` has its newline, unless the output ended without one or the line is longer than a mebibyte."""
-
-    time: str  # RFC 3339, nanoseconds, UTC
-    stream: Stream
-    text: bytes
+    timestamps: bool = False  # begin each line with its time: RFC 3339, nanoseconds, UTC
 
 
 # --- the runtime --------------------------------------------------------------------------------------------------
@@ -507,8 +499,8 @@ class Runtime(Protocol):
         """Return the streams of a running container, from now on; `stdin` is ignored when it has none. Raises NotFound."""
         ...
 
-    def logs(self, log_path: str, options: LogOptions = LogOptions()) -> AsyncIterator[LogLine]:
-        """Read a container's log, rotated files included; works for exited and removed containers too."""
+    def logs(self, log_path: str, options: LogOptions = LogOptions()) -> AsyncGenerator[bytes, None]:
+        """Yield a container's log in chunks of whole lines, with its rotated files. The container need not exist."""
         ...
 
     async def layer(self, container_id: str) -> Layer:

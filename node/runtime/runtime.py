@@ -11,7 +11,7 @@ All of them keep their files below one directory, `state`.
 from __future__ import annotations
 
 import ssl
-from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -45,7 +45,6 @@ from node.runtime.interface import (
     Image,
     ImageUser,
     Layer,
-    LogLine,
     LogOptions,
     NotFound,
     RegistryAuth,
@@ -59,7 +58,8 @@ from node.runtime.oci import spec as oci
 from node.runtime.oci.cgroups import Cgroups, container_path
 from node.runtime.oci.handlers import Handlers
 from node.runtime.oci.seccomp import SeccompProfiles
-from node.runtime.stdio import attachments, logreader
+from node.runtime.stdio import attachments
+from node.runtime.stdio.logreader import LogReader
 from node.runtime.stdio.logs import LogWriter
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
 from steersman_common.process.limits import allow_all_open_files
@@ -96,6 +96,7 @@ class ContainerdRuntime:
         self._tasks = BackgroundTasks()
         self._images = Images(client, pulls or PullSettings(), clock, entropy)
         self._logs = LogWriter(clock)
+        self._log_reader = LogReader(self._logs)
         profiles = SeccompProfiles(client, state.parent / "seccomp", entropy)
         self._creator = ContainerCreator(client, state, self._images, self._logs, profiles, limits, handlers)
         self._containers = Containers(
@@ -128,6 +129,7 @@ class ContainerdRuntime:
         await self._images.close()
         await self._client.close()
         self._logs.stop()
+        self._log_reader.close()
         self._containers.publish(None)
 
     async def version(self) -> str:
@@ -248,8 +250,8 @@ class ContainerdRuntime:
             raise NotFound(f"container {container.key.container} has exited")
         return attachments.Attached(self._client, container_id, self._containers.homes / container_id, tap, stdin=stdin)
 
-    def logs(self, log_path: str, options: LogOptions = LogOptions()) -> AsyncIterator[LogLine]:  # noqa: B008 - immutable
-        return logreader.read(Path(log_path), options, self._logs)
+    def logs(self, log_path: str, options: LogOptions = LogOptions()) -> AsyncGenerator[bytes, None]:  # noqa: B008 - immutable
+        return self._log_reader.read(Path(log_path), options)
 
     async def update_container(self, container_id: str, resources: Resources) -> None:
         container = self._containers.get_running(container_id)

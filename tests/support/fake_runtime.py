@@ -16,10 +16,10 @@ import asyncio
 import hashlib
 import signal as signals
 from collections import defaultdict, deque
-from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Self
+from typing import TYPE_CHECKING, NamedTuple, Self
 
 from node.runtime.images import access, reference
 from node.runtime.interface import (
@@ -35,7 +35,6 @@ from node.runtime.interface import (
     Image,
     ImageUser,
     Layer,
-    LogLine,
     LogOptions,
     NotFound,
     ProcessUser,
@@ -51,6 +50,12 @@ from node.runtime.interface import (
 from node.runtime.stdio.logs import timestamp
 from steersman.clock import Clock
 from steersman_common.kubelet.security import numeric_id
+
+
+class LogLine(NamedTuple):
+    time: str
+    stream: Stream
+    text: bytes
 
 
 class FakeRuntime:
@@ -290,7 +295,7 @@ class FakeRuntime:
         self.attached.append((container_id, stdin and self.specs[container_id].stdin, process))
         return process
 
-    async def logs(self, log_path: str, options: LogOptions = LogOptions()) -> AsyncIterator[LogLine]:  # noqa: B008
+    async def logs(self, log_path: str, options: LogOptions = LogOptions()) -> AsyncGenerator[bytes, None]:  # noqa: B008
         since = timestamp(options.since) if options.since is not None else ""
         if log_path not in self._lines and not self._writing(log_path):
             raise NotFound(f"log file {log_path} not found")
@@ -301,7 +306,7 @@ class FakeRuntime:
                 line = self._lines[log_path][position]
                 position += 1
                 if line.time >= since and options.stream in (None, line.stream):
-                    yield line
+                    yield f"{line.time} ".encode() + line.text if options.timestamps else line.text
             if not writing:
                 return
             async with self._grown:

@@ -7,6 +7,9 @@ One thread polls the FIFOs of all containers. The shim holds each FIFO open in b
 exits, output waits in the FIFO (1 MiB) and the next agent continues reading there. If no agent starts soon, another
 process reads (`standby`), because a container blocks when its FIFO is full.
 
+The event loop shares a lock with the thread, so the lock is never held during a call that can wait for the disk. That
+includes reading and closing a FIFO, whose inode is on the disk. Only the thread reads, writes and closes an open output.
+
 Nothing is buffered in memory: an incomplete line is written immediately as a part (tag P instead of F), and readers
 join the parts. Only a kill between a read and the following write loses data, and only the data of that read.
 
@@ -188,6 +191,8 @@ class LogWriter:
         self._by_fd: dict[int, _Output] = {}
         self._by_id: dict[str, _Output] = {}
         self._by_path: dict[str, _Output] = {}
+        self._to_close: list[_Output] = []
+        self._stopping = False
         self._wake = os.eventfd(0, os.EFD_CLOEXEC | os.EFD_NONBLOCK)
         self._epoll.register(self._wake, select.EPOLLIN)
         self._thread = threading.Thread(target=self._run, name="logs", daemon=True)
@@ -197,34 +202,40 @@ class LogWriter:
 
     def stop(self) -> None:
         """Stop the thread. Unread output stays in the FIFOs."""
+        with self._lock:
+            self._stopping = True
         os.eventfd_write(self._wake, 1)
         if self._thread.ident is not None:
             self._thread.join()
-        with self._lock:
-            for output in list(self._by_id.values()):
-                self._forget(output)
+        for output in [*self._by_id.values(), *self._to_close]:
+            self._forget(output)
         self._epoll.close()
         os.close(self._wake)
 
     def open(self, container_id: str, log_path: str, fifos: dict[Stream, Path], *, keep_first: bool = False) -> None:
-        """Start or resume copying a container's output to its log file. Raises OSError.
+        """Start or resume copying a container's output to its log file. Blocks on the disk, and raises OSError.
 
         `keep_first` keeps the early output for the first tap.
         """
-        with self._lock:
-            if container_id in self._by_id:
-                return
+        with contextlib.ExitStack() as opened:
             output = _Output(container_id, LogFile(Path(log_path), self._max_bytes, self._max_files))
+            opened.callback(output.file.close)
             output.early_output = [] if keep_first else None
-            self._by_id[container_id] = self._by_path[log_path] = output
             for stream, fifo in fifos.items():
                 # Do not wait for a writer. No hang-up is reported until a writer has opened and closed the FIFO.
                 fd = os.open(fifo, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+                opened.callback(os.close, fd)
                 with contextlib.suppress(OSError):  # the host's limit is lower; keep the default size
                     fcntl.fcntl(fd, fcntl.F_SETPIPE_SZ, PIPE_BYTES)
                 output.open[fd] = stream
-                self._by_fd[fd] = output
-                self._epoll.register(fd, select.EPOLLIN)
+            with self._lock:
+                if container_id in self._by_id or self._stopping:
+                    return
+                for fd in output.open:
+                    self._epoll.register(fd, select.EPOLLIN)
+                self._by_fd.update(dict.fromkeys(output.open, output))
+                self._by_id[container_id] = self._by_path[log_path] = output
+                opened.pop_all()
 
     async def drained(self, container_id: str, timeout: float) -> bool:
         """Wait until a container's output has ended and is in the log file. Return False after `timeout` seconds."""
@@ -250,11 +261,13 @@ class LogWriter:
         return True
 
     def close(self, container_id: str) -> None:
-        """Stop reading a container's output. Idempotent."""
+        """Stop reading a container's output, after what is in its FIFOs. Idempotent, and does not wait."""
         with self._lock:
-            output = self._by_id.get(container_id)
-            if output is not None:
-                self._forget(output)
+            output = self._by_id.pop(container_id, None)
+            if output is not None and not self._stopping:
+                output.ending = True
+                self._to_close.append(output)
+                os.eventfd_write(self._wake, 1)
 
     def tap(self, container_id: str) -> Tap | None:
         """Subscribe to a container's output. Return None if the output has ended.
@@ -318,37 +331,64 @@ class LogWriter:
 
     def _run(self) -> None:
         while True:
-            for fd, _ in self._epoll.poll():
-                if fd == self._wake:
+            ready = [fd for fd, _ in self._epoll.poll()]
+            for fd in ready:
+                if fd != self._wake:
+                    self._copy(fd)
+            if self._wake in ready:
+                os.eventfd_read(self._wake)
+                if self._stopping:
                     return
-                try:
-                    self._read(fd)
-                except Exception:  # one container's trouble must not end the output of all others
-                    log.exception("cannot read a container's output, its log is paused")
-                    with self._lock:
-                        if (output := self._by_fd.get(fd)) and fd not in output.paused:
-                            self._epoll.unregister(fd)
-                            output.paused.add(fd)
+                self._close_requested()
 
-    def _read(self, fd: int) -> None:
-        with self._lock:  # otherwise the descriptor could be closed, and its number reused, during the read
+    def _close_requested(self) -> None:
+        with self._lock:
+            outputs, self._to_close = self._to_close, []
+        for output in outputs:
+            for fd in list(output.open):  # a stalled disk may have kept the last output from being copied
+                for _ in range(PIPE_BYTES // READ_BYTES):
+                    if self._copy(fd) < READ_BYTES:
+                        break
+            self._forget(output)
+
+    def _copy(self, fd: int) -> int:
+        """Copy the next output from a FIFO, and return its length."""
+        with self._lock:
             output = self._by_fd.get(fd)
-            if output is None:
-                return
-            try:
-                data = os.read(fd, READ_BYTES)
-            except BlockingIOError:
-                return
-            except OSError:
-                data = b""
-            if data:
-                self._write(output, output.open[fd], data)
+        if output is None:
+            return 0
+        try:
+            return self._read(output, fd)
+        except Exception:  # one container's trouble must not end the output of all others
+            log.exception("cannot read a container's output, its log is paused")
+            with self._lock:
+                if fd in output.open and fd not in output.paused:
+                    self._epoll.unregister(fd)
+                    output.paused.add(fd)
+            return 0
+
+    def _read(self, output: _Output, fd: int) -> int:
+        try:
+            data = os.read(fd, READ_BYTES)
+        except BlockingIOError:
+            return 0
+        except OSError:
+            data = b""
+        if data:
+            with self._lock:
                 self._feed(output, fd, data)
-            else:
-                self._on_stream_end(output, fd)
-            for loop, event in output.waiters:
-                with contextlib.suppress(RuntimeError):  # the loop has ended
-                    loop.call_soon_threadsafe(event.set)
+            self._write(output, output.open[fd], data)
+        else:
+            self._on_stream_end(output, fd)
+        self._notify(output)
+        return len(data)
+
+    def _notify(self, output: _Output) -> None:
+        with self._lock:
+            waiters = list(output.waiters)
+        for loop, event in waiters:
+            with contextlib.suppress(RuntimeError):  # the loop has ended
+                loop.call_soon_threadsafe(event.set)
 
     def _write(self, output: _Output, stream: Stream, data: bytes) -> None:
         try:
@@ -367,7 +407,7 @@ class LogWriter:
     def _feed(self, output: _Output, fd: int, data: bytes) -> None:
         """Copy output to the attached clients, or buffer it for the first client.
 
-        Pause reading while any client is too far behind.
+        Pause reading while any client is too far behind. The caller holds the lock.
         """
         if output.early_output is not None:
             output.early_output.append((output.open[fd], data))
@@ -381,30 +421,31 @@ class LogWriter:
             output.paused.add(fd)
 
     def _on_stream_end(self, output: _Output, fd: int) -> None:
-        if fd in output.paused:
-            output.paused.discard(fd)
-        else:
-            self._epoll.unregister(fd)
+        with self._lock:
+            if fd in output.paused:
+                output.paused.discard(fd)
+            else:
+                self._epoll.unregister(fd)
+            del self._by_fd[fd], output.open[fd]
+            if not output.open:
+                output.drained.set()
+                for tap in output.taps:
+                    tap.feed(None)
+                output.taps.clear()
         os.close(fd)
-        del self._by_fd[fd], output.open[fd]
         if not output.open:
-            output.drained.set()
-            output.file.close()
-            for tap in output.taps:
-                tap.feed(None)
-            output.taps.clear()
+            with contextlib.suppress(OSError):
+                output.file.close()
 
     def _forget(self, output: _Output) -> None:
-        """Close a container's FIFOs and wake its waiters. The caller holds the lock."""
+        """Close a container's FIFOs and wake its waiters."""
         for fd in list(output.open):
             self._on_stream_end(output, fd)
-        output.drained.set()
-        self._by_id.pop(output.container_id, None)
-        if self._by_path.get(str(output.file.path)) is output:
-            del self._by_path[str(output.file.path)]
-        for loop, event in output.waiters:
-            with contextlib.suppress(RuntimeError):
-                loop.call_soon_threadsafe(event.set)
+        with self._lock:
+            output.drained.set()
+            if self._by_path.get(str(output.file.path)) is output:
+                del self._by_path[str(output.file.path)]
+        self._notify(output)
 
     def _unsubscribe(self, output: _Output, event: asyncio.Event) -> None:
         with self._lock:

@@ -151,9 +151,9 @@ class Bench:
     async def run(self, *argv, **settings):
         return await self.runtime.start_container(await self.spec(*argv, **settings))
 
-    async def text(self, container, stream=None) -> str:
-        lines = [line async for line in self.runtime.logs(container.log_path)]
-        return b"".join(line.text for line in lines if stream in (None, line.stream)).decode()
+    async def text(self, container, stream=None, **options) -> str:
+        chunks = self.runtime.logs(container.log_path, LogOptions(stream=stream, **options))
+        return b"".join([chunk async for chunk in chunks]).decode()
 
     async def ended(self, *argv, **settings):
         """Run to the end."""
@@ -170,8 +170,8 @@ class Bench:
 
     async def printed(self, container, text):
         """Wait until a container has printed something."""
-        async for line in self.runtime.logs(container.log_path, LogOptions(follow=True)):
-            if text in line.text.decode():
+        async for chunk in self.runtime.logs(container.log_path, LogOptions(follow=True)):
+            if text in chunk.decode():
                 return
         raise AssertionError(f"{text!r} was not printed")
 

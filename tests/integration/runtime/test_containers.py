@@ -11,7 +11,6 @@ from lab import images
 from node.runtime.interface import (
     CREATE_CONTAINER_ERROR,
     RUN_CONTAINER_ERROR,
-    LogOptions,
     Mount,
     NotFound,
     Resources,
@@ -184,23 +183,21 @@ async def with_directory(bench, registry, path):
 
 async def test_following_a_log_ends_with_the_container_and_misses_nothing(bench):
     container = await bench.run("sh", "-c", "for i in 1 2 3 4 5; do echo line $i; sleep 0.05; done; printf end")
-    lines = [line async for line in bench.runtime.logs(container.log_path, LogOptions(follow=True))]
-    assert b"".join(line.text for line in lines) == b"line 1\nline 2\nline 3\nline 4\nline 5\nend"
-    assert [line.time for line in lines] == sorted(line.time for line in lines)
-    last = [line async for line in bench.runtime.logs(container.log_path, LogOptions(tail_lines=2))]
-    assert b"".join(line.text for line in last) == b"line 5\nend"
+    assert await bench.text(container, follow=True) == "line 1\nline 2\nline 3\nline 4\nline 5\nend"
+    times = [line.split()[0] for line in (await bench.text(container, timestamps=True)).splitlines()]
+    assert times == sorted(times)
+    assert await bench.text(container, tail_lines=2) == "line 5\nend"
 
 
 async def test_much_output_is_rotated_and_read_whole(bench):
     count = 500_000  # lines of about 50 bytes with their prefix: 25 MB, two rotations
     container = await bench.run("seq", "1", str(count))
-    numbers = [int(line.text) async for line in bench.runtime.logs(container.log_path, LogOptions(follow=True))]
+    numbers = [int(line) for line in (await bench.text(container, follow=True)).splitlines()]
     assert numbers == list(range(1, count + 1))
     assert [path.name for path in sorted(Path(container.log_path).parent.iterdir())] == ["0.log", "0.log.1", "0.log.2"]
 
 
 async def test_a_terminal_gives_one_stream(bench):
     container = await bench.ended("sh", "-c", "tty; echo bad >&2", tty=True)
-    lines = [line async for line in bench.runtime.logs(container.log_path)]
-    assert {line.stream for line in lines} == {"stdout"}
-    assert b"".join(line.text for line in lines) == b"/dev/pts/0\nbad\n"
+    assert await bench.text(container, "stderr") == ""
+    assert await bench.text(container, "stdout") == "/dev/pts/0\nbad\n"

@@ -18,8 +18,8 @@ COUNTER = "trap 'exit 9' TERM; i=0; while :; do i=$((i+1)); echo $i; sleep 0.02;
 
 async def numbers(runtime, container, until=None):
     found = []
-    async for line in runtime.logs(container.log_path, LogOptions(follow=until is not None)):
-        found.append(int(line.text))
+    async for chunk in runtime.logs(container.log_path, LogOptions(follow=until is not None)):
+        found += map(int, chunk.splitlines())
         if until is not None and found[-1] >= until:
             break
     return found

@@ -74,7 +74,7 @@ async def test_a_log_is_followed_to_the_end(runtime):
     runtime.write(container.id, "one\ntwo\n")
 
     async def follow():
-        return [line.text async for line in runtime.logs(container.log_path, LogOptions(follow=True, tail_lines=1))]
+        return [line async for line in runtime.logs(container.log_path, LogOptions(follow=True, tail_lines=1))]
 
     following = asyncio.create_task(follow())
     await asyncio.sleep(0)

@@ -3,6 +3,7 @@
 import asyncio
 import datetime as dt
 import os
+import threading
 from itertools import pairwise
 from types import SimpleNamespace
 
@@ -11,18 +12,18 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from node.runtime.interface import LogOptions, NotFound
-from node.runtime.stdio import logreader
+from node.runtime.stdio.loglines import Lines
+from node.runtime.stdio.logreader import LogReader
 from node.runtime.stdio.logs import EARLY_OUTPUT_BYTES, MAX_PART_BYTES, LogFile, LogWriter, frame, timestamp
 from steersman.clock import ManualClock
-from tests.support.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S, until
 
 TIME = "2026-01-02T03:04:05.678901000Z"
 
 
 def read_back(data):
-    joiner = logreader.Joiner()
-    lines = [line for raw in data.splitlines() if (line := joiner.feed(logreader.parse(raw))) is not None]
-    return lines + joiner.flush()
+    lines = Lines(LogOptions())
+    return lines.feed(data) + lines.flush()
 
 
 def test_lines_are_written_in_the_form_of_cri_logs():
@@ -45,27 +46,21 @@ def test_long_lines_are_split_and_joined():
     line = b"x" * (3 * MAX_PART_BYTES + 5)
     framed = frame(line + b"\n", "stdout", TIME)
     assert max(map(len, framed.splitlines())) <= MAX_PART_BYTES + len(f"{TIME} stdout P ")
-    assert [entry.text for entry in read_back(framed)] == [line + b"\n"]
+    assert read_back(framed) == line + b"\n"
 
 
 @given(st.lists(st.binary(max_size=40).map(lambda data: data.replace(b"\r", b"").replace(b"\x0b", b"")), max_size=10))
 def test_output_cut_anywhere_is_read_back_as_it_was(chunks):
-    joiner, out = logreader.Joiner(), []
-    for chunk in chunks:
-        for raw in frame(chunk, "stdout", TIME).split(b"\n")[:-1]:
-            line = joiner.feed(logreader.parse(raw))
-            out += [line] if line else []
-    assert b"".join(line.text for line in out + joiner.flush()) == b"".join(chunks)
+    assert read_back(b"".join(frame(chunk, "stdout", TIME) for chunk in chunks)) == b"".join(chunks)
 
 
 def test_streams_are_joined_apart():
     data = frame(b"out-", "stdout", TIME) + frame(b"err\n", "stderr", TIME) + frame(b"put\n", "stdout", TIME)
-    assert [(line.stream, line.text) for line in read_back(data)] == [("stderr", b"err\n"), ("stdout", b"out-put\n")]
+    assert read_back(data) == b"err\nout-put\n"
 
 
 def test_what_is_no_line_is_skipped():
-    assert logreader.parse(b"torn") is None
-    assert logreader.parse(b"t stdout X text") is None
+    assert read_back(b"torn\nt stdout X text\n") == b""
 
 
 def test_files_are_rotated_and_the_oldest_goes(tmp_path):
@@ -115,7 +110,8 @@ def pipe(tmp_path, writer):
 
 
 async def texts(writer, path, **options):
-    return [line.text async for line in logreader.read(path, LogOptions(**options), writer)]
+    chunks = [chunk async for chunk in LogReader(writer).read(path, LogOptions(**options))]
+    return b"".join(chunks).splitlines(keepends=True)
 
 
 async def test_output_is_in_the_file_when_the_writer_has_gone(writer, pipe, tmp_path):
@@ -137,8 +133,8 @@ async def test_what_one_keeper_left_in_the_pipe_the_next_one_takes(tmp_path):
     first.open("c1", str(path), {"stdout": fifo})
     shim = os.open(fifo, os.O_RDWR)  # both ends, as the shim holds them
     os.write(shim, b"one\n")
-    async for line in logreader.read(path, LogOptions(follow=True), first):
-        assert line.text == b"one\n"
+    async for line in LogReader(first).read(path, LogOptions(follow=True)):
+        assert line == b"one\n"
         break
     first.stop()
     os.write(shim, b"two\n" * 1000)
@@ -190,8 +186,8 @@ async def test_a_slow_drain_is_reported(writer, pipe):
 async def follow(writer, path, *, until):
     """Read until a line is in the file."""
     async with asyncio.timeout(PATIENCE_S):
-        async for line in logreader.read(path, LogOptions(follow=True), writer):
-            if line.text == until:
+        async for chunk in LogReader(writer).read(path, LogOptions(follow=True)):
+            if chunk.endswith(until):
                 return
 
 
@@ -229,4 +225,25 @@ async def test_an_output_can_be_closed_after_an_unexpected_error(writer, tmp_pat
         (tmp_path / name).write_bytes(data)
     assert await writer.drained("healthy", PATIENCE_S)
     writer.close("broken")
-    assert not writer.writing(str(tmp_path / "broken.log"))
+    await until(lambda: not writer.writing(str(tmp_path / "broken.log")))
+
+
+async def test_a_stalled_disk_blocks_no_caller_and_loses_no_output(writer, pipe, tmp_path, monkeypatch):
+    stalled, resumed = threading.Event(), threading.Event()
+    write = LogFile.write
+
+    def write_late(file, data):
+        stalled.set()
+        assert resumed.wait(PATIENCE_S), "the event loop is blocked"
+        write(file, data)
+
+    monkeypatch.setattr(LogFile, "write", write_late)
+    with pipe.open("wb", buffering=0) as out:
+        out.write(b"first\n")
+        await until(stalled.is_set)
+        out.write(b"last\n")
+        writer.tap("c1").close()
+        assert not await writer.drained("c1", 0.01)
+        writer.close("c1")
+        resumed.set()
+        assert await texts(writer, tmp_path / "logs" / "0.log", follow=True) == [b"first\n", b"last\n"]
