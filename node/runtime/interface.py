@@ -347,6 +347,11 @@ class ExecProcess(Attachment, Protocol):
         ...
 
 
+# How long the start of an exec may take, as the kubelet's runtimeRequestTimeout. runc starts it within the container's
+# CPU limit, and waits for the disk.
+EXEC_START_S = 120.0
+
+
 @dataclass(frozen=True, slots=True)
 class LogOptions:
     """Selects the log lines to read. `since` is compared with each line's timestamp."""

@@ -5,11 +5,12 @@
     oci          the OCI spec, namespaces and cgroups
     stdio        logs and attaching
 
-All of them keep their files below one directory, `state`.
+All of them keep their files below one directory, `state`. Only the FIFOs of execs are elsewhere.
 """
 
 from __future__ import annotations
 
+import shutil
 import ssl
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Sequence
 from pathlib import Path
@@ -93,6 +94,7 @@ class ContainerdRuntime:
         limits = limits or oci.read_host_limits(cgroup_parent)
         handlers = Handlers(state, binary)
         self._entropy = entropy
+        self._exec_fifos = execs.fifo_directory(socket)
         self._tasks = BackgroundTasks()
         self._images = Images(client, pulls or PullSettings(), clock, entropy)
         self._logs = LogWriter(clock)
@@ -115,6 +117,7 @@ class ContainerdRuntime:
     async def start(self) -> None:
         # Each container needs three file descriptors, and the soft limit is often 1,024.
         allow_all_open_files()
+        shutil.rmtree(self._exec_fifos, ignore_errors=True)  # those of a killed agent
         self._logs.start()
         self._garbage.free_waiting_shims()
         self._tasks.spawn(self._events.run(), "runtime events")
@@ -230,7 +233,7 @@ class ContainerdRuntime:
     ) -> ExecProcess:
         container = self._containers.get_running(container_id)
         name = f"exec-{self._entropy.token(16)}"
-        home = self._containers.homes / container_id
+        home = self._exec_fifos
         release = self._containers.hold_task(container_id)
         try:
             with explained("ExecError", f"container {container.key.container}"):
@@ -248,7 +251,9 @@ class ContainerdRuntime:
         tap = self._logs.tap(container_id) if container.running else None
         if tap is None:
             raise NotFound(f"container {container.key.container} has exited")
-        return attachments.Attached(self._client, container_id, self._containers.homes / container_id, tap, stdin=stdin)
+        return await attachments.attach(
+            self._client, container_id, self._containers.homes / container_id, tap, stdin=stdin
+        )
 
     def logs(self, log_path: str, options: LogOptions = LogOptions()) -> AsyncGenerator[bytes, None]:  # noqa: B008 - immutable
         return self._log_reader.read(Path(log_path), options)

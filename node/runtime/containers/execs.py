@@ -7,6 +7,9 @@ While the process runs, its output is read only when the receiver asks for more.
 FIFO, so it is read in large chunks. Once the process has exited, the rest is read at once, so that a slow receiver
 loses nothing.
 
+The FIFOs are beside containerd's socket, in /run. On a disk, even reading or writing one would update its inode, and
+could block the event loop.
+
 A start is never interrupted: a shim whose Start call is cancelled may still run the process, and blocks the container's
 other execs for 30 seconds. If the caller is cancelled, the start finishes in the background, and the process is killed.
 """
@@ -28,14 +31,20 @@ from node.runtime.background import BackgroundTasks
 from node.runtime.client import CALL_S, RUNTIME, Containerd, failure, ignoring, wrap
 from node.runtime.containerd import containers_pb2, tasks_pb2
 from node.runtime.containers import signals
-from node.runtime.interface import RuntimeFailure, Stream
+from node.runtime.interface import EXEC_START_S, RuntimeFailure, Stream
 from node.runtime.stdio.inputs import Stdin, enlarge_pipe
 from steersman._streamframes import FRAME_BYTES, let_fill
 
 MAX_REMAINING_BYTES = 4 << 20  # the read-ahead limit after the process exits; more than its pipes can hold
 LINGER_S = 1.0  # how long to keep reading after the process exits, if its children hold the stream open
+START_S = EXEC_START_S + CALL_S  # the deadline of the Start call, so that a probe gives up first
 
 _PROCESS_TYPE = "types.containerd.io/opencontainers/runtime-spec/1/Process"
+
+
+def fifo_directory(socket: str) -> Path:
+    """Return the directory in which each exec has a subdirectory for its FIFOs."""
+    return Path(socket).absolute().parent / "steersman-execs"
 
 
 async def start(
@@ -121,7 +130,7 @@ class Exec:
             )
             request = tasks_pb2.StartRequest(container_id=self._container_id, exec_id=self._name)
             self._may_run = True
-            started = await self._client.tasks.Start(request, metadata=self._client.metadata, timeout=CALL_S)
+            started = await self._client.tasks.Start(request, metadata=self._client.metadata, timeout=START_S)
             if runtime == RUNTIME:  # another shim may report the ID of its sandbox or hypervisor
                 self._pid = started.pid
             self._exit_task = self._input.reader = asyncio.create_task(self._wait(), name=self._name)
@@ -137,7 +146,7 @@ class Exec:
 
     def _make_fifos(self) -> dict[str, str]:
         names = ["stdout", *([] if self.tty else ["stderr"]), *(["stdin"] if self._has_stdin else [])]
-        self._home.mkdir()
+        self._home.mkdir(0o700, parents=True)
         for name in names:
             os.mkfifo(self._home / name, 0o600)
         streams: tuple[Stream, ...] = ("stdout",) if self.tty else ("stdout", "stderr")

@@ -17,8 +17,9 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Self
 
+from node.host.isolation import in_thread
 from node.runtime.client import Containerd
-from node.runtime.interface import Stream
+from node.runtime.interface import NotFound, Stream
 from node.runtime.stdio.inputs import Stdin
 from node.runtime.stdio.logs import Tap
 
@@ -34,16 +35,29 @@ def make_input(home: Path, *, once: bool) -> None:
         (home / STDIN_ONCE_FILE).touch()
 
 
+async def attach(client: Containerd, container_id: str, home: Path, tap: Tap, *, stdin: bool) -> Attached:
+    """Attach a client that gets the output of `tap`. Raises NotFound."""
+    input_ = Stdin(client, container_id)
+    try:
+        files = await in_thread(os.listdir, home)
+        if stdin and "stdin" in files:
+            await input_.open_on_disk(home / "stdin")
+    except BaseException as error:
+        tap.close()
+        if isinstance(error, FileNotFoundError):
+            raise NotFound(f"container {container_id} not found") from error
+        raise
+    return Attached(tap, input_, once=STDIN_ONCE_FILE in files, tty="stderr" not in files)
+
+
 class Attached:
     """One client's attachment to a container (`interface.Attachment`)."""
 
-    def __init__(self, client: Containerd, container_id: str, home: Path, tap: Tap, *, stdin: bool) -> None:
+    def __init__(self, tap: Tap, input_: Stdin, *, once: bool, tty: bool) -> None:
         self._tap = tap
-        self._once = (home / STDIN_ONCE_FILE).exists()
-        self.tty = not (home / "stderr").exists()
-        self._input = Stdin(client, container_id)
-        if stdin and (home / "stdin").exists():
-            self._input.open(home / "stdin")
+        self._input = input_
+        self._once = once
+        self.tty = tty
 
     def output(self) -> AsyncIterator[tuple[Stream, bytes]]:
         return self._tap.output()

@@ -11,11 +11,13 @@ import contextlib
 import errno
 import fcntl
 import os
+import threading
 from pathlib import Path
 from typing import Any
 
 import grpc.aio
 
+from node.host.isolation import in_thread
 from node.runtime.client import CALL_S, Containerd
 from node.runtime.containerd import tasks_pb2
 from steersman._streamframes import FILL_S, FRAME_BYTES
@@ -36,6 +38,7 @@ class Stdin:
         self._client = client
         self._process = {"container_id": container_id, "exec_id": exec_id}
         self._fd = -1
+        self._is_on_disk = False
         self.reader: asyncio.Future[Any] | None = None  # done when the process has exited and will read no more
 
     def open(self, fifo: Path) -> None:
@@ -43,6 +46,16 @@ class Stdin:
         # O_RDWR, so that opening does not block and writing does not fail before the shim has opened the FIFO.
         self._fd = os.open(fifo, os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
         enlarge_pipe(self._fd)
+
+    async def open_on_disk(self, fifo: Path) -> None:
+        """Open a FIFO whose inode is on a disk, so that opening, writing and closing need threads. Raises OSError."""
+        self._is_on_disk = True
+        opening = asyncio.ensure_future(in_thread(self.open, fifo))
+        try:
+            await asyncio.shield(opening)
+        except asyncio.CancelledError:
+            opening.add_done_callback(lambda _: self.close())
+            raise
 
     async def open_after_shim(self, fifo: Path) -> None:
         """Open the FIFO once the shim has opened it for reading, unless the process exits first. Raises OSError.
@@ -69,12 +82,17 @@ class Stdin:
         view = memoryview(data)
         while view and self._fd >= 0:
             try:
-                view = view[os.write(self._fd, view) :]
+                view = view[await self._write_some(view) :]
             except BlockingIOError:
                 await self._writable()
                 await asyncio.sleep(FILL_S)  # the pipe is still nearly full: let the shim make room for a large write
             except OSError:
                 return
+
+    async def _write_some(self, data: memoryview) -> int:
+        if self._is_on_disk:  # the thread gets its own descriptor, because ours can be closed meanwhile
+            return await in_thread(_write_and_close, os.dup(self._fd), data)
+        return os.write(self._fd, data)
 
     async def _writable(self) -> None:
         """Wait until the pipe is writable or the process exits.
@@ -84,6 +102,8 @@ class Stdin:
         loop = asyncio.get_running_loop()
         ready: asyncio.Future[None] = loop.create_future()
         fd = self._fd
+        if fd < 0:
+            return
         loop.add_writer(fd, _set_ready, ready)
         try:
             await asyncio.wait(
@@ -97,7 +117,9 @@ class Stdin:
     def close(self) -> bool:
         """Stop writing; the process does not see EOF. Returns whether there was something to close."""
         fd, self._fd = self._fd, -1
-        if fd >= 0:
+        if fd >= 0 and self._is_on_disk:
+            threading.Thread(target=os.close, args=(fd,), daemon=True).start()
+        elif fd >= 0:
             os.close(fd)
         return fd >= 0
 
@@ -117,6 +139,13 @@ class Stdin:
         request = tasks_pb2.ResizePtyRequest(**self._process, width=width, height=height)
         with contextlib.suppress(grpc.aio.AioRpcError):  # the process may have exited
             await self._client.tasks.ResizePty(request, metadata=self._client.metadata, timeout=CALL_S)
+
+
+def _write_and_close(fd: int, data: memoryview) -> int:
+    try:
+        return os.write(fd, data)
+    finally:
+        os.close(fd)
 
 
 def _set_ready(ready: asyncio.Future[None]) -> None:

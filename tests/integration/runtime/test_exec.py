@@ -102,7 +102,7 @@ async def test_cancellation_during_a_call_to_containerd_leaves_nothing(bench, co
     monkeypatch.setattr(tasks, call, call_and_cancel)
     running = asyncio.create_task(run_briefly())
     await asyncio.wait({running})
-    home = bench.directory / "containers" / container.id
+    home = bench.runtime._exec_fifos
     await until(lambda: not list(home.glob("exec-*")), "the FIFOs are removed")
     async with await bench.runtime.exec(container.id, ["ps"]) as listing:
         assert "sleep 2000" not in (await collect(listing))[0]
