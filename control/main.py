@@ -37,6 +37,7 @@ from steersman.clock import SystemClock, SystemEntropy
 from steersman.version import KUBERNETES_VERSION, VERSION
 from steersman_common.cluster import relocation
 from steersman_common.network.ipfamilies import MODES
+from steersman_common.pods import failover
 from steersman_common.process import logs, memory
 
 log = logging.getLogger("control.main")
@@ -61,6 +62,10 @@ def _history_size(context: click.Context, _option: click.Parameter, size: str) -
     if context.get_parameter_source("history_size") is click.core.ParameterSource.DEFAULT:
         return str(sizing.buffer_bytes(sizing.available_memory()))
     return size
+
+
+def _only_if_given(context: click.Context, option: click.Parameter, value: int) -> int | None:
+    return None if context.get_parameter_source(option.name or "") is click.core.ParameterSource.DEFAULT else value
 
 
 @main.command()
@@ -221,9 +226,10 @@ def _history_size(context: click.Context, _option: click.Parameter, size: str) -
 )
 @click.option(
     "--default-unreachable-toleration",
-    default=5,
-    show_default=True,
-    help="Seconds before pods are evicted from an unreachable node, unless they have their own toleration.",
+    default=failover.REPLACE_AFTER_S,
+    callback=_only_if_given,
+    help="Seconds before pods are evicted from an unreachable node, unless they have their own toleration. "
+    "Without this flag, pods that may run twice get a replacement after 5 seconds, and eviction waits for up to 300.",
 )
 @click.option(
     "--default-not-ready-toleration",

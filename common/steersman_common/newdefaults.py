@@ -15,7 +15,7 @@ from steersman_common.cluster import versions
 from steersman_common.cluster.identity import CREATED_BY_VERSION
 from steersman_common.images.namespaces import DEFAULT_QUOTA
 from steersman_common.network import mesh, nodebalancer, podsources, proxyhealth
-from steersman_common.pods import podfeatures, surges
+from steersman_common.pods import failover, podfeatures, surges
 from steersman_common.volumes import trash
 
 if TYPE_CHECKING:
@@ -161,6 +161,13 @@ DEFAULTS: Final = {
         "true",
         "A Compose service that is only on internal networks cannot resolve outside names or connect to its node",
         loss="services on internal Compose networks can resolve outside names and connect to their node",
+    ),
+    "wait-for-lost-nodes": Default(
+        "0.8.0",
+        failover.WAIT,
+        "true",
+        f"Pods that may not run twice, such as those of Jobs, are evicted from a silent node after {failover.WAIT_S} s",
+        "a node that is silent for 15 seconds fails its Jobs' pods, and its Recreate Deployments run twice",
     ),
     "volume-trash": Default(
         "0.4.0",

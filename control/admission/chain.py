@@ -112,12 +112,12 @@ class Config:
 
     `not_ready_seconds` and `unreachable_seconds` are the default tolerations: how long a pod stays bound to a node in
     that condition. A node that reports NotReady still manages its pods, and most of them keep running, so the default
-    is Kubernetes' 300 s. The state of an unreachable node is unknown. Only pods that are safe to run twice are
-    replaced, so a long wait would just reduce availability.
+    is Kubernetes' 300 s. `unreachable_seconds` is None unless a flag sets it. The time then depends on the pod: see
+    `steersman_common.pods.failover`.
     """
 
     not_ready_seconds: int = 300
-    unreachable_seconds: int = 5
+    unreachable_seconds: int | None = None
     pod_security: PodSecurityConfig = field(default_factory=PodSecurityConfig)
     service_accounts: bool = False  # whether each pod needs an existing ServiceAccount and gets its token
     deny_external_ips: bool = False

@@ -2,6 +2,9 @@
 
 A pod gets a NoExecute toleration for each of the two taints, unless one of its own tolerations already covers that
 taint. The durations come from `Config`. Kubernetes' plug-in is called DefaultTolerationSeconds.
+
+A toleration of an unreachable node that nobody chose is marked, so that the node lifecycle controller can tell it from
+an equal one that the user wrote. A pod without a controller needs no mark, because it is never evicted from such a node.
 """
 
 from __future__ import annotations
@@ -10,6 +13,7 @@ from typing import Any
 
 from control.admission.chain import DELETE, Request, View
 from steersman.errors import ApiError
+from steersman_common.pods import failover
 
 NOT_READY = "node.kubernetes.io/not-ready"
 UNREACHABLE = "node.kubernetes.io/unreachable"
@@ -21,14 +25,24 @@ def admit(request: Request, view: View) -> ApiError | None:
     assert request.document is not None
     spec = request.document["spec"]
     existing = spec.get("tolerations", [])
+    unreachable_seconds = view.config.unreachable_seconds
+    if unreachable_seconds is None:
+        unreachable_seconds = failover.REPLACE_AFTER_S
+        if not any(_covers(toleration, UNREACHABLE) for toleration in existing):
+            _mark(request.document["metadata"])
     added = [
         {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds}
-        for key, seconds in ((NOT_READY, view.config.not_ready_seconds), (UNREACHABLE, view.config.unreachable_seconds))
+        for key, seconds in ((NOT_READY, view.config.not_ready_seconds), (UNREACHABLE, unreachable_seconds))
         if not any(_covers(toleration, key) for toleration in existing)
     ]
     if added:
         spec["tolerations"] = [*existing, *added]
     return None
+
+
+def _mark(metadata: dict[str, Any]) -> None:
+    if any(owner.get("controller") for owner in metadata.get("ownerReferences", ())):
+        metadata["annotations"] = {**metadata.get("annotations", {}), failover.DEFAULT_TOLERATION: "true"}
 
 
 def _covers(toleration: dict[str, Any], key: str) -> bool:

@@ -98,7 +98,7 @@ class MemberConfig:
     wireguard_key_rotation_s: float = 86400.0
     node_lease_s: float = 8.0
     follower_sessions_from: int = 100  # the number of nodes from which agents connect to the followers
-    unreachable_toleration_s: int = 5
+    unreachable_toleration_s: int | None = None
     not_ready_toleration_s: int = 300
     initial_join_token_file: Path | None = None
     encrypt: tuple[str, ...] = DEFAULT_RESOURCES  # the resources that are encrypted at rest; empty: none
@@ -268,7 +268,7 @@ class MemberConfig:
             ("--audit-log-maxsize", self.audit_log_maxsize),
             ("--audit-log-maxbackup", self.audit_log_maxbackup or 0),
             ("--audit-log-maxage", self.audit_log_maxage or 0),
-            ("--default-unreachable-toleration", self.unreachable_toleration_s),
+            ("--default-unreachable-toleration", self.unreachable_toleration_s or 0),
             ("--default-not-ready-toleration", self.not_ready_toleration_s),
         ):
             if number < 0:

@@ -144,7 +144,7 @@ def pod_info(pod: Pod) -> PodInfo:
         preempts=spec.preemption_policy != "Never",
         scheduler=spec.scheduler_name,
         node_name=spec.node_name,
-        deleting=pod.deleting,
+        deleting=pod.leaving,
         requests=requests,
         nonzero_cpu=scored.get("cpu", 0),
         nonzero_memory=scored.get("memory", 0),

@@ -565,7 +565,7 @@ def _same_labels(old: Pod, new: Pod) -> bool:
 
 
 def _affects_scheduling(old: Pod, new: Pod) -> bool:
-    return old.spec != new.spec or old.deleting != new.deleting or not _same_labels(old, new)
+    return old.spec != new.spec or old.leaving != new.leaving or not _same_labels(old, new)
 
 
 def _is_only_bound(old: Pod, new: Pod) -> bool:

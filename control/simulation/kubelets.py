@@ -32,6 +32,7 @@ from steersman.types import Node, PartialObject, core
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.kubelet.phase import FINISHED
+from steersman_common.pods import failover
 
 log = logging.getLogger(__name__)
 
@@ -321,6 +322,8 @@ def _is_only_progress(old: Pod, new: Pod) -> bool:
 
 def _is_marked_unknown(pod: core.Pod) -> bool:
     """Whether the control plane has changed the pod's status while its node was lost."""
+    if failover.is_superseded(pod):
+        return True
     ready = pod.condition("Ready")
     return NODE_NOT_READY in (pod.status.reason, ready.reason if ready is not None else "")
 

@@ -25,6 +25,7 @@ from steersman.types.core import (
     TopologySpreadConstraint,
 )
 from steersman.types.meta import Condition, LabelSelector
+from steersman_common.pods import failover
 
 EMPTY = msgspec.Raw(b"{}")
 
@@ -46,11 +47,12 @@ class EphemeralVolumeSource(View, frozen=True):
 
 
 class Volume(View, frozen=True):
-    """A pod's volume. Only sources that use a PersistentVolumeClaim are decoded."""
+    """A pod's volume. Only sources that use a PersistentVolumeClaim or a path of the host are decoded."""
 
     name: str = ""
     persistent_volume_claim: ClaimVolumeSource | None = None
     ephemeral: EphemeralVolumeSource | None = None
+    host_path: core.HostPathVolumeSource | None = None
 
 
 class PodSpec(View, frozen=True):
@@ -146,9 +148,14 @@ class Pod(core.Pod, frozen=True):
         )
 
     @property
+    def leaving(self) -> bool:
+        """Whether the pod is terminating, or is superseded on a silent node."""
+        return self.deleting or failover.is_superseded(self)
+
+    @property
     def active(self) -> bool:
-        """Whether the pod counts as a replica: it is neither finished nor terminating."""
-        return not self.finished and not self.deleting
+        """Whether the pod counts as a replica: it is neither finished nor leaving."""
+        return not self.finished and not self.leaving
 
 
 ALIKE_IN_SPECS = ("containers", "init_containers", "tolerations", "node_selector", "affinity", "resources", "overhead")

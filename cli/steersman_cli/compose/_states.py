@@ -14,7 +14,7 @@ from steersman.types.core import ContainerStatus
 from steersman_cli.compose._gpus import GPU
 from steersman_cli.compose.convert import CONFIG_HASH, PROJECT, SERVICE
 from steersman_common.notfound import ignoring
-from steersman_common.pods import exits
+from steersman_common.pods import exits, failover
 from steersman_common.pods.containeroptions import HEALTHY, valid_options_of
 from steersman_common.text.shell import shell_command
 
@@ -54,10 +54,15 @@ class Container:
         return next(iter(self.pod.status.container_statuses), ContainerStatus(""))
 
     @property
+    def is_leaving(self) -> bool:
+        """Whether the pod is terminating, or gets a replacement because its node is silent."""
+        return self.pod.deleting or failover.is_superseded(self.pod)
+
+    @property
     def state(self) -> str:
         """One of created, running, restarting, exited and removing."""
         status, ended = self.status, self.status.state.terminated
-        if self.pod.deleting:
+        if self.is_leaving:
             return "removing"
         if self.pod.finished:
             return "exited"
@@ -157,7 +162,7 @@ class Service:
         return [
             container
             for container in self.containers
-            if not container.pod.deleting
+            if not container.is_leaving
             and container.pod.metadata.annotations.get(CONFIG_HASH) == current_hash
             and (self.kind == "jobs" or not container.pod.finished)  # an evicted pod has been replaced
         ]
@@ -180,7 +185,7 @@ class Service:
         if status.get("observedGeneration", 0) < self.workload["metadata"].get("generation", 0):
             return False
         desired = spec["replicas"] if self.kind == "deployments" else status.get("desiredNumberScheduled", 0)
-        live = [container for container in self.containers if not (container.pod.deleting or container.pod.finished)]
+        live = [container for container in self.containers if not (container.is_leaving or container.pod.finished)]
         return bool(len(self.current) == len(live) == desired)
 
     def has_condition(self, kind: str) -> bool:

@@ -5,8 +5,8 @@ in the transaction that deletes the pod, on condition that neither object has ch
 exceed the budget. The evicted pod is written into `disruptedPods`, so that the controller does not count it as healthy
 while it terminates.
 
-The budget does not protect pods that are pending, finished or already terminating. It also does not protect an unready
-pod if enough other pods are healthy, or if its policy is AlwaysAllow.
+The budget does not protect pods that are pending, finished, superseded or already terminating. It also does not
+protect an unready pod if enough other pods are healthy, or if its policy is AlwaysAllow.
 
 Source: Kubernetes' registry of evictions, KEP-3017.
 """
@@ -33,6 +33,7 @@ from steersman.errors import ApiError, Cause, forbidden
 from steersman.selectors import from_label_selector
 from steersman.types.meta import LabelSelector
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.pods import failover
 
 # Evicted pods that a budget's controller has not yet seen terminate; above this it is too far behind to allow more.
 MAX_DISRUPTED: Final = 2_000
@@ -69,6 +70,8 @@ class Eviction(Deletion):
     async def guard(self, pod: Document) -> tuple[Op, ...]:
         """Return the update of the budget's status. Raises ApiError if the budget allows no disruption now."""
         if pod["metadata"].get("deletionTimestamp") or pod.get("status", {}).get("phase") in UNPROTECTED_PHASES:
+            return ()
+        if pod.get("status", {}).get("reason") == failover.SUPERSEDED:
             return ()
         budgets = [
             (kv, document)

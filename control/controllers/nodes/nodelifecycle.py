@@ -4,9 +4,8 @@ Heartbeats are kept in the leader's memory. A node is silent when its last heart
 margin. A new leader has no heartbeats yet. It counts from the start of its term plus one second per hundred nodes, or
 from the node's creation if that is later.
 
-A silent node's Ready condition becomes Unknown, its pods become unready, and it gets the taint `unreachable`. Its pods
-are evicted when their toleration expires (see the DefaultTolerationSeconds admission plug-in). `tainteviction` decides
-which pods are replaced, and when.
+A silent node's Ready condition becomes Unknown, its pods become unready, and it gets the taint `unreachable`.
+`tainteviction` decides which pods are replaced, and when.
 
 A silent node may still run its pods. If many nodes are silent at once, the control plane's network is the likely fault,
 so evictions slow down or stop (`nodezones`). If all nodes are silent, pods also keep their readiness, so that Services
@@ -21,8 +20,8 @@ from __future__ import annotations
 
 import datetime as dt
 import math
-from collections.abc import Callable
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 import msgspec
@@ -30,25 +29,26 @@ import msgspec
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
 from control.controllers.nodes import tainteviction
 from control.controllers.nodes.nodezones import Zones
+from control.controllers.nodes.podowners import PodOwners
 from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY, UNREACHABLE, UNSCHEDULABLE
-from control.scheduler.volumes import is_exclusive
 from control.views.kinds import NODE_NOT_READY, Pod
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from steersman._wallclock import elapsed_s, is_future
 from steersman.clock import rfc3339
-from steersman.types import Node
+from steersman.types import Namespace, Node
 from steersman.types.core import Taint
 from steersman.types.meta import Condition
-from steersman.types.storage import PersistentVolumeClaim
 from steersman_common.annotations import AGENT_RESTARTED_AT, fenced_by_lease
+from steersman_common.newdefaults import is_on
 from steersman_common.notfound import or_none
+from steersman_common.pods import failover
 
 NAME = "node-controller"
 LEASE_S = 8.0
 # Added to the lease to cover heartbeat latency and clock drift. It delays failover by the same time.
 MARGIN_S = 2.0
-# The delay before a lost node's pods get a `status.reason`. Most are evicted by then, which saves the write.
+# The delay before a lost node's pods get a `status.reason`. Most are superseded by then, which saves the write.
 UNKNOWN_AFTER_S = 10.0
 CHECK_SLACK_S = 0.05  # check just after the lease ends, not just before
 RECHECK_S = 5.0  # between checks while evictions are paused because too many nodes are silent
@@ -97,6 +97,8 @@ class View:
         turn: the seconds until the rate limit allows evictions from the node. Infinite while evictions are paused.
         deaf: the leader receives no heartbeats from any node.
         exclusive: the UIDs of pods with a volume that only one node at a time may use.
+        replaceable: the UIDs of pods with the default toleration that may run twice.
+        waiting: the other pods whose eviction is delayed, by UID, with the reason why they get no early replacement.
     """
 
     name: str
@@ -108,6 +110,8 @@ class View:
     turn: float = 0.0
     deaf: bool = False
     exclusive: frozenset[str] = frozenset()
+    replaceable: frozenset[str] = frozenset()
+    waiting: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def grace(self) -> float:
@@ -140,8 +144,8 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         return plan.result()
     if not view.deaf:
         _mark_pods_unready(view, now, plan)
-    _mark_pods_unknown(view, plan)
     _replace_pods(view, taints, now, plan)
+    _mark_pods_unknown(view, plan)
     return plan.result()
 
 
@@ -266,6 +270,11 @@ def _mark_pods_unready(view: View, now: dt.datetime, plan: Plan) -> None:
                 " The pod may still be running there. It is not replaced until the node returns, the pod is deleted "
                 f"with --force, or the node gets the taint {tainteviction.OUT_OF_SERVICE}."
             )
+        elif pod.uid in view.waiting:
+            message += (
+                f" The pod may still be running there. It is evicted only after {failover.WAIT_S} seconds, because "
+                f"{view.waiting[pod.uid]}."
+            )
         condition = Condition(
             type="Ready", status="False", reason=NODE_NOT_READY, message=message, last_transition_time=timestamp
         )
@@ -301,6 +310,8 @@ def _replace_pods(view: View, taints: tuple[Taint, ...], now: dt.datetime, plan:
         fenced_after_s = tainteviction.fence_over(pod, view.grace)
         if tainteviction.out_of_service(pod, taints):
             tainteviction.remove(pod, plan, f"node {view.name} is out of service")
+        elif pod.finished:
+            continue
         elif view.silence >= fenced_after_s:
             tainteviction.remove(
                 pod, plan, f"the lease of node {view.name} has expired, so the node has stopped the pod"
@@ -309,7 +320,9 @@ def _replace_pods(view: View, taints: tuple[Taint, ...], now: dt.datetime, plan:
             plan.again(fenced_after_s - view.silence)
         elif not tainteviction.stays_on_a_lost_node(pod, exclusive=pod.uid in view.exclusive):
             evictable.append(pod)
-    tainteviction.evict(evictable, taints, view.name, now, plan)
+            if pod.uid in view.replaceable:
+                tainteviction.supersede(pod, taints, now, plan)
+    tainteviction.evict(evictable, taints, view.name, now, plan, delayed={*view.replaceable, *view.waiting})
 
 
 def _remove_stranded(view: View, plan: Plan) -> None:
@@ -354,7 +367,8 @@ class NodeLifecycle(Controller[str, View]):
         self._lease = options.lease
         self._started_at = self._clock.monotonic() if options.must_reconnect else -math.inf
         self._missing: dict[str, float] = {}
-        self._claims = context.cache(PersistentVolumeClaim)
+        self._owners = PodOwners(context)
+        self._namespaces = context.cache(Namespace)
         self._zones = Zones()
 
     def watch(self, enqueue: Enqueue) -> None:
@@ -405,14 +419,25 @@ class NodeLifecycle(Controller[str, View]):
         if ready:
             return view
         turn, deaf = self._zones.turn(key, now) if pods else 0.0, self._heartbeats.deaf
-        return replace(view, turn=turn, deaf=deaf, exclusive=frozenset(p.uid for p in pods if self._is_exclusive(p)))
+        view = replace(view, turn=turn, deaf=deaf)
+        return await self._classify_pods(view) if view.silent else view
 
-    def _is_exclusive(self, pod: Pod) -> bool:
-        """Whether a pod has a volume that one node at a time may use."""
-        names = [
-            volume.persistent_volume_claim.claim_name for volume in pod.spec.volumes if volume.persistent_volume_claim
-        ]
-        return any(is_exclusive(self._claims.get(pod.namespace, name)) for name in names)
+    async def _classify_pods(self, view: View) -> View:
+        """Add which of a silent node's pods may run twice."""
+        cluster_waits = is_on(self._namespaces.get("", "kube-system"), failover.WAIT)
+        exclusive = set()
+        replaceable = set()
+        waiting = {}
+        for pod in view.pods:
+            if self._owners.has_exclusive_volume(pod):
+                exclusive.add(pod.uid)
+            elif tainteviction.has_default_toleration(pod) and not fenced_by_lease(pod) and not pod.deleting:
+                reason = await self._owners.reason_to_wait(pod)
+                if not reason:
+                    replaceable.add(pod.uid)
+                elif cluster_waits:
+                    waiting[pod.uid] = reason
+        return replace(view, exclusive=frozenset(exclusive), replaceable=frozenset(replaceable), waiting=waiting)
 
 
 def node_of(pod: Pod) -> tuple[str, ...]:

@@ -3,8 +3,10 @@
 A pod is evicted when it no longer tolerates a taint. On a reachable node, it terminates gracefully, and its object is
 removed when the agent has stopped it. A lost node may still be running its pods, so these rules apply there:
 
-- A pod that a controller replaces is deleted with its grace period. The replacement starts at once, and the old pod
-  stays Terminating until the node returns and stops it. Both may run for a while, which is harmless for such pods.
+- The default toleration is too short for a step that cannot be undone. When it ends, a pod that may run twice is only
+  superseded, so that its ReplicaSet starts another. The eviction waits for `failover.WAIT_S`.
+- An evicted pod is deleted with its grace period. It stays Terminating until the node returns and stops it.
+- A finished pod is not evicted.
 - A pod that must never run twice is not evicted: a StatefulSet's pod, or one with a volume that only one node may use.
   Neither is a pod without a controller. These pods continue or restart when the node returns. An administrator can
   force-delete them, or add the taint `node.kubernetes.io/out-of-service`.
@@ -15,20 +17,28 @@ from __future__ import annotations
 
 import datetime as dt
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from typing import Final
+
+import msgspec
 
 from control.scheduler.taints import NO_EXECUTE, UNREACHABLE, eviction_time, tolerates
 from control.views.kinds import Pod
-from steersman._reconciliation.intents import NORMAL, Delete, Patch, Plan, RecordEvent
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import NORMAL, WARNING, Delete, Patch, Plan, RecordEvent
 from steersman.clock import rfc3339
-from steersman.types.core import ObjectReference, Taint
+from steersman.types.core import ObjectReference, Taint, Toleration
 from steersman.types.meta import Condition
 from steersman_common.annotations import fenced_by_lease
+from steersman_common.pods import failover
 
 OUT_OF_SERVICE: Final = "node.kubernetes.io/out-of-service"
 PER_ROUND: Final = 200  # the most evictions in one reconcile
 LOST: Final = Taint(key=UNREACHABLE, effect=NO_EXECUTE)
+DEFAULT_TOLERATION: Final = Toleration(
+    key=UNREACHABLE, operator="Exists", effect=NO_EXECUTE, toleration_seconds=failover.REPLACE_AFTER_S
+)
+LONG_TOLERATION: Final = msgspec.structs.replace(DEFAULT_TOLERATION, toleration_seconds=failover.WAIT_S)
 
 
 def stays_on_a_lost_node(pod: Pod, *, exclusive: bool) -> bool:
@@ -54,14 +64,49 @@ def tolerated(pod: Pod) -> float:
     return (evict_at - zero).total_seconds() if evict_at is not None else math.inf
 
 
-def evict(pods: Iterable[Pod], taints: Sequence[Taint], node: str, now: dt.datetime, plan: Plan) -> None:
-    """Gracefully delete the pods that no longer tolerate the taints."""
+def has_default_toleration(pod: Pod) -> bool:
+    """Whether admission added the pod's toleration of a lost node, and nobody has changed it since."""
+    is_marked = pod.metadata.annotations.get(failover.DEFAULT_TOLERATION) == "true"
+    return is_marked and DEFAULT_TOLERATION in pod.spec.tolerations
+
+
+def supersede(pod: Pod, taints: Iterable[Taint], now: dt.datetime, plan: Plan) -> None:
+    """Have a pod's ReplicaSet start a replacement, once the pod's toleration of its lost node has ended."""
+    due = eviction_time(pod.spec.tolerations, (taint for taint in taints if taint.key == UNREACHABLE), now)
+    if due is None or pod.leaving:
+        return
+    if due > now:
+        plan.again((due - now).total_seconds())
+        return
+    message = (
+        f"Node {pod.spec.node_name} is not reporting, so this pod gets a replacement. It is deleted when that is ready, "
+        f"or after {failover.WAIT_S} seconds. It stays if the node returns first."
+    )
+    status = {"reason": failover.SUPERSEDED, "message": message}
+    event = RecordEvent(reference(pod), WARNING, failover.SUPERSEDED, message)
+    # Only if unchanged: the agent may be back, and its report must win.
+    plan.add(
+        Patch.of(pod, {"status": status}, subresource="status", if_unchanged=True, done=event),
+        f"replace pod {pod.key}: node {pod.spec.node_name} is not reporting",
+    )
+
+
+def evict(
+    pods: Iterable[Pod], taints: Sequence[Taint], node: str, now: dt.datetime, plan: Plan, delayed: Container[str] = ()
+) -> None:
+    """Gracefully delete the pods that no longer tolerate the taints.
+
+    `delayed` has the UIDs of the pods whose default toleration counts as `failover.WAIT_S`.
+    """
     no_execute = [taint for taint in taints if taint.effect == NO_EXECUTE]
     if not no_execute:
         return
     evicted = 0
     for pod in sorted(pods, key=lambda p: p.key):
-        evict_at = None if pod.deleting else eviction_time(pod.spec.tolerations, no_execute, now)
+        tolerations = pod.spec.tolerations
+        if pod.uid in delayed:
+            tolerations = tuple(LONG_TOLERATION if each == DEFAULT_TOLERATION else each for each in tolerations)
+        evict_at = None if pod.deleting else eviction_time(tolerations, no_execute, now)
         if evict_at is None:
             continue
         if evict_at > now:

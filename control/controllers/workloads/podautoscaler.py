@@ -194,7 +194,7 @@ def metrics_info(pod: Pod, resource: str) -> PodMetricsInfo:
     return PodMetricsInfo(
         pod.name,
         pod.status.phase,
-        pod.deleting,
+        pod.leaving,
         None if condition is None else condition.status == "True",
         parse_time(condition.last_transition_time)
         if condition is not None and condition.last_transition_time

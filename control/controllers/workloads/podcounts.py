@@ -21,12 +21,14 @@ class PodState(NamedTuple):
     ready: bool
     ready_since: str
     pending: bool
+    superseded: bool
 
 
 def state_of(pod: Pod) -> PodState:
     labels = tuple(sorted(pod.metadata.labels.items()))
     terminating, pending = pod.deleting and not pod.finished, pod.status.phase == "Pending"
-    return PodState(labels, pod.active, terminating, pod.ready, pod.ready_since, pending)
+    superseded = pod.leaving and not pod.deleting and not pod.finished
+    return PodState(labels, pod.active, terminating, pod.ready, pod.ready_since, pending, superseded)
 
 
 def count(pods: Iterable[Pod]) -> Mapping[PodState, int]:

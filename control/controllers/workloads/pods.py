@@ -1,6 +1,6 @@
 """Pod helpers for all workload controllers: creating a pod from a template, its readiness, and the order of deletion.
 
-A pod counts while it is active: not finished, not being deleted. Source of the rules: k8s.io/kubernetes/pkg/controller.
+A pod counts while it is `active`. Source of the rules: k8s.io/kubernetes/pkg/controller.
 """
 
 from __future__ import annotations
@@ -110,8 +110,8 @@ _PHASES: Final = {"Pending": 0, "Unknown": 1, "Running": 2}
 def deletion_rank(pod: Pod, pods_by_node: Mapping[str, int]) -> tuple[Any, ...]:
     """Return a sort key that puts the best pod to delete first.
 
-    In order of precedence, it prefers pods that are unscheduled, pending, unready, lower in deletion cost, on a crowded
-    node, ready for less time, restarted more often, and younger.
+    In order of precedence, it prefers pods that are unscheduled, pending, unready, on a silent node, lower in deletion
+    cost, on a crowded node, ready for less time, restarted more often, and younger.
     """
     try:
         cost = int(pod.metadata.annotations.get(DELETION_COST, "0"))
@@ -122,6 +122,7 @@ def deletion_rank(pod: Pod, pods_by_node: Mapping[str, int]) -> tuple[Any, ...]:
         bool(pod.spec.node_name),
         _PHASES.get(pod.status.phase, 1),
         pod.ready,
+        pod.silent,
         cost,
         -pods_by_node.get(pod.spec.node_name, 0),
         _Newest(pod.ready_since),

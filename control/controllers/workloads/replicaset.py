@@ -8,6 +8,9 @@ k8s.io/kubernetes/pkg/controller/replicaset.
 Individual pods are examined only if some must be deleted, adopted or released. Otherwise, the number of pods in each
 state (`podcounts`) is enough, so reconciling takes the same time for any number of replicas.
 
+A superseded pod, whose node is silent, does not count either. It may still serve, so it is deleted only when a ready pod
+has taken its place. If its node returns first, it counts again, and the unready replacement is surplus.
+
 A pod whose container has exited for good is not replaced: see `steersman_common.pods.exits`.
 
 If the API rejects new pods, for example because of a quota, the controller sets the ReplicaFailure condition. It then
@@ -32,7 +35,7 @@ from control.controllers.framework.controller import (
 )
 from control.controllers.framework.dependents import Dependents, controller_uid, selector_of
 from control.controllers.framework.ownerreferences import claim, controlled_by
-from control.controllers.workloads.podcounts import PodCounts, PodState, count
+from control.controllers.workloads.podcounts import PodCounts, PodState, count, state_of
 from control.controllers.workloads.pods import (
     BURST,
     creatable,
@@ -77,10 +80,12 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     """Adopt, release, create or delete pods, and update the status."""
     plan = Plan()
     rs = view.replica_set
-    states, active = view.states, []
+    states = view.states
+    pods: Sequence[Pod] = ()
     if states is None:
         pods = claim(rs, selector_of(rs), (pod for pod in view.pods if controlled_by(pod, rs) or pod.active), plan)
-        states, active = count(pods), [pod for pod in pods if pod.active]
+        states = count(pods)
+    active = [pod for pod in pods if pod.active]
     if not rs.deleting:
         missing = rs.spec.replicas - _count_active(states)
         exited = exits.recorded(rs.metadata.annotations).keys() - {pod.name for pod in active}
@@ -88,12 +93,31 @@ def reconcile(view: View, now: dt.datetime) -> Result:
             _create_pods(view, missing - len(exited), states, plan)
         elif missing < 0:
             _delete_pods(view, active, -missing, plan)
+        _delete_replaced_pods(view, pods, _count_replaced(rs, states), plan)
     _update_status(view, states, now, plan)
     return plan.result()
 
 
 def _count_active(states: Mapping[PodState, int]) -> int:
     return sum(number for state, number in states.items() if state.active)
+
+
+def _count_replaced(rs: ReplicaSet | ReplicationController, states: Mapping[PodState, int]) -> int:
+    """Return how many superseded pods are not needed to make up for replicas that are not ready."""
+    ready = sum(number for state, number in states.items() if state.active and state.ready)
+    superseded = sum(number for state, number in states.items() if state.superseded)
+    needed = max(rs.spec.replicas - ready, 0)
+    return max(superseded - needed, 0)
+
+
+def _delete_replaced_pods(view: View, pods: Sequence[Pod], replaced: int, plan: Plan) -> None:
+    if not replaced:
+        return
+    superseded = [pod for pod in pods if state_of(pod).superseded]
+    ranked = sorted(superseded, key=lambda pod: deletion_rank(pod, view.pods_by_node))
+    for pod in ranked[: min(replaced, BURST)]:
+        reason = f"delete pod {pod.name}: its node {pod.spec.node_name} is silent, and enough other pods are ready"
+        plan.add(delete_pod(view.replica_set, pod), reason)
 
 
 def _create_pods(view: View, missing: int, states: Mapping[PodState, int], plan: Plan) -> None:
@@ -178,7 +202,7 @@ class ReplicaSetController(Controller[NamespacedName, View]):
         if rs is None:
             return None
         states = self._counts.of(rs, times=rs.spec.min_ready_seconds > 0)
-        surplus = _count_active(states) > rs.spec.replicas
+        surplus = _count_active(states) > rs.spec.replicas or _count_replaced(rs, states) > 0
         has_exits = exits.EXITED in rs.metadata.annotations
         if not (surplus or has_exits or self._pods.without_controller(rs) or self._has_pods_to_release(rs, states)):
             return View(rs, failure=failure, states=states)

@@ -14,6 +14,7 @@ import pytest
 from control.autoscale.prometheus.source import Prometheus
 from control.simulation.cluster import SimulatedCluster
 from control.views.kinds import Pod
+from steersman.types import Node
 
 TURNS = 40  # turns of the event loop in which a change surely went through store, watch and cache
 RETRY_S = 0.2  # delays below this are back-offs
@@ -152,3 +153,23 @@ def deployment(name: str = "web", replicas: int = 4, image: str = "web:1", **spe
             **spec,
         },
     }
+
+
+def service(name: str = "web") -> dict[str, Any]:
+    return {
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": {"name": name},
+        "spec": {"selector": {"app": name}, "ports": [{"port": 80, "targetPort": "http"}]},
+    }
+
+
+async def bring_back(world: Any, *names: str) -> None:
+    """Nodes are back, and say so."""
+    world.nodes.alive.update(names)
+    world.nodes.beat()
+    ready = {"type": "Ready", "status": "True", "reason": "KubeletReady"}
+    for name in names:
+        status = {"status": {"conditions": [ready]}}
+        await world.client.patch(Node, name, status, format="strategic", subresource="status")
+    await world.fixpoint()

@@ -10,16 +10,7 @@ from control.views.kinds import Pod
 from steersman import ApiError
 from steersman.types import Deployment, EndpointSlice, Event, Namespace, Node, ReplicaSet
 from steersman.v1 import objects_pb2 as pb
-from tests.sim.controllers.conftest import deployment
-
-
-def service(name: str = "web") -> dict[str, Any]:
-    return {
-        "apiVersion": "v1",
-        "kind": "Service",
-        "metadata": {"name": name},
-        "spec": {"selector": {"app": name}, "ports": [{"port": 80, "targetPort": "http"}]},
-    }
+from tests.sim.controllers.conftest import bring_back, deployment, service
 
 
 async def three_nodes(world: Any) -> None:
@@ -112,17 +103,6 @@ async def test_a_rollout_that_cannot_get_ready_is_reported_and_harms_nobody(worl
     assert conditions["Progressing"] == ("False", "ProgressDeadlineExceeded")
     assert conditions["Available"] == ("True", "MinimumReplicasAvailable")
     assert len(world.ready()) >= 3
-
-
-async def bring_back(world: Any, *names: str) -> None:
-    """Nodes are back, and say so."""
-    world.nodes.alive.update(names)
-    world.nodes.beat()
-    ready = {"type": "Ready", "status": "True", "reason": "KubeletReady"}
-    for name in names:
-        status = {"status": {"conditions": [ready]}}
-        await world.client.patch(Node, name, status, format="strategic", subresource="status")
-    await world.fixpoint()
 
 
 async def test_pods_of_a_lost_node_are_replaced_and_go_when_it_is_back(world: Any) -> None:

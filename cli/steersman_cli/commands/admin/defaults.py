@@ -7,7 +7,8 @@ from typing import Any, Final
 import click
 
 from steersman.client import AsyncClient
-from steersman.types import KubeObject, Namespace, Node, ObjectMeta, Pod, Service
+from steersman.types import Deployment, KubeObject, Namespace, Node, ObjectMeta, Pod, ReplicaSet, Service
+from steersman.types.apps import ReplicationController
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.core import SecurityContext
 from steersman.types.networking import NetworkPolicy
@@ -17,6 +18,7 @@ from steersman_cli.compose._claims import PROJECT
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line
 from steersman_cli.framework.session import Session
 from steersman_common import foreign
+from steersman_common.annotations import fenced_by_lease
 from steersman_common.cluster import versions
 from steersman_common.cluster.identity import CREATED_BY_VERSION
 from steersman_common.foreign.values import ENABLE_LB, LB_POOL, local_path_class, requested_addresses
@@ -25,7 +27,7 @@ from steersman_common.network import mesh, networkpolicies, nodebalancer, proxyh
 from steersman_common.network.podsources import ALLOWED_SOURCES
 from steersman_common.newdefaults import DEFAULTS, adoptable
 from steersman_common.notfound import ignoring
-from steersman_common.pods import mountablesecrets, podfeatures, surges
+from steersman_common.pods import failover, mountablesecrets, podfeatures, surges
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import trash
 from steersman_common.volumes.zones import VOLUME_TOPOLOGY_LABELS
@@ -270,6 +272,26 @@ async def _forecast_internal_networks(client: AsyncClient) -> list[str]:
     return [*effects, "A project that version 0.6.0 or older started is affected from its next `up`."]
 
 
+async def _forecast_lost_nodes(client: AsyncClient) -> list[str]:
+    deployments = {each.uid: each for each in await client.list(Deployment)}
+    replica_sets = {
+        each.uid: each for each in (*await client.list(ReplicaSet), *await client.list(ReplicationController))
+    }
+    effects = []
+    for pod in await client.list(Pod):
+        owner = pod.metadata.controller
+        if pod.finished or fenced_by_lease(pod) or owner is None or owner.kind in ("DaemonSet", "StatefulSet"):
+            continue
+        replica_set = replica_sets.get(owner.uid)
+        parent = replica_set.metadata.controller if replica_set else None
+        if reason := failover.reason_to_wait(pod, replica_set, deployments.get(parent.uid) if parent else None):
+            effects.append(
+                f"pod/{pod.name} -n {pod.namespace} would stay on a dead node for at least {failover.WAIT_S} s, "
+                f"because {reason}"
+            )
+    return [*effects, "A pod keeps its time if it has its own toleration, or if version 0.7.0 or older created it."]
+
+
 # For each default, the function that lists its effects on existing objects.
 FORECASTS: Final = {
     foreign.DEFAULT_NAME: _forecast_k3s,
@@ -289,6 +311,7 @@ FORECASTS: Final = {
     "health-check-roles": _forecast_health_checks,
     "mountable-secrets": _forecast_mountable_secrets,
     "internal-networks": _forecast_internal_networks,
+    "wait-for-lost-nodes": _forecast_lost_nodes,
     "volume-trash": _forecast_trash,
 }
 

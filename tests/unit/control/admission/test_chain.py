@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from control import main
 from control.admission import (
     CREATE,
     DELETE,
@@ -111,3 +112,14 @@ def test_priority_comes_from_a_class() -> None:
     assert write.document["spec"]["priority"] == 2_000_001_000
     assert "no PriorityClass" in refused(request("Pod", spec={"priorityClassName": "mine"})).message
     assert "leave priority out" in refused(request("Pod", spec={"priority": 5})).message
+
+
+@pytest.mark.parametrize(("flags", "marked"), [([], True), (["--default-unreachable-toleration=5"], False)])
+def test_a_toleration_from_the_flag_is_not_marked_even_if_it_equals_the_default(flags, marked):
+    required = ["--name=c", "--data-dir=/d", "--pki-dir=/p", "--raft-listen=10.0.0.1:7444"]
+    seconds = main.run.make_context("run", required + flags).params["default_unreachable_toleration"]
+    write = request("Pod")
+    write.document["metadata"]["ownerReferences"] = [{"kind": "Job", "controller": True}]
+    admit(write, View(HOME.namespace, config=Config(unreachable_seconds=seconds)))
+    assert write.document["spec"]["tolerations"][1]["tolerationSeconds"] == 5
+    assert ("steersman.io/default-toleration" in write.document["metadata"].get("annotations", {})) == marked

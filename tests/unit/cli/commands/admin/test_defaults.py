@@ -148,3 +148,17 @@ async def test_the_mountable_secrets_forecast_names_pods_with_unlisted_secrets()
         )
     (row,) = [row for row in (await review(client))["defaults"] if row["name"] == "mountable-secrets"]
     assert [effect.split()[0] for effect in row["forecast"]] == ["pod/other"]
+
+
+async def test_the_lost_nodes_forecast_names_the_pods_that_would_wait():
+    client = await bootstrapped({})
+    template = {"metadata": {"labels": {"app": "web"}}, "spec": pod("web")["spec"]}
+    controller = {"apiVersion": "v1", "kind": "ReplicationController", "metadata": {"name": "web"}}
+    replicas = await client.create(controller | {"spec": {"template": template}})
+    for kind, uid in (("ReplicationController", replicas["metadata"]["uid"]), ("StatefulSet", "s"), ("Job", "j")):
+        document = pod(kind.lower())
+        owner = {"apiVersion": "v1", "kind": kind, "name": "web", "uid": uid, "controller": True}
+        document["metadata"]["ownerReferences"] = [owner]
+        await client.create(document)
+    (row,) = [row for row in (await review(client))["defaults"] if row["name"] == "wait-for-lost-nodes"]
+    assert [effect.split()[0] for effect in row["forecast"][:-1]] == ["pod/job"]
