@@ -71,7 +71,7 @@ def plug(topology: Topology, host: Host) -> None:
     namespace = topology.namespace(host)
     unplug(topology, host)
     _ip([f"netns add {namespace}"])
-    port = _port(host)
+    port = switch_port(host)
     mac = "02:1d:" + ip_address(host.address).packed[-4:].hex(":")
     _ip(
         [
@@ -98,7 +98,7 @@ def pull_plug(topology: Topology, host: Host) -> None:
 
 def set_port(topology: Topology, host: Host, *, up: bool) -> None:
     """Set the host's bridge port up or down. The host keeps its addresses and routes."""
-    _ip([f"link set {_port(host)} {'up' if up else 'down'}"], topology.switch)
+    _ip([f"link set {switch_port(host)} {'up' if up else 'down'}"], topology.switch)
 
 
 def unplug(topology: Topology, host: Host) -> None:
@@ -107,7 +107,7 @@ def unplug(topology: Topology, host: Host) -> None:
     The veth pair is deleted explicitly. The kernel removes a namespace's interfaces with a delay, which would break a
     reboot.
     """
-    subprocess.run(["ip", "-n", topology.switch, "link", "del", _port(host)], capture_output=True, check=False)
+    subprocess.run(["ip", "-n", topology.switch, "link", "del", switch_port(host)], capture_output=True, check=False)
     delete(topology.namespace(host))
 
 
@@ -119,7 +119,8 @@ def route(topology: Topology, desired: Mapping[str, str], current: Mapping[str, 
         _ip(lines, topology.switch)
 
 
-def _port(host: Host) -> str:
+def switch_port(host: Host) -> str:
+    """Return the name of the host's port on the bridge."""
     return f"p-{host.name}"
 
 

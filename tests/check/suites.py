@@ -77,6 +77,7 @@ _IMAGES = "tests/e2e/images/test_images.py"
 _UPGRADES = "python -m tests.provisioning.upgrades"
 _DIFFERENTIAL = "python -m tests.differential"
 _FAULTS = "python -m tests.integration.faults.run"
+_SILENCES = "python -m tests.e2e.silences"
 
 # Every feature once.
 _ALL = (
@@ -102,6 +103,14 @@ _ALL = (
         ("python -m tests.e2e.cluster.outages --control 3 --minutes 1",),
         budget_min=3,
         whole_core=True,
+    ),
+    Suite(
+        "silences",
+        "Applications through a short cut, pause, disk stall and reboot",
+        (f"{_SILENCES} --seed 14 31 50 11",),
+        budget_min=1.5,
+        whole_core=True,
+        may_retry=False,
     ),
     Suite(
         "volumes",
@@ -278,6 +287,12 @@ _SOAK = (
         "long-faults",
         "Real members under injected faults",
         (f"{_FAULTS} --minutes 15 --seed {SEED}",),
+        whole_core=True,
+    ),
+    Suite(
+        "long-silences",
+        "Applications through generated short faults of nodes and members",
+        (f"{_SILENCES} --faults 20 --seed {SEED}",),
         whole_core=True,
     ),
     Suite(
