@@ -28,6 +28,7 @@ from control.sessions.imagetracker import ImageTracker
 from control.sessions.lease import NodeLease
 from control.sessions.registration import ensure_node
 from control.sessions.reports import StatusWriter
+from control.sessions.returns import Returns
 from control.sessions.settings import SessionSettings
 from control.transport.rpc import ReferralError
 from steersman.client import AsyncClient
@@ -113,6 +114,7 @@ class Coordinator:
         writer: StatusWriter,
         heartbeats: Heartbeats,
         lease: NodeLease,
+        returns: Returns,
         settings: SessionSettings,
         members: Callable[[], Sequence[str]],
         address_of: Callable[[str], str],
@@ -131,6 +133,7 @@ class Coordinator:
         self._writer = writer
         self._heartbeats = heartbeats
         self._lease = lease
+        self._returns = returns
         self._settings = settings
         self._added_cidrs: tuple[str, ...] = ()
         self._ipv6: Ipv6Ranges | None = None
@@ -201,7 +204,7 @@ class Coordinator:
         self._refer(node, endpoint.follower, follower or endpoint.follower)
         if self._take_certificate is not None:
             await self._take_certificate(node, endpoint.certificate)
-        pod_cidrs, since = await self._admit(node, endpoint.hello.node_json)
+        pod_cidrs, since = await self._admit(endpoint.hello)
         if self._ipv6 is not None and len(pod_cidrs) == 1:
             raise ApiError("ServiceUnavailable", "the cluster has just become dual stack")
         self._end(node, ApiError("Conflict", f'node "{node}" opened a new session'))
@@ -302,7 +305,7 @@ class Coordinator:
         if now - self._referred.setdefault(node, now) < REFERRAL_SHARE * self._lease.granted_s:
             raise ReferralError(self._address_of(chosen))
 
-    async def _admit(self, node: str, node_json: bytes) -> tuple[tuple[str, ...], int]:
+    async def _admit(self, hello: node_pb2.Hello) -> tuple[tuple[str, ...], int]:
         """Call `ensure_node` with limited concurrency, because all agents reconnect at once after an outage.
 
         Raises:
@@ -323,7 +326,7 @@ class Coordinator:
         try:
             async with self._beginning:
                 return await ensure_node(
-                    self._client, self._feeds.nodes, node, node_json, dual_stack=self._ipv6 is not None
+                    self._client, self._feeds.nodes, self._returns, hello, dual_stack=self._ipv6 is not None
                 )
         finally:
             self._queue -= 1

@@ -56,6 +56,8 @@ class Heartbeats:
         self._last: dict[str, float] = {}
         self._latest = -math.inf
         self._listening_since = -math.inf
+        self._watching_since = -math.inf
+        self._deaf_period = (-math.inf, -math.inf)  # when all nodes last fell silent, and when one returned
         self._tick: float | None = None  # the time of the last tick; None while `watch` is not running
         self._relays: dict[str, _Relay] = {}  # by the follower's name
         self._followers: dict[str, str] = {}  # by node: the follower that relayed its last heartbeat
@@ -75,6 +77,9 @@ class Heartbeats:
         now = self._clock.monotonic()
         if self._latest > -math.inf and now - self._latest > DEAF_S:
             self._listening_since = now
+            recently = max(self._latest - DEAF_S, self._watching_since)
+            if sum(heard >= recently for heard in self._last.values()) > 1:
+                self._deaf_period = (self._latest, now)
         before = self.last(node)
         self._last[node] = self._latest = now
         self._followers[node] = follower
@@ -103,8 +108,14 @@ class Heartbeats:
         """Whether no node has sent a heartbeat within the last `DEAF_S`."""
         return self._clock.monotonic() - self._latest > DEAF_S
 
+    def deaf_s(self, window_s: float) -> float:
+        """Return for how many of the last `window_s` seconds all nodes were silent together. One node does not count."""
+        began, ended = self._deaf_period
+        return max(0.0, ended - max(began, self._clock.monotonic() - window_s))
+
     async def watch(self, sleep: Callable[[float], Awaitable[None]] = asyncio.sleep) -> None:
         """Notice when this member is stalled, until cancelled."""
+        self._watching_since = self._clock.monotonic()
         try:
             while True:
                 self.last("")  # called only for its stall detection

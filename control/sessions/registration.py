@@ -8,11 +8,13 @@ from typing import Any, Final
 import msgspec
 
 from control.sessions.documents import NodeDocument
-from control.sessions.reports import node_status_request
+from control.sessions.reports import has_rebooted, node_status_request
+from control.sessions.returns import Returns
 from steersman.cache import Cache
 from steersman.client import AsyncClient
 from steersman.errors import ApiError, bad_request, forbidden
 from steersman.types import Node
+from steersman.v1 import node_pb2
 from steersman_common.labels import NODE_RESTRICTION
 from steersman_common.network.ipfamilies import pod_cidrs
 from steersman_common.nodes import conditionfields
@@ -48,7 +50,7 @@ _hello = msgspec.json.Decoder(_HelloNode)
 
 
 async def ensure_node(
-    client: AsyncClient, nodes: Cache[NodeDocument], name: str, node_json: bytes, *, dual_stack: bool
+    client: AsyncClient, nodes: Cache[NodeDocument], returns: Returns, greeting: node_pb2.Hello, *, dual_stack: bool
 ) -> tuple[tuple[str, ...], int]:
     """Update the Node to match the agent's report. Return its pod CIDRs, and the revision at which it matches.
 
@@ -56,8 +58,9 @@ async def ensure_node(
     would refuse are ignored, so that a node that already has such a label can still connect. As with the kubelet, the
     agent's taints apply only to a new Node, so a removed taint does not come back.
     """
+    name = greeting.node_name
     try:
-        hello = _hello.decode(node_json)
+        hello = _hello.decode(greeting.node_json)
     except (msgspec.MsgspecError, RecursionError) as error:
         raise bad_request(f"cannot parse the Node object in Hello: {error}") from None
     labels = hello.metadata.labels
@@ -125,10 +128,18 @@ async def ensure_node(
                     current.provider_id,
                 )
             revision = current.metadata.revision
-            request = node_status_request(name, current, status_json)
+            silence = None
+            if current.lost:
+                stored = msgspec.json.decode(current.raw)
+                rebooted = has_rebooted(stored["status"], hello.status)
+                silence = returns.explain(Node.from_dict(stored), greeting, rebooted=rebooted)
+            request = node_status_request(name, current, status_json, returns.clock.now(), silence=silence)
             if request is not None:
                 (result,) = await client.batch([request])
-                revision = Node.from_dict(result.document).metadata.revision
+                node = Node.from_dict(result.document)
+                revision = node.metadata.revision
+                if silence is not None:
+                    returns.announce(node, silence)
         except ApiError as error:
             if error.reason not in ("AlreadyExists", "Conflict", "NotFound"):
                 raise

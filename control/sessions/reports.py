@@ -14,6 +14,7 @@ else is rejected, and a malformed report cannot stop the writer.
 from __future__ import annotations
 
 import asyncio
+import datetime as dt
 import logging
 from collections import Counter
 from collections.abc import Awaitable, Callable
@@ -30,6 +31,7 @@ from control.sessions.localvolumes import LocalVolumeReports
 from control.sessions.podstatus import agent_options, final_status, merged_status
 from control.sessions.storage import NodeDrivers
 from control.watchdog.timeslice import TimeSlice
+from steersman._wallclock import is_future
 from steersman.client import AsyncClient, WriteResult
 from steersman.clock import Clock, rfc3339
 from steersman.errors import ApiError, conflict, forbidden, not_found
@@ -38,7 +40,7 @@ from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.network import podencryption
 from steersman_common.network.nodebalancer import PORTS_IN_USE
-from steersman_common.nodes import conditionfields
+from steersman_common.nodes import conditionfields, silences
 
 log = logging.getLogger(__name__)
 
@@ -285,7 +287,8 @@ class StatusWriter:
         if cached_node is None:
             raise not_found("nodes", node)
         pending.revision = max(pending.revision, cached_node.metadata.revision)  # in case nothing is written
-        return node_status_request(node, cached_node, status_json, is_stale=not self._feeds.is_newest(cached_node))
+        is_stale = not self._feeds.is_newest(cached_node)
+        return node_status_request(node, cached_node, status_json, self._clock.now(), is_stale=is_stale)
 
     def _expansion_write(self, node: str, claim: ExpansionReport) -> Write | None:
         """Build the update of a claim's status, from the report of a node that expands its volume."""
@@ -363,12 +366,20 @@ class _EventWrite:
 
 
 def node_status_request(
-    node: str, cached_node: NodeDocument, status_json: bytes, *, is_stale: bool = False
+    node: str,
+    cached_node: NodeDocument,
+    status_json: bytes,
+    now: dt.datetime,
+    *,
+    is_stale: bool = False,
+    silence: silences.Silence | None = None,
 ) -> pb.UpdateRequest | None:
     """Build the update of a Node's status from its agent's report, or return None if nothing has changed.
 
     Conditions that other components own are kept. So are extended resources, which have a domain in their name.
     A Node that `is_stale` cannot show that nothing has changed, so it gets an update, which will conflict.
+
+    A lost node stays lost until its Hello explains the `silence`. Any other report may have been under way since before.
     """
     reported: dict[str, Any] = msgspec.json.decode(status_json)
     body: dict[str, Any] = msgspec.json.decode(cached_node.raw)
@@ -379,6 +390,15 @@ def node_status_request(
     agent_conditions = [
         condition for condition in reported.get("conditions") or () if condition.get("type") in NODE_CONDITIONS
     ]
+    old_conditions = {condition.get("type"): condition for condition in old.get("conditions") or ()}
+    for condition in agent_conditions:
+        if before := old_conditions.get(condition["type"]):
+            _set_transition_time(condition, before, now, rebooted=has_rebooted(old, reported))
+    if silence is not None:
+        annotations = body["metadata"].setdefault("annotations", {})
+        annotations |= silences.annotation([*silences.recorded(annotations), silence])
+    elif cached_node.lost:
+        agent_conditions = [condition for kind, condition in old_conditions.items() if kind in NODE_CONDITIONS]
     for name in {"capacity", "allocatable"} & reported.keys():
         advertised = {resource: amount for resource, amount in (old.get(name) or {}).items() if "/" in resource}
         reported[name] = {**advertised, **reported[name]}
@@ -391,6 +411,23 @@ def node_status_request(
     return pb.UpdateRequest(
         object=pb.Object(json=msgspec.json.encode(body)), subresource="status", options=agent_options(node, 0)
     )
+
+
+def has_rebooted(stored: dict[str, Any], reported: dict[str, Any]) -> bool:
+    """Whether two statuses of a Node have different boot IDs."""
+    before, after = ((status.get("nodeInfo") or {}).get("bootID") for status in (stored, reported))
+    return bool(before and after and before != after)
+
+
+def _set_transition_time(
+    condition: dict[str, Any], stored: dict[str, Any], now: dt.datetime, *, rebooted: bool
+) -> None:
+    """Date a reported condition. An agent does not know that it was marked as lost, or what its predecessor reported."""
+    since = stored.get("lastTransitionTime")
+    if rebooted or stored.get("status") != condition.get("status") or is_future(since, now):
+        condition["lastTransitionTime"] = rfc3339(now)
+    elif since:
+        condition["lastTransitionTime"] = since
 
 
 def _without_heartbeat_times(status: dict[str, Any]) -> dict[str, Any]:

@@ -37,6 +37,7 @@ from control.sessions.relay.client import RelayClient, ask
 from control.sessions.relay.server import Relays
 from control.sessions.remotestreams import open_over, open_over_own
 from control.sessions.reports import StatusWriter
+from control.sessions.returns import Returns
 from control.sessions.sessions import NOT_LEADING
 from control.sessions.settings import SessionSettings
 from control.sessions.streams import POLL_INTERVAL_S, Frame, Target, follower_of, target_of
@@ -195,6 +196,7 @@ class SessionService:
                 writer,
                 self.heartbeats,
                 self.lease,
+                Returns(feeds, self.heartbeats, self.lease, self._events, self.clock),
                 replace(self.settings, cluster_uid=self.identity.uid()),
                 self._cluster.member_addresses,
                 self._cluster.member_address,

@@ -41,6 +41,7 @@ from node.pods.credentialproviders import CredentialProvider
 from node.runtime.interface import Runtime, RuntimeEvent
 from node.settings.agent import AgentConfig
 from node.state.objectfiles import NETWORK
+from node.status.absence import Absence
 from node.status.nodestatus import NodeStatus
 from steersman.clock import Clock, Entropy
 from steersman.v1 import node_pb2
@@ -78,6 +79,7 @@ class Agent:
         )
         self.parts = Parts(config, runtime, make_network, control, metrics, clock, sleep, credential_providers)
         self._home = HomeCluster(config.data_dir)
+        self._absence = Absence(clock, self.parts.stalls)
         self._early_exits: AsyncIterator[RuntimeEvent] | None = None
 
     # --- startup and shutdown ---
@@ -94,6 +96,7 @@ class Agent:
                 await self._connect_to_runtime()
                 self._adopt_pods(records)
                 self._register_pod_metrics()
+                self._absence.begin_search()
                 self._start_loops(group, self._main_loops())
         finally:
             await parts.streams.close()
@@ -233,6 +236,7 @@ class Agent:
             node_json=msgspec.json.encode(self.parts.status.node_document()),
             agent_version=VERSION,
             cluster_uid=self._home.uid,
+            absence=self._absence.report(),
             takes_ipv6=True,
             ipv6_obstacle=self.parts.data_plane.network.ipv6_obstacle(),
         )
@@ -284,6 +288,7 @@ class Agent:
     def heartbeat_acked(self) -> None:
         self.parts.fencer.lease_renewed()
         self.parts.image_tracker.heartbeat_acked()
+        self._absence.heard(self.parts.control.lease.acknowledged)
 
     def open_stream(self, command: node_pb2.OpenStream, channel: grpc.aio.Channel) -> None:
         """Open a stream for a client that wants logs, exec, attach, port-forward or a kubelet endpoint."""

@@ -104,6 +104,10 @@ control.sessions.ToSession.message: 2 steersman.v1.GatewayMessage
 control.sessions.ToSession.referral: 4 string
 control.sessions.ToSession.session: 1 uint64
 control.sessions.Upstream.messages: 1 repeated control.sessions.FromSession
+steersman.v1.Absence.disk_seconds: 4 double
+steersman.v1.Absence.paused_seconds: 3 double
+steersman.v1.Absence.restarted: 2 bool
+steersman.v1.Absence.seconds: 1 double
 steersman.v1.AccountTokenRequest.audience: 4 string
 steersman.v1.AccountTokenRequest.expiration_seconds: 5 int64
 steersman.v1.AccountTokenRequest.namespace: 1 string
@@ -403,6 +407,7 @@ steersman.v1.HeartbeatAck.members: 2 repeated string
 steersman.v1.HeartbeatAck.reconnect_seconds: 4 double
 steersman.v1.HeartbeatAck.sequence: 1 uint64
 steersman.v1.HeartbeatAck.time: 11 double
+steersman.v1.Hello.absence: 40 steersman.v1.Absence
 steersman.v1.Hello.agent_version: 3 string
 steersman.v1.Hello.cluster_uid: 12 string
 steersman.v1.Hello.ipv6_obstacle: 31 string

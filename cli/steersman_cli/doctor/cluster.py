@@ -103,7 +103,7 @@ async def check(
             return [*findings, error("members", message, fix)]
         answers = await asyncio.gather(
             _attempt("members", _members(client)),
-            _attempt("nodes", _nodes(client)),
+            _attempt("nodes", _nodes(client, clock)),
             _attempt("backups", _backup_schedule(client, clock)),
             _attempt("backups", _live_copies(client)),
             _attempt("defaults", _defaults(client)),
@@ -200,10 +200,11 @@ async def _defaults(client: AsyncClient) -> list[Finding]:
     return [warning("defaults", risk.message, risk.fix) for risk in newdefaults.risks(settings)]
 
 
-async def _nodes(client: AsyncClient) -> list[Finding]:
+async def _nodes(client: AsyncClient, clock: Clock) -> list[Finding]:
     nodes = (await client.list(Node, timeout=LIST_TIMEOUT_S)).items
     return (
         health.judge_nodes(nodes)
+        + health.judge_silences(nodes, clock.now())
         + health.judge_encryption(nodes)
         + await _attempt("node hosts", _host_events(client, nodes))
     )

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import datetime as dt
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
@@ -11,12 +13,15 @@ from steersman_common.annotations import EVENT_CAUSE, EVENT_CHECK, EVENT_FIX
 from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED, Finding, Status, error, ok, warning
 from steersman_common.cluster.relocation import FIND_MEMBERS
 from steersman_common.network import podencryption
+from steersman_common.nodes import silences
 from steersman_common.nodes.conditionfields import PodNetworkProblem
+from steersman_common.text.durations import human_duration
 from steersman_common.text.shell import shell_command
 
 # Conditions that are bad when True: MemoryPressure, PodNetworkProblem, NetworkUnavailable and their like.
 PROBLEM_SUFFIXES: Final = ("Pressure", "Problem", "Unavailable")
 MAX_NAMES: Final = 5
+SILENCE_WINDOW_H: Final = 24
 
 
 def judge_members(members: cluster_pb2.MembersResponse) -> list[Finding]:
@@ -50,6 +55,31 @@ def judge_nodes(nodes: Sequence[Node]) -> list[Finding]:
     if all(node.spec.unschedulable for node in nodes):
         findings.append(warning(check, "every node is cordoned", shell_command("steer uncordon {}", nodes[0].name)))
     return findings or [ok(check, f"{len(nodes)} Ready, and no condition reports a problem")]
+
+
+def judge_silences(nodes: Sequence[Node], now: dt.datetime) -> list[Finding]:
+    """Warn about nodes that were lost more than once lately, unless they were cordoned then."""
+    start = now - dt.timedelta(hours=SILENCE_WINDOW_H)
+    groups: dict[tuple[str, ...], dict[str, list[silences.Silence]]] = {}  # nodes with the same causes share a warning
+    for node in nodes:
+        recorded = silences.recorded(node.metadata.annotations)
+        recent = [silence for silence in recorded if silence.ended > start and not silence.cordoned]
+        if len(recent) > 1:
+            groups.setdefault(tuple(sorted(silence.cause for silence in recent)), {})[node.name] = recent
+    findings = []
+    for causes, by_node in groups.items():
+        shared = [silence for recent in by_node.values() for silence in recent]
+        counts = Counter(causes).most_common()
+        times = f"{'at least ' if len(causes) == silences.MAX_KEPT else ''}{len(causes)} times"
+        longest = human_duration(max(silence.seconds for silence in shared))
+        reasons = "; ".join(f"{silences.DESCRIPTIONS.get(cause, cause)} ({count}x)" for cause, count in counts)
+        message = (
+            f"{_format_names(list(by_node))}: silent {times} in the last {SILENCE_WINDOW_H} hours, "
+            f"for up to {longest}: {reasons}"
+        )
+        advice = next(silence.advice for silence in shared if silence.cause == counts[0][0])
+        findings.append(warning("silences", message, advice))
+    return findings
 
 
 def judge_encryption(nodes: Sequence[Node]) -> list[Finding]:

@@ -17,6 +17,7 @@ from control.insight.why.investigate.examination import completed, examination, 
 from control.insight.why.observe.access import refusals
 from control.insight.why.observe.applications import clients
 from control.insight.why.observe.ingress import urls
+from control.insight.why.observe.nodes import outages
 from control.insight.why.observe.objects import absent
 from control.insight.why.observe.pods import pods
 from control.insight.why.observe.scheduling import choice
@@ -67,8 +68,11 @@ def answer(view: View, resource: Resource, namespace: str, name: str, *, since: 
         results[0] = replace(results[0], undecided=True)  # the connection works, but the client's requests may not
     if not resource.is_custom:  # whose conditions describe one fault in several ways
         results[0] = evidence.with_refusals(view, with_others(results[0], results[1:]))
+    past_outages = outages.of_object(view, key, document)
     if since:
-        results.insert(0, evidence.since(view, key, since))
+        results.insert(0, evidence.since(view, key, since, past_outages))
+    else:
+        results[0] = outages.added_to(view, results[0], past_outages)
     notes += _notes(view, resource, document)
     question = [label(resource.kind, name), *(["--from", client] if client else [])]
     created = next((write.kv.create_revision for write in view.current_writes(*key)), 0)

@@ -6,6 +6,7 @@ that the cause is about, and the change before the trouble began. All reads go t
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
@@ -22,6 +23,7 @@ from control.insight.why.investigate.reasoning import Report
 from control.insight.why.investigate.suspects import Suspects
 from control.insight.why.observe.applications import dependencies
 from control.insight.why.observe.network import services
+from control.insight.why.observe.nodes import outages
 from control.insight.why.observe.objects.deletion import restore_in_git
 from control.insight.why.observe.pods import pods
 from control.insight.why.observe.workloads import workloads
@@ -286,7 +288,19 @@ def recent_changes(view: View, subject: Key, healthy: Explanation) -> list[Findi
     return [edit.finding() for edit in Suspects(view, subject, healthy).others[:3]]
 
 
-def since(view: View, subject: Key, revision: int) -> Explanation:
+def since(view: View, subject: Key, revision: int, past_outages: Sequence[outages.Outage]) -> Explanation:
+    """List the changes and the outages of nodes after a revision."""
+    changes = _changes_since(view, subject, revision)
+    if revision >= view.revision:
+        return changes
+    first = view.written(revision + 1)
+    recent = [outage for outage in past_outages if first is None or outage.time >= first.time.replace(microsecond=0)]
+    if recent and not changes.cause:
+        changes = replace(changes, state=changes.state if changes.findings else "has not changed")
+    return outages.added_to(view, changes, recent, within_s=math.inf)
+
+
+def _changes_since(view: View, subject: Key, revision: int) -> Explanation:
     """List the changes after a revision, newest first, and name the last one before the object became unhealthy."""
     edits = [edit for key in graph.related(view, [subject]) for edit in timeline.edits(view, key)]
     edits = sorted((edit for edit in edits if edit.revision > revision), key=lambda edit: -edit.revision)

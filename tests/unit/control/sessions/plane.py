@@ -18,10 +18,13 @@ from control.sessions.coordinator import Coordinator
 from control.sessions.feed import Feed, Feeds
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.lease import NodeLease
+from control.sessions.registration import ensure_node
 from control.sessions.reports import StatusWriter
+from control.sessions.returns import Returns
 from control.sessions.sessions import Sessions
 from control.sessions.settings import SessionSettings
 from control.store.local import LocalStore
+from steersman._reconciliation.events import EventRecorder
 from steersman.client import AsyncClient
 from steersman.clock import Clock, ManualClock, SeededEntropy
 from steersman.types import Pod
@@ -42,6 +45,9 @@ class Plane:
         self.feeds = Feeds(self.client, self.store, self._yield)
         self.writer = StatusWriter(self.client, self.feeds, clock, self._yield)
         self.lease = NodeLease(self.store, SessionSettings().lease_s)
+        self.heartbeats = Heartbeats(clock)
+        self.events = EventRecorder(self.client, "node-sessions", clock)
+        self.returns = Returns(self.feeds, self.heartbeats, self.lease, self.events, clock)
         self.tasks: list[asyncio.Task[Any]] = []
         self.members = ["a:7443"]
 
@@ -73,6 +79,13 @@ class Plane:
                 return
             await asyncio.sleep(0)
         raise AssertionError("it did not come to pass")
+
+    async def hello(self, node: str, node_json: bytes, **fields: Any) -> int:
+        """Register a node, and return the revision of its Node."""
+        hello = node_pb2.Hello(node_name=node, node_json=node_json, **fields)
+        _, revision = await ensure_node(self.client, self.feeds.nodes, self.returns, hello, dual_stack=False)
+        await self.caught_up()
+        return revision
 
     async def report(self, node: str, **report: Any) -> node_pb2.StatusAck:
         answer: asyncio.Future[node_pb2.StatusAck] = asyncio.get_running_loop().create_future()
@@ -115,6 +128,7 @@ def coordinator(plane: Plane, heartbeats: Heartbeats | None = None, **settings: 
         plane.writer,
         heartbeats or Heartbeats(plane.clock),
         plane.lease,
+        plane.returns,
         SessionSettings(**settings),
         lambda: plane.members,
         lambda name: f"{name}:7443",

@@ -5,7 +5,6 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from control.sessions.registration import ensure_node
 from steersman.types import Node
 from tests.unit.control.sessions.plane import running_plane
 
@@ -17,7 +16,7 @@ async def test_a_node_gets_the_ttl_annotation(exists: bool) -> None:
     async with running_plane() as plane:
         if exists:
             await plane.create("Node", "a")
-        await ensure_node(plane.client, plane.feeds.nodes, "a", HELLO, dual_stack=False)
+        await plane.hello("a", HELLO)
         node = await plane.client.get(Node, "a")
     assert node.metadata.annotations["node.alpha.kubernetes.io/ttl"] == "0"
 
@@ -27,5 +26,5 @@ async def test_a_node_connects_although_admission_removes_the_ttl_annotation(mon
         await plane.create("Node", "a")
         patch = plane.client.patch
         monkeypatch.setattr(plane.client, "patch", lambda kind, name, _changes: patch(kind, name, {}))
-        _, revision = await ensure_node(plane.client, plane.feeds.nodes, "a", HELLO, dual_stack=False)
+        revision = await plane.hello("a", HELLO)
         assert revision == (await plane.client.get(Node, "a")).metadata.revision

@@ -6,13 +6,14 @@ import msgspec
 import pytest
 
 from control.sessions.documents import NodeDocument
-from control.sessions.registration import CACHE_TTL, ensure_node
+from control.sessions.registration import CACHE_TTL
 from control.sessions.reports import node_status_request
 from net.diagnosis import Problem
 from net.encryption.keeper import EncryptionStatus
 from node.settings.pressure import PressureSettings
 from node.settings.registration import Registration
 from node.status.nodestatus import HostFacts, NodeStatus
+from steersman.clock import ManualClock
 from steersman.types import Node
 from steersman_common.network.nodebalancer import PortsInUse
 from steersman_common.network.podencryption import CONDITION, PodTrafficEncrypted, PublicKeys, published_keys
@@ -24,7 +25,7 @@ KEYS = PublicKeys(4, ("A" * 43 + "=", "B" * 42 + "A="))
 
 def reported(node: NodeDocument, *messages: str) -> NodeDocument:
     conditions = [{"type": CONDITION, "status": "True", "message": message} for message in messages]
-    request = node_status_request("a", node, msgspec.json.encode({"conditions": conditions}))
+    request = node_status_request("a", node, msgspec.json.encode({"conditions": conditions}), ManualClock().now())
     return NodeDocument.decode(request.object.json)
 
 
@@ -57,9 +58,7 @@ async def test_conditions_are_read_from_their_fields_while_those_are_current(by:
         if by == "report":
             assert not (await plane.report("a", node_status_json=msgspec.json.encode(status))).errors
         else:
-            await ensure_node(
-                plane.client, plane.feeds.nodes, "a", msgspec.json.encode(agent.node(status)), dual_stack=False
-            )
+            await plane.hello("a", msgspec.json.encode(agent.node(status)))
 
         other_keys = KEYS._replace(generation=5)
         forged = annotation({PodTrafficEncrypted(*other_keys): "any wording"})

@@ -12,11 +12,12 @@ from control.insight.health.conventions.conditions import conditions_of
 from control.insight.health.judge import is_overdue
 from control.insight.ref import Ref
 from control.insight.why.cause import NO_CAUSE, Cause, quoted
+from control.insight.why.clues import pastpods
 from control.insight.why.clues.story import DELETION_MARK, deletion_request, is_person, root, story, writer
 from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Grade, as_clause, label, listed
 from control.insight.why.fixes import Remedy, advise, advise_check
-from control.insight.why.observe.nodes import deadnodes
+from control.insight.why.observe.nodes import deadnodes, outages
 from control.registry import Resource
 from control.store.history import PastWrite
 from steersman.answers import Finding
@@ -59,6 +60,10 @@ def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequ
     disruption = next((entry for entry in conditions if entry.get("type") == "DisruptionTarget"), None)
     if disruption is not None and disruption.get("reason") in DISRUPTIONS:
         cause = _preemption(view, write, namespace) or DISRUPTIONS[disruption["reason"]]
+    if resource.qualified == "pods":
+        past = pastpods.find(view, namespace, name, last_version["metadata"].get("uid", ""))
+        if past is not None and (outage := outages.eviction(view, past)):
+            cause = outage.cause
     root_cause = root(finding) if finding is not None else None
     state = f"was deleted {age} ago by {writer(write.cause.actor)}"
     if not cause and root_cause is not None and root_cause is not finding:

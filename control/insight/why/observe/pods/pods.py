@@ -26,7 +26,7 @@ from control.insight.why.explanation import (
     wrong,
 )
 from control.insight.why.fixes import Fix, advise_check, in_namespace
-from control.insight.why.observe.nodes import deadnodes, podnetwork
+from control.insight.why.observe.nodes import deadnodes, outages, podnetwork
 from control.insight.why.observe.objects import configuration, deletion, missing
 from control.insight.why.observe.pods import containers, prerequisites, rejections, standby
 from control.insight.why.observe.scheduling import placement
@@ -34,6 +34,7 @@ from control.insight.why.observe.storage import capacity, claims
 from control.insight.why.ranking import rank, strongest, with_others
 from control.views import kinds as views
 from steersman.answers import Finding
+from steersman.clock import rfc3339
 from steersman.selectors import from_label_selector
 from steersman.types import KubeObject, Node, Pod
 from steersman.types.meta import LabelSelector, OwnerReference
@@ -153,7 +154,10 @@ def _examine(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
             yield shortage if is_broken else replace(shortage, grade=Grade.PAST, state="may run out of disk space")
     if pod.ready:
         ready_condition = pod.condition("Ready")
-        age = view.age(ready_condition.last_transition_time) if ready_condition is not None else ""
+        since = ready_condition.last_transition_time if ready_condition is not None else ""
+        # A returning agent restores the condition's old time, as a kubelet does.
+        returns = [rfc3339(silence.ended) for silence in outages.silences_of(view, pod)]
+        age = view.age(max([since or "", *returns]))
         yield Explanation(grade=Grade.FINE, state=f"is running on {pod.spec.node_name} and has been ready for {age}")
 
 

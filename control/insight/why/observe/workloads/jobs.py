@@ -13,7 +13,7 @@ from control import cron
 from control.controllers.framework.ownerreferences import controlled_by
 from control.insight.health.workloads import FAILED_CREATE, RECENT_JOBS, START_DELAY_S
 from control.insight.why.cause import Cause, quoted
-from control.insight.why.clues import graph, timeline
+from control.insight.why.clues import graph, pastpods, timeline
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import (
     Explanation,
@@ -32,6 +32,8 @@ from control.insight.why.explanation import (
 )
 from control.insight.why.fixes import advise, advise_check, fix_spec
 from control.insight.why.observe.access import refusals
+from control.insight.why.observe.nodes import outages
+from control.insight.why.observe.objects import deletion
 from control.insight.why.observe.pods import pods
 from control.insight.why.observe.workloads import workloads
 from control.store.interface import CompactedError
@@ -65,6 +67,8 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
         failed_state = f"failed with {several(status.failed, 'failed pod')}"
         if failed.reason == "DeadlineExceeded":
             problem = _past_deadline(view, job)
+        elif problem is None or (problem.pod is not None and problem.pod.deleting):
+            problem = _lost_pod(view, job, failed.last_transition_time or "") or problem
         remedy = advise_check("read its events", "steer describe job {}", job.name, namespace=job.namespace)
         problem = problem or symptom("", quoted("job-failed", failed.message), remedy)
         yield problem.behind(failed_state if status.failed else "was terminated", finding)
@@ -86,6 +90,26 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
         yield _still_running(view, job, job_pods).behind(state)
 
 
+def _lost_pod(view: View, job: Job, failed_at: str) -> Explanation | None:
+    """Explain a Job that failed because a pod was taken from it. A pod that the Job replaced was not the reason."""
+    attempts = pastpods.of_workload(view, job)
+    last_start = max((past.pod.metadata.creation_timestamp or "" for past in attempts), default="")
+    remedy = "recreate the Job, with a higher backoffLimit or a podFailurePolicy that ignores DisruptionTarget"
+    for past in attempts:
+        pod, write = past
+        if write is None or pod.finished or not last_start <= rfc3339(write.time) <= failed_at:
+            continue
+        if outage := outages.eviction(view, past):
+            return wrong("", outage.cause.wrapped("pod {pod} was evicted when {cause}", pod=pod.name), remedy)
+        disruption = pod.condition("DisruptionTarget")
+        if disruption is not None and (cause := deletion.DISRUPTIONS.get(disruption.reason)):
+            cause = cause.wrapped(
+                "pod {pod} on node {node} was deleted: {cause}", pod=pod.name, node=pod.spec.node_name
+            )
+            return wrong("", cause, remedy)
+    return None
+
+
 def _past_deadline(view: View, job: Job) -> Explanation:
     """Explain what a Job was waiting for at its deadline. Its pods were deleted then, so only the history shows that."""
     cause = Cause(
@@ -101,6 +125,10 @@ def _past_deadline(view: View, job: Job) -> Explanation:
             past.now = ending.time
             if (earlier := past.get(Job, job.namespace, job.name)) and not earlier.status.finished:
                 obstacle = next(examine(past, earlier))
+                if obstacle.cause.code == "node-silent" and obstacle.pod is not None:
+                    outage = outages.at(view, obstacle.pod, ending.time)
+                    if outage.silence is not None:
+                        obstacle = wrong("", outage.cause, "recreate the Job")
                 if obstacle.grade is Grade.WRONG or obstacle.cause.code == "sidecar-keeps-pod":
                     return replace(obstacle, grade=Grade.WRONG, details=(*obstacle.details, context(cause)))
                 if obstacle.cause.code == "still-running":
