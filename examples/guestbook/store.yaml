@@ -13,6 +13,9 @@ spec:
     metadata:
       labels: {app: guestbook, tier: store}
     spec:
+      # With the strategy Recreate, the pod would otherwise wait for five minutes for a lost node to return.
+      tolerations:
+        - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 5}
       containers:
         - name: store
           image: registry.lab/guestbook/store:v1
