@@ -19,6 +19,7 @@ from steersman.client import AsyncClient
 from steersman.types import Deployment, Event, Node, PersistentVolume, PersistentVolumeClaim, Pod
 from steersman.types.core import ContainerStatus
 from steersman_common.network.ipfamilies import host_port
+from steersman_common.pods import failover
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes.local import node_of
 
@@ -220,7 +221,8 @@ async def _part(client: AsyncClient, deployment: Deployment) -> Part:
     if state.observed_generation != deployment.metadata.generation or state.updated_replicas != state.replicas:
         return Part(name, ready=False, problem=advice)
     pods = await client.list(Pod, NAMESPACE, labels=f"app.kubernetes.io/name={name}")
-    pod = next((pod for pod in pods if not pod.deleting and pod.status.phase != "Failed"), None)
+    replicas = [pod for pod in pods if not pod.deleting and not failover.is_superseded(pod)]
+    pod = next((pod for pod in replicas if pod.status.phase != "Failed"), None)
     node = pod.spec.node_name if pod else ""
     if pod and state.ready_replicas:
         return Part(name, ready=True, node=node, pod=pod.name)

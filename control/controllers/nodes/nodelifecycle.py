@@ -140,7 +140,8 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     if not view.silent:
         # If the node has just returned, wait: its next status report removes the `unreachable` taint.
         if not any(taint.key == UNREACHABLE for taint in taints):
-            tainteviction.evict(view.pods, taints, view.name, now, plan)
+            pods = [pod for pod in view.pods if status == "True" or not pod.finished]
+            tainteviction.evict(pods, taints, view.name, now, plan)
         return plan.result()
     if not view.deaf:
         _mark_pods_unready(view, now, plan)
@@ -193,6 +194,7 @@ def _sync_taints(view: View, node: Node, ready: str, now: dt.datetime, plan: Pla
     The NoExecute taint is added only when the eviction rate limit allows it, and not during an announced restart of the
     agent. Users' NoExecute taints get a `timeAdded` if they have none, because tolerationSeconds counts from it.
     """
+    existing = {(taint.key, taint.effect) for taint in node.spec.taints}
     desired: list[tuple[str, str]] = []
     paused = ""  # why evictions wait
     if ready in ("Unknown", "False"):
@@ -204,7 +206,8 @@ def _sync_taints(view: View, node: Node, ready: str, now: dt.datetime, plan: Pla
         elif restart_s > 0:
             paused = f"its agent has {restart_s:.0f} s more to restart, because of the annotation {AGENT_RESTARTED_AT}"
         delay_s = max(view.turn, restart_s)
-        if delay_s <= 0:
+        had_its_turn = (key, NO_EXECUTE) in existing and not paused  # under an earlier leader
+        if delay_s <= 0 or had_its_turn:
             desired.append((key, NO_EXECUTE))
         else:
             plan.again(min(delay_s, RECHECK_S))
@@ -214,7 +217,6 @@ def _sync_taints(view: View, node: Node, ready: str, now: dt.datetime, plan: Pla
         condition = node.condition(kind)
         if condition is not None and condition.status == "True":
             desired.append((key, NO_SCHEDULE))
-    existing = {(taint.key, taint.effect): taint for taint in node.spec.taints}
     retained = [
         taint for taint in node.spec.taints if taint.key not in MANAGED_TAINTS or (taint.key, taint.effect) in desired
     ]
@@ -310,7 +312,7 @@ def _replace_pods(view: View, taints: tuple[Taint, ...], now: dt.datetime, plan:
         fenced_after_s = tainteviction.fence_over(pod, view.grace)
         if tainteviction.out_of_service(pod, taints):
             tainteviction.remove(pod, plan, f"node {view.name} is out of service")
-        elif pod.finished:
+        elif pod.finished and not pod.deleting:
             continue
         elif view.silence >= fenced_after_s:
             tainteviction.remove(

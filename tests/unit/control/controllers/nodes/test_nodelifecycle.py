@@ -263,3 +263,18 @@ def test_an_announced_restart_of_the_agent_delays_evictions(pod, now, announced,
     assert (UNREACHABLE, "NoSchedule") in taints(result)
     assert any(isinstance(i, RecordEvent) and i.reason == "NodeEvictionPaused" for i in result.intents) != evicted
     assert evicted or result.requeue_after <= 5.0
+
+
+def test_a_new_leaders_rate_limit_does_not_restart_the_tolerations(pod, now):
+    seen = replace(view(lost(now, 200), (tolerant(pod, 300),), 11.0), turn=9.0)
+    assert taints(reconcile(seen, now)) is None
+
+
+def test_a_fenced_pod_that_finished_while_terminating_is_removed(pod, now):
+    meta = {"annotations": {"steersman.io/fencing": "lease"}, "deletionTimestamp": "2026-01-01T11:00:00Z"}
+    fenced = tolerant(pod, 5, owner=StatefulSet, meta=meta, phase="Failed")
+    assert deletions(reconcile(view(lost(now, 5), (fenced,), 15.0), now)) == [("p", 0)]
+
+
+def test_a_finished_pod_stays_on_a_node_that_says_not_ready(pod, now):
+    assert deletions(reconcile(view(node("False"), (pod("p", node="n1", phase="Succeeded"),)), now)) == []
