@@ -33,6 +33,7 @@ from node.flags import pulls as pull_flags
 from node.flags import registration as registration_flags
 from node.flags.listening import listener_options
 from node.host.isolation import keep_running
+from node.host.logqueue import logging_in_thread
 from node.kubeletapi.listeners import Listeners
 from node.network import hostipv6
 from node.pods import podlogs
@@ -309,7 +310,7 @@ def run(
         config = replace(config, kubelet_port=listeners.kubelet_port)
         from steersman_common.process.eventloop import EventLoop  # noqa: PLC0415
 
-        with asyncio.Runner(loop_factory=EventLoop) as runner:
+        with logging_in_thread(), asyncio.Runner(loop_factory=EventLoop) as runner:
             exit_code = runner.run(
                 _run(
                     config,

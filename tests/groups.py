@@ -36,7 +36,14 @@ THREE_MEMBERS = (
 MONITORED = ("test_autoscale", "test_monitoring")
 # Modules that raise a lab of their own, the longest first.
 LONG = ("test_manual", "test_ageing", "test_faults", "test_first_hour", "test_data_histories")
-SHORT = ("test_etcd_store", "test_lab_command", "test_replacement", "test_scale")
+SHORT = (
+    "test_agent_loop",
+    "test_stalled_node_disk",
+    "test_etcd_store",
+    "test_lab_command",
+    "test_replacement",
+    "test_scale",
+)
 
 ORDER = ("e2e", "provisioning", "three", "kubectl", *LONG, "quick", *SHORT)
 SHARES = max(1, WORKERS // 2)  # how many processes raise the usual lab, and how many kubectl's

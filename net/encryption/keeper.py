@@ -85,7 +85,8 @@ class Encryption:
             if self.own_keys is not None:
                 log.warning("the control plane has turned off the encryption of pod traffic")
             self.status = self.own_keys = self._keys = None
-            self._file.unlink(missing_ok=True)
+            if self._file.exists():  # deleting even a missing file waits for a frozen file system
+                self._file.unlink()
             return
         if self._keys is None and (obstacle := self._load_keys()):
             message = f"the cluster encrypts pod traffic, but {obstacle}"

@@ -13,6 +13,9 @@ The order of startup matters after a crash:
    belongs to no pod is removed.
 
 Each part runs as a separate loop. A loop that fails is restarted, and the others are not affected.
+
+Once the session has begun, nothing on the event loop may touch the disk, because heartbeats, probes and fencing share
+the loop. Use `in_thread` or a `BackgroundWriter`.
 """
 
 from __future__ import annotations
@@ -48,6 +51,8 @@ from steersman.v1 import node_pb2
 from steersman.version import VERSION
 
 log = logging.getLogger(__name__)
+
+LAST_WRITES_S = 5.0  # how long an exiting agent waits for its disk
 
 Loops = dict[str, Callable[[], Awaitable[None]]]  # by the name under which failures are logged
 
@@ -89,11 +94,14 @@ class Agent:
         parts = self.parts
         parts.csi.start()
         records = parts.checkpoint.load()
+        parts.fencer.restore_lease()
         await self._restore_assignments(records)
         try:
             async with asyncio.TaskGroup() as group:
                 self._start_loops(group, self._network_loops())
+                early_fencing = group.create_task(parts.fencer.run_without_workers(records, parts.runtime))
                 await self._connect_to_runtime()
+                early_fencing.cancel()
                 self._adopt_pods(records)
                 self._register_pod_metrics()
                 self._absence.begin_search()
@@ -104,6 +112,9 @@ class Agent:
             await parts.device_registry.close()
             await parts.data_plane.network.stop()
             await parts.runtime.close()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(LAST_WRITES_S):
+                    await parts.checkpoint.flush()
 
     def _start_loops(self, group: asyncio.TaskGroup, loops: Loops) -> None:
         for name, loop in loops.items():
@@ -135,6 +146,7 @@ class Agent:
             "eviction manager": parts.evictions.run,
             **({"shutdown manager": parts.shutdown.run} if parts.shutdown else {}),
             "node status": parts.status.run,
+            "disk watch": parts.disk_watch.run,
             "disk floors": parts.status.report_disk_floors,
             "runtime outages": parts.status.report_runtime_outages,
             "housekeeping": parts.housekeeping.run,
@@ -211,7 +223,6 @@ class Agent:
                 parts.data_plane.addresses.adopt(uid, record.local.ip, record.local.second_ip)
         for uid in parts.volumes.start_pins.pods():  # the previous agent may have exited during a start
             parts.volumes.start_pins.release(uid)
-        parts.fencer.restore_lease()
         parts.workers.adopt(records)
         parts.device_allocator.restore()
         parts.fencer.fence_due_pods()
@@ -244,6 +255,7 @@ class Agent:
     def check_cluster(self, cluster_uid: str) -> None:
         """Raise ApiError if a Welcome comes from another cluster. Nothing in the Welcome has been used yet."""
         self._home.accept(self.parts.config.name, cluster_uid)
+        self.parts.checkpoint.writer.submit(self._home, self._home.save)  # ahead of the records of this cluster's pods
 
     async def welcomed(self, welcome: node_pb2.Welcome) -> None:
         """The leader accepted the session: apply the network's address ranges, and report everything again."""

@@ -25,6 +25,7 @@ from node.controlplane.reporter import Reporter
 from node.controlplane.session import ControlPlane
 from node.devices.allocator import DeviceAllocator, WaitingUser
 from node.devices.registry import DeviceRegistry
+from node.host.diskwatch import DiskWatch
 from node.host.isolation import Sleep, Slots, in_thread
 from node.host.notifier import Notifier
 from node.host.stalls import Stalls
@@ -116,7 +117,8 @@ class Parts:
         config = self.config
         self.facts = replace(Observer(config.data_dir).facts(), max_pods=config.max_pods)
         self.host_stats = Host(config.node_cgroup, data_dir=config.data_dir)
-        self.checkpoint = Checkpoint(config.data_dir)
+        self.checkpoint = Checkpoint(config.data_dir, self.stalls.on_disk)
+        self.disk_watch = DiskWatch(config.data_dir, self.stalls, self.status_changed, self.clock, self.sleep)
         self.object_files = ObjectFiles(config.data_dir, self.sleep)
         self.assignments = Assignments(keep=self.object_files.changed)
 
@@ -312,6 +314,7 @@ class Parts:
             self.device_registry.counts,
             self.reporter,
             partial(self.room.floors, self.signals.directories),
+            disk_problem=lambda: self.disk_watch.problem,
         )
         self.status_changed.subscribe(self.status.update)
         self.sampler = Sampler(

@@ -60,7 +60,7 @@ class Housekeeping:
         if not self._network.problem:
             alive = [uid for uid, worker in self._workers.items() if not worker.torn_down]
             await _try_removal("the network interfaces of unknown pods", self._network.retain(alive), quiet=True)
-        for uid in sorted({*host.checkpoint.directories(), *host.volumes.pods()}):
+        for uid in await host.in_thread(lambda: sorted({*host.checkpoint.directories(), *host.volumes.pods()})):
             if uid not in self._workers:
                 await _try_removal(f"the directory of unknown pod {uid}", self._forget(uid), quiet=True)
         await host.in_thread(podlogs.remove_dangling_links, host.node.logs_root)
@@ -72,7 +72,7 @@ class Housekeeping:
     async def _forget(self, uid: str) -> None:
         await self._host.in_thread(self._host.volumes.tear_down, uid)
         if uid not in self._workers:
-            self._host.checkpoint.remove(uid)
+            await self._host.checkpoint.remove(uid)
 
 
 async def _try_removal(description: str, removal: Awaitable[object], *, quiet: bool = False) -> None:

@@ -12,6 +12,7 @@ import logging
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 
+from node.host.isolation import in_thread
 from node.runtime.images import reference
 from node.runtime.interface import Image, Runtime, RuntimeFailure
 from node.state.assignments import Assignments
@@ -74,16 +75,16 @@ class ImageCollector:
         """Refresh `images`. Above the high threshold, remove unused images down to the low one. Raises RuntimeFailure."""
         self.images = await self._runtime.images()
         self._use.observe([image.name for image in self.images], await self._in_use(), self._clock.monotonic())
-        if not self._assignments.synced or not self._fuller_than(HIGH_THRESHOLD):
+        if not self._assignments.synced or not await self._fuller_than(HIGH_THRESHOLD):
             return
         await self._runtime.discard_unfinished_pulls(await self._in_use())
         for name in self._use.removable(self._clock.monotonic()):
-            if not self._fuller_than(LOW_THRESHOLD):
+            if not await self._fuller_than(LOW_THRESHOLD):
                 return
             if name not in await self._in_use():
                 log.info("removing unused image %s: disk usage is above the garbage collection threshold", name)
                 await self._runtime.remove_image(name)
-        if self._fuller_than(HIGH_THRESHOLD):
+        if await self._fuller_than(HIGH_THRESHOLD):
             self._events.node(
                 "FreeDiskSpaceFailed",
                 f"Disk usage is above {HIGH_THRESHOLD:.0%}, and there are no unused images left to remove",
@@ -102,8 +103,8 @@ class ImageCollector:
                     removed = True
         return removed or await self._runtime.discard_unfinished_pulls()  # needed ones too, rather than a pod
 
-    def _fuller_than(self, share: float) -> bool:
-        return self._disk - self._free() > share * self._disk
+    async def _fuller_than(self, share: float) -> bool:
+        return self._disk - await in_thread(self._free) > share * self._disk
 
     async def _in_use(self) -> set[str]:
         """Return the images of this node's containers and assigned pods."""

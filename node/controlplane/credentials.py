@@ -8,7 +8,6 @@ generated on the node and never leaves it. `enrolment` decides when to renew the
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
 import re
 import ssl
@@ -20,6 +19,7 @@ import grpc
 import grpc.aio
 import msgspec
 
+from node.host.isolation import in_thread
 from steersman import _trust
 from steersman._files import write_atomically
 from steersman._validity import Validity, validity_of_pem
@@ -169,11 +169,11 @@ async def join(server: str, *, node_name: str, token: str, ca_hash: str) -> Iden
     host, port = split_address(server)
     port += BOOTSTRAP_PORT_OFFSET
     try:
-        chain = await asyncio.to_thread(server_chain, host, port)
+        chain = await in_thread(server_chain, host, port)
     except (OSError, ssl.SSLError) as error:
         raise JoinError(f"cannot connect to {host}:{port}: {networkerrors.describe(error)}") from error
     ca = pinned(chain, ca_hash)
-    key, request = await asyncio.to_thread(new_key, node_name)
+    key, request = await in_thread(new_key, node_name)
     async with member_channel(host_port(host, port), grpc.ssl_channel_credentials(ca)) as channel:
         try:
             response = await node_pb2_grpc.NodeBootstrapStub(channel).Join(

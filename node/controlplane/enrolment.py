@@ -25,6 +25,7 @@ from node.controlplane import credentials
 from node.controlplane.credentials import Identity, IdentityFile, JoinError
 from node.controlplane.homecluster import HomeCluster
 from node.controlplane.session import ControlPlane
+from node.host.isolation import in_thread
 from node.metrics import NodeMetrics
 from node.runtime.images.clusterimages import client_tls
 from steersman._wallclock import Alarm
@@ -65,6 +66,9 @@ class Enrolment:
         self._entropy = entropy
         self._settings = JoinSettings("", (), "", "")
         self.identity: Identity | None = None
+        self._file_lock = asyncio.Lock()  # held from the start of a write until `identity` matches the file
+        self._members: tuple[str, ...] = ()  # the latest addresses from the leader
+        self._saving_members: asyncio.Task[None] | None = None
         self._may_rejoin = True  # a revoked node rejoins at most once per process
 
     async def enrol(self, name: str, servers: Sequence[str], token: str, ca_hash: str) -> Identity:
@@ -108,7 +112,7 @@ class Enrolment:
                         log.info("joined as %s through %s", name, server)
                     else:
                         assert self.identity is not None
-                        self._use(await credentials.renew_expired(self.identity, server, name))
+                        await self._use(await credentials.renew_expired(self.identity, server, name))
                         log.info("the node's expired certificate was renewed through %s", server)
                 except JoinError as error:
                     log.warning("cannot get a certificate from %s, will retry: %s", server, error)
@@ -135,24 +139,35 @@ class Enrolment:
         if self.identity is not None and ca_hash.removeprefix("sha256:").lower() in former:
             ca_hash = credentials.known_hashes(self.identity)[0]
         joined = await credentials.join(server, node_name=name, token=token, ca_hash=ca_hash)
-        if (stored := self._files.load()) is not None and not credentials.is_of_cluster(stored, ca_hash):
+        stored = await in_thread(self._files.load)
+        if stored is not None and not credentials.is_of_cluster(stored, ca_hash):
             # Do this before saving the new identity, or a crash in between would skip it.
-            HomeCluster(self._files.data_dir).forget()
-        self._use(replace(joined, former_cas=former))
+            await in_thread(lambda: HomeCluster(self._files.data_dir).forget())
+        await self._use(replace(joined, former_cas=former))
 
-    def _use(self, identity: Identity) -> None:
+    async def _use(self, identity: Identity) -> None:
         """Save an identity and use it from now on. Raises OSError."""
-        self._files.save(identity)
-        self.identity = identity
+        async with self._file_lock:
+            await in_thread(self._files.save, identity)
+            self.identity = identity
 
     def save_members(self, members: Sequence[str]) -> None:
-        """Save the members' current addresses for the agent's next start."""
-        assert self.identity is not None
-        if tuple(members) != self.identity.members:
-            try:
-                self._use(replace(self.identity, members=tuple(members)))
-            except OSError as error:
-                log.warning("cannot save the control plane's addresses, will retry: %s", error)
+        """Save the members' current addresses for the agent's next start, in the background."""
+        self._members = tuple(members)
+        if self._saving_members is None or self._saving_members.done():
+            self._saving_members = asyncio.create_task(self._save_members(), name="member addresses")
+
+    async def _save_members(self) -> None:
+        async with self._file_lock:
+            assert self.identity is not None
+            while self._members != self.identity.members:
+                identity = replace(self.identity, members=self._members)
+                try:
+                    await in_thread(self._files.save, identity)
+                except OSError as error:
+                    log.warning("cannot save the control plane's addresses, will retry: %s", error)
+                    return
+                self.identity = identity
 
     def connect(self, address: str) -> grpc.aio.Channel:
         """A channel to a member with the current certificate."""
@@ -194,8 +209,9 @@ class Enrolment:
                 return
             channel = control.channel
             if not self.identity.next_key:
-                self._use(replace(self.identity, next_key=credentials.new_key(self._settings.name)[0]))
-            self._use(await credentials.renew(self.identity, channel, self._settings.name))
+                next_key, _ = await in_thread(credentials.new_key, self._settings.name)
+                await self._use(replace(self.identity, next_key=next_key))
+            await self._use(await credentials.renew(self.identity, channel, self._settings.name))
             log.info("the node's certificate was renewed")
         elif control.revoked:
             if self._may_rejoin and not control.had_session:

@@ -12,7 +12,8 @@ replacement starts, as long as the two clocks drift by less than the margin. Bot
 clocks.
 
 An agent cannot fence while it is down, so its supervisor must restart it at once. The new agent first reads the lease
-from disk, and stops the pods that are overdue.
+from disk, and stops the pods that are overdue. A reboot voids the lease, and the pods then wait for a new one
+(`node.pods.sandbox.wait_for_lease`).
 """
 
 from __future__ import annotations

@@ -23,15 +23,18 @@ class HomeCluster:
         self._is_saved = bool(self.uid)
 
     def accept(self, node: str, uid: str) -> None:
-        """Check and record the UID in a Welcome. Older leaders send none. Raises ApiError for a different cluster."""
+        """Check and remember the UID in a Welcome. Older leaders send none. Raises ApiError for a different cluster."""
         if not uid:
             return
         if self.uid not in ("", uid):
             raise foreign_cluster(node, self.uid, uid)
         self.uid = uid
-        if not self._is_saved:
+
+    def save(self) -> None:
+        """Write the accepted UID, unless it is on disk. Blocks."""
+        if self.uid and not self._is_saved:
             try:
-                write_atomically(self._path, f"{uid}\n", durable=True)
+                write_atomically(self._path, f"{self.uid}\n", durable=True)
                 self._is_saved = True
             except OSError as error:
                 log.warning("cannot save the cluster's UID, will retry in the next session: %s", error)

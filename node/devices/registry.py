@@ -15,12 +15,14 @@ import logging
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
 import msgspec
 
 from node.devices.plugin import DevicePlugin, ListedDevice
+from node.host.writer import BackgroundWriter
 from node.plugins.sockets import PluginError
 from steersman._files import write_atomically
 from steersman.clock import Clock
@@ -66,6 +68,7 @@ class DeviceRegistry:
     """
 
     def __init__(self, names_file: Path, clock: Clock, on_change: Callable[[str], None]) -> None:
+        self._writer = BackgroundWriter()
         self._names_file = names_file
         self._clock = clock
         self._resources = {name: _Resource() for name in self._load_names()}
@@ -169,8 +172,11 @@ class DeviceRegistry:
         if resource in self._resources:
             return
         self._resources[resource] = _Resource()
+        self._writer.submit(self._names_file, partial(self._save_names, sorted(self._resources)))
+
+    def _save_names(self, names: list[str]) -> None:
         try:
-            write_atomically(self._names_file, msgspec.json.encode(sorted(self._resources)), 0o600)
+            write_atomically(self._names_file, msgspec.json.encode(names), 0o600)
         except OSError as error:
             log.warning("cannot save the names of the device plug-ins' resources: %s", error)
 

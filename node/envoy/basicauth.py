@@ -10,6 +10,7 @@ import asyncio
 import base64
 import binascii
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 from urllib.parse import parse_qs, urlencode
@@ -74,9 +75,9 @@ class BasicAuthServer:
 
     async def start(self, folder: Path) -> None:
         socket = folder / SOCKET
-        await asyncio.to_thread(socket.unlink, missing_ok=True)
+        await in_thread(partial(socket.unlink, missing_ok=True))
         self._listener = await asyncio.get_running_loop().create_unix_server(self._new_connection, str(socket))
-        sandbox.grant(socket)
+        await in_thread(sandbox.grant, socket)
 
     async def stop(self) -> None:
         if self._listener is not None:

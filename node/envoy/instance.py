@@ -15,8 +15,11 @@ import socket
 import struct
 from contextlib import closing, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Final
+
+from node.host.isolation import in_thread
 
 STOP_S: Final = 5.0
 RETRY_S: Final = 0.1
@@ -66,7 +69,7 @@ class Envoy:
 
     async def ask(self, path: str, *, method: str = "GET") -> bytes:
         """Return a page of its admin interface. Raises OSError."""
-        return await asyncio.to_thread(_ask_admin, self.admin_socket, method, path)
+        return await in_thread(_ask_admin, self.admin_socket, method, path)
 
     async def listeners(self) -> set[str]:
         """Return the names of its active listeners. Raises OSError."""
@@ -80,7 +83,7 @@ class Envoy:
                     os.kill(self.pid, number)
             for _ in range(round(STOP_S / RETRY_S)):
                 if not self.is_running:
-                    self.admin_socket.unlink(missing_ok=True)
+                    await in_thread(partial(self.admin_socket.unlink, missing_ok=True))
                     return
                 await asyncio.sleep(RETRY_S)
 

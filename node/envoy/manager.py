@@ -13,6 +13,8 @@ import logging
 import os
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -25,7 +27,8 @@ from node.envoy.owners import WarnOwner, ignore_warning, references
 from node.envoy.process import EnvoyProcess
 from node.envoy.program import bundled_envoy
 from node.envoy.replacement import Replacer
-from node.host.isolation import Sleep
+from node.host.isolation import Sleep, in_thread
+from node.host.writer import BackgroundWriter
 from node.state.assignments import Assignments, Difference
 from steersman.clock import Clock
 from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts, Route
@@ -94,6 +97,7 @@ class EnvoyManager:
         self.rejection: Callable[[Route], str] = lambda _route: ""
         self.member = member
         self._on_mesh = on_mesh
+        self._writer = BackgroundWriter()
         self._mesh_marker = folder / "serves-mesh"  # preserves `serves_mesh` across agent restarts
         self.serves_mesh = self._mesh_marker.exists() and bool(self.process.pid)
         self._on_ports = on_ports
@@ -139,10 +143,12 @@ class EnvoyManager:
 
     async def _serve(self) -> None:
         """Configure and supervise Envoy until it is no longer needed."""
-        from node.envoy.serving import ConfigurationServer  # noqa: PLC0415 - only nodes with Envoy load its protobuf messages
+        await in_thread(import_module, "node.envoy.serving")  # only nodes with Envoy load its protobuf messages
+        from node.envoy.serving import ConfigurationServer  # noqa: PLC0415
 
-        self._folder.mkdir(mode=0o700, exist_ok=True)
-        serving = ConfigurationServer(
+        await in_thread(partial(self._folder.mkdir, mode=0o700, exist_ok=True))
+        serving = await in_thread(
+            ConfigurationServer,
             self._folder,
             self._assignments,
             self.ports,
@@ -186,7 +192,7 @@ class EnvoyManager:
                     self._set_serves_mesh(False)
                     self._set_open_ports(frozenset())
                     self._published.set()
-                    self.process.start(*await asyncio.to_thread(self._find_program))
+                    await in_thread(self.process.start, *await in_thread(self._find_program))
                     if started and self._program:
                         self._report_problem(
                             "ProxyMissing",
@@ -221,12 +227,12 @@ class EnvoyManager:
         """Replace an adopted Envoy that differs from the one that this agent would start, and drain the leftovers."""
         adopted, retry_at = self.process.current, self._clock.monotonic()
         while True:
-            replacer.drain_others()
+            await replacer.drain_others()
             # Until the first sync, the adopted Envoy may have certificates that the agent could not send to another.
             is_due = self._assignments.synced and self._clock.monotonic() >= retry_at
             if adopted is not None and adopted == self.process.current and is_due:
                 try:
-                    program, fingerprint = await asyncio.to_thread(self._find_program)
+                    program, fingerprint = await in_thread(self._find_program)
                     if fingerprint != adopted.fingerprint:
                         await replacer.replace(program, fingerprint)
                     adopted = None
@@ -273,17 +279,14 @@ class EnvoyManager:
     def _set_open_ports(self, ports: frozenset[OpenPort]) -> None:
         if ports != self.open_ports:
             self.open_ports = ports
-            with suppress(OSError):  # the next agent asks Envoy again
-                self._ports_file.write_bytes(msgspec.json.encode(ports))
+            # If this fails, the next agent asks Envoy again.
+            self._writer.submit(self._ports_file, partial(self._ports_file.write_bytes, msgspec.json.encode(ports)))
             self._on_ports()
 
     def _set_serves_mesh(self, joined: bool) -> None:
         if joined != self.serves_mesh:
             self.serves_mesh = joined
-            if joined:
-                self._mesh_marker.touch()
-            else:
-                self._mesh_marker.unlink(missing_ok=True)
+            self._writer.submit(self._mesh_marker, self._mesh_marker.touch if joined else self._mesh_marker.unlink)
             self._on_mesh()
 
     def _report_problem(self, reason: str, message: str) -> None:

@@ -9,13 +9,14 @@
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
 import json
 import logging
 import os
 import shutil
+import threading
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -23,6 +24,7 @@ import steersman_servers
 from node.envoy import instance, sandbox
 from node.envoy.instance import Envoy
 from node.envoy.program import sha256_of
+from node.host.isolation import in_thread
 from steersman._files import write_atomically
 from steersman.clock import SystemEntropy
 
@@ -95,6 +97,7 @@ class EnvoyProcess:
         self._node = node
         self._pid_file = folder / "pid"
         self._link = folder / "admin.sock"
+        self._starting = threading.Lock()  # a start continues in its thread after its caller is cancelled
         self._current: Envoy | None = None
         with suppress(OSError, ValueError):
             self._current = instance.identify(folder, int(self._pid_file.read_text()))
@@ -116,8 +119,9 @@ class EnvoyProcess:
         return self._current is not None and self._current.name == name
 
     def others(self) -> set[Envoy]:
-        """Return the Envoys that run besides the current one."""
-        return {envoy for envoy in instance.find_all(self.folder) if envoy != self._current}
+        """Return the Envoys that run besides the current one. Blocks."""
+        with self._starting:
+            return {envoy for envoy in instance.find_all(self.folder) if envoy != self._current}
 
     def fingerprint(self, program: Path) -> str:
         """Identify what a running Envoy cannot change. The program's path differs between releases, so it is left out.
@@ -149,8 +153,10 @@ class EnvoyProcess:
         sandbox.grant(self.folder / "access.log")
 
     def start(self, program: Path, fingerprint: str) -> None:
-        """Start Envoy, as the current one. Raises OSError."""
-        self.make_current(self.launch(program, fingerprint))
+        """Start Envoy, as the current one, unless one runs. Blocks. Raises OSError."""
+        with self._starting:
+            if self.current is None:
+                self.make_current(self.launch(program, fingerprint))
 
     def launch(self, program: Path, fingerprint: str, predecessor: Envoy | None = None) -> Envoy:
         """Start an Envoy, which shares its ports with `predecessor`. Raises OSError."""
@@ -165,12 +171,13 @@ class EnvoyProcess:
                 "steer-envoy", str(self.folder), str(self._pod_namespaces or ""), root_pid, *command
             )
         null = os.POSIX_SPAWN_OPEN, 0, "/dev/null", os.O_RDONLY, 0
-        output = os.POSIX_SPAWN_OPEN, 1, str(self.folder / "envoy.log"), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644
-        actions = [null, output, (os.POSIX_SPAWN_DUP2, 1, 2)]
-        try:
-            pid = os.posix_spawn(command[0], command, os.environ, file_actions=actions, setsid=True)
-        except NotImplementedError:  # conda's Python lacks setsid; a new process group also avoids the agent's Ctrl-C
-            pid = os.posix_spawn(command[0], command, os.environ, file_actions=actions, setpgroup=0)
+        # The child must not open the log, because posix_spawn holds the GIL until the child has called exec.
+        with (self.folder / "envoy.log").open("ab") as output:
+            actions = [(os.POSIX_SPAWN_DUP2, output.fileno(), 1), (os.POSIX_SPAWN_DUP2, 1, 2), null]
+            try:
+                pid = os.posix_spawn(command[0], command, os.environ, file_actions=actions, setsid=True)
+            except NotImplementedError:  # conda's Python lacks setsid; a process group also avoids the agent's Ctrl-C
+                pid = os.posix_spawn(command[0], command, os.environ, file_actions=actions, setpgroup=0)
         log.info("started Envoy (pid %d)", pid)
         return Envoy(self.folder, pid, name, fingerprint)
 
@@ -190,12 +197,13 @@ class EnvoyProcess:
 
     async def stop(self) -> None:
         """Stop all Envoys, and wait until their ports are free."""
-        for envoy in filter(None, (self.current, *self.others())):
+        others = await in_thread(self.others)
+        for envoy in filter(None, (self.current, *others)):
             log.info("stopping Envoy (pid %d): there are no Ingresses or Gateways", envoy.pid)
             await envoy.stop()
         if self._current is not None and self.current is None:
             self._current = None
-            self._pid_file.unlink(missing_ok=True)
+            await in_thread(partial(self._pid_file.unlink, missing_ok=True))
 
     async def ask(self, path: str, *, method: str = "GET") -> bytes:
         """Return a page of the current Envoy's admin interface. Raises OSError."""
@@ -212,14 +220,20 @@ class EnvoyProcess:
 
     async def rotate_log(self) -> None:
         """Rotate the logs that are full."""
+        with suppress(OSError):
+            if await in_thread(self._rotate_files):
+                await self.ask("/reopen_logs", method="POST")
+
+    def _rotate_files(self) -> bool:
+        """Return whether Envoy must reopen its access log. Raises OSError."""
         own_log = self.folder / "envoy.log"
         with suppress(OSError):
             if own_log.stat().st_size > MAX_LOG_BYTES:  # Envoy cannot reopen its standard output
-                await asyncio.to_thread(shutil.copy, own_log, self.folder / "envoy.log.1")
+                shutil.copy(own_log, self.folder / "envoy.log.1")
                 os.truncate(own_log, 0)
         current = self.folder / "access.log"
-        with suppress(OSError):
-            if current.stat().st_size > MAX_ACCESS_LOG_BYTES:
-                current.replace(self.folder / "access.log.1")
-                self._create_access_log()
-                await self.ask("/reopen_logs", method="POST")
+        if current.stat().st_size <= MAX_ACCESS_LOG_BYTES:
+            return False
+        current.replace(self.folder / "access.log.1")
+        self._create_access_log()
+        return True

@@ -24,6 +24,7 @@ from urllib.parse import quote
 
 from node.envoy.instance import Envoy
 from node.envoy.process import EnvoyProcess
+from node.host.isolation import in_thread
 from steersman.clock import Clock
 
 log = logging.getLogger(__name__)
@@ -76,10 +77,10 @@ class Replacer:
         if old is None:
             return
         await self._wait_until_settled(old)
-        new = self._candidate = self._process.launch(program, fingerprint, predecessor=old)
+        new = self._candidate = await in_thread(self._process.launch, program, fingerprint, old)
         try:
             await self._wait_until_serving(new, old)
-            self._process.make_current(new)
+            await in_thread(self._process.make_current, new)
         except OSError:
             self._drain_soon(new)
             raise
@@ -119,10 +120,10 @@ class Replacer:
             await asyncio.sleep(POLL_S)
         raise ReplacementError("the new Envoy exited")
 
-    def drain_others(self) -> None:
+    async def drain_others(self) -> None:
         """Drain the Envoys that an interrupted replacement left behind."""
         if self._process.current is not None:
-            for envoy in self._process.others() - {self._candidate}:
+            for envoy in await in_thread(self._process.others) - {self._candidate}:
                 self._drain_soon(envoy)
 
     def close(self) -> None:

@@ -17,6 +17,7 @@ from node.envoy.resources import packed, struct
 from steersman.types.proxy import Route
 
 NAME: Final = "authentication"  # do not change: routes from older agents refer to this name
+SOURCE: Final = files.files("node.envoy").joinpath("routescript.lua").read_text()
 
 
 def filter_config() -> Packed:
@@ -24,7 +25,7 @@ def filter_config() -> Packed:
 
     The route cache is kept, because a changed header must not select another route whose filters have not run.
     """
-    script = core_pb2.DataSource(inline_string=files.files("node.envoy").joinpath("routescript.lua").read_text())
+    script = core_pb2.DataSource(inline_string=SOURCE)
     return packed(lua_pb2.Lua(source_codes={NAME: script}, clear_route_cache=BoolValue(value=False)))
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,6 +17,7 @@ from node.envoy.connections import ConnectionCounter
 from node.envoy.discovery import Answered, DeltaStream
 from node.envoy.instance import NAME_HEADER, UNNAMED
 from node.envoy.resources import LISTENERS, Snapshot
+from node.host.isolation import in_thread
 
 ENDPOINTS_TIMEOUT_S: Final = 2.0  # the longest that routes are held back until Envoy requests a cluster's endpoints
 UNBOUNDED: Final = (("grpc.max_receive_message_length", -1), ("grpc.max_send_message_length", -1))
@@ -38,12 +40,12 @@ class DiscoveryServer(discovery_pb2_grpc.AggregatedDiscoveryServiceServicer):
     async def start(self, socket: Path, snapshot: Snapshot) -> None:
         """Listen. Raises OSError, RuntimeError."""
         self._snapshot = snapshot
-        await asyncio.to_thread(socket.unlink, missing_ok=True)
+        await in_thread(partial(socket.unlink, missing_ok=True))
         self._server = grpc.aio.server(options=UNBOUNDED)
         discovery_pb2_grpc.add_AggregatedDiscoveryServiceServicer_to_server(self, self._server)
         external_processor_pb2_grpc.add_ExternalProcessorServicer_to_server(ConnectionCounter(), self._server)
         self._server.add_insecure_port(f"unix:{socket}")
-        sandbox.grant(socket)
+        await in_thread(sandbox.grant, socket)
         await self._server.start()
 
     async def stop(self) -> None:

@@ -1,9 +1,21 @@
-"""Runs the host's programs that make, check and mount file systems."""
+"""Runs the host's programs, such as those that make, check and mount file systems."""
 
 from __future__ import annotations
 
 import subprocess
 from collections.abc import Container
+
+from node.host.isolation import in_thread
+
+
+async def run_in_thread(*command: str, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
+    """Run a program, and return its exit code and combined output. Raises OSError if it cannot be started.
+
+    With asyncio's subprocesses, the event loop would wait while the program is loaded from disk.
+    """
+    return await in_thread(
+        lambda: subprocess.run(command, input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+    )
 
 
 def run(*command: str, success_codes: Container[int] = (0,)) -> str:

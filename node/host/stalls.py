@@ -12,12 +12,13 @@ import math
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeVar
 
-from node.host.isolation import Sleep
+from node.host.isolation import Sleep, in_thread
 from steersman.clock import Clock
 
 log = logging.getLogger(__name__)
+T = TypeVar("T")
 
 TICK_S: Final = 0.5  # a stall of the loop is underestimated by at most this; each tick wakes an idle agent
 MIN_STALL_S: Final = 1.0  # shorter delays are neither logged nor remembered
@@ -67,6 +68,15 @@ class Stalls:
                 self._disk_stalls.append(Stall(ended, ended - began))
                 log.warning("the agent waited %.1f s for its disk", ended - began)
             self._disk_calls.remove(began)
+
+    async def on_disk(self, function: Callable[..., T], *args: Any) -> T:
+        """Call a short disk operation in a thread, and measure it."""
+
+        def measured() -> T:
+            with self.waiting_for_disk():
+                return function(*args)
+
+        return await in_thread(measured)
 
     def disk_wait_s(self) -> float:
         """How long the oldest unfinished disk operation has been waiting; 0 if there is none."""

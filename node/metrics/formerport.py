@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from node.host.isolation import Sleep
+from node.host.isolation import Sleep, in_thread
 from steersman.types.core import Pod
 from steersman_common.transport import httpserver
 
@@ -50,7 +50,7 @@ async def serve(
         finally:
             serving.cancel()
             await asyncio.wait([serving])
-    _record_release(data_dir)
+    await in_thread(_record_release, data_dir)
     return claimants[0]
 
 

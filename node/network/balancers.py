@@ -13,7 +13,7 @@ from typing import Final
 
 from net.view import NodeEndpoint
 from node.checks import ports as sockets
-from node.host.isolation import Sleep
+from node.host.isolation import Sleep, in_thread
 from node.state.assignments import Assignments
 from steersman.clock import Clock
 from steersman.types import Service
@@ -99,7 +99,7 @@ class NodeBalancers:
 
         Envoy's ports are excluded, because the leader resolves conflicts between the proxies and Services.
         """
-        listeners = await asyncio.to_thread(sockets.read, numbers, owners=False)
+        listeners = await in_thread(lambda: sockets.read(numbers, owners=False))
         return {
             (listener.port, listener.protocol.upper())
             for listener in listeners

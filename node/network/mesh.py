@@ -10,6 +10,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -214,6 +215,7 @@ class Mesh:
 
     async def _fetch(self, account: str, pod: Pod | None) -> None:
         """Request and store a certificate for a service account. Raises TokenError."""
+        await self._in_thread(import_module, "node.envoy.mesh")  # so that `member` does not wait for the disk
         key, csr = await self._in_thread(credentials.new_key, self._name)
         request = node_pb2.MeshCertificateRequest(csr_pem=csr)
         if pod is not None:

@@ -7,6 +7,7 @@ import itertools
 import logging
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Protocol
 
 import msgspec
@@ -232,10 +233,14 @@ class Networking:
         await self._network.attach(pod_uid, netns_path, ip, ports, second_ip)
         for address in filter(None, (ip, second_ip)):
             self._link(address, netns_path)
+        await self._checkpoint.flush()
         self._attached()
 
     def _link(self, address: str, namespace: str) -> None:
-        """Let the mesh's proxy find a client's network namespace."""
+        """Let the mesh's proxy find a client's network namespace. The link is written in the background."""
+        self._checkpoint.writer.submit(address, partial(self._write_link, address, namespace))
+
+    def _write_link(self, address: str, namespace: str) -> None:
         try:
             if self._namespaces is not None:
                 self._namespaces.put(address, namespace)

@@ -123,13 +123,16 @@ class ContainerWorker:
         container = await self._adopt_or_start()
         if container is None:
             return  # the failed start was recorded as an exit
-        podlogs.link(self._host.node.logs_root, container)
+        self.pod.spawn(self._link_log(container))
         ended = await self._supervise(container)
         if not self._ephemeral:
             await sharing.disconnect(self.pod)
         await self._retire(container, ended)
         if self.pod.stopping:
             raise Stopping
+
+    async def _link_log(self, container: rt.Container) -> None:
+        await self._host.in_thread(podlogs.link, self._host.node.logs_root, container)
 
     async def _adopt_or_start(self) -> rt.Container | None:
         """Adopt the previous agent's instance, or start a new one. Return None if the start failed."""
@@ -182,7 +185,7 @@ class ContainerWorker:
                 self.local.attempt += newer
                 self.local.restart_count += newer
                 return container
-            await self._host.exits.remove(container.id)
+            await self._remove(container)
         if isinstance(self.local.state, Running):
             now = rfc3339(self._host.clock.now())
             lost = rt.Exit(
@@ -191,7 +194,7 @@ class ContainerWorker:
                 self._host.clock.now(),
                 "The container could not be located when the pod was checked: the runtime or the host lost it",
             )
-            self._ended(self.local.container_id, lost, self.local.state.started_at or now, 0.0)
+            await self._ended(self.local.container_id, lost, self.local.state.started_at or now, 0.0)
             if self.local.done:
                 raise Stopping
         return None
@@ -342,16 +345,20 @@ class ContainerWorker:
 
     async def _retire(self, container: rt.Container, ended: rt.Exit) -> None:
         """Record an instance's exit, and then remove the instance from the runtime."""
-        self.local.container_id = container.id
         ran_s = max(0.0, (ended.finished_at - container.started_at).total_seconds())
-        self._ended(container.id, ended, rfc3339(container.started_at), ran_s)
+        await self._ended(container.id, ended, rfc3339(container.started_at), ran_s)
+        await self._remove(container)
+
+    async def _remove(self, container: rt.Container) -> None:
+        await self._host.checkpoint.flush()  # until then, only the runtime knows how the instance ended
         await self._host.exits.remove(container.id)
 
-    def _ended(self, container_id: str, ended: rt.Exit, started_at: str, ran_s: float) -> None:
+    async def _ended(self, container_id: str, ended: rt.Exit, started_at: str, ran_s: float) -> None:
         """Record how an instance ended, and whether another will follow."""
+        message = await self._host.in_thread(termination.message, self._host, self.spec, self._key(), ended)
+        self.local.container_id = container_id
         if oomkills.was_by_node(ended.message):
             self.event(oomkills.NODE_EVENT, ended.message, warning=True)
-        message = termination.message(self._host, self.spec, self._key(), ended)
         terminated = Terminated(
             exit_code=ended.code,
             reason=ended.reason,
@@ -401,7 +408,7 @@ class ContainerWorker:
         local.crashes = 0 if replaced or local.done else backoff.crashes_after(local.crashes, ran_s)
         kind = "ephemeral_container" if self._ephemeral else "init_container" if self.init else "container"
         self._host.metrics.terminations.labels(kind, terminated.exit_code, terminated.reason).inc()
-        termination.forget_old_logs(self._host, self._key())
+        self.pod.spawn(termination.forget_old_logs(self._host, self._key()))
         self.pod.changed(urgent=True)
 
     # --- helpers ---

@@ -50,7 +50,7 @@ class PodContext(Protocol):
         ...
 
     def changed(self, *, urgent: bool = False) -> None:
-        """Save and report the pod's local state."""
+        """Save and report the pod's local state. A step that relies on the record awaits `Checkpoint.flush`."""
         ...
 
     def save(self) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
+import subprocess
 from contextlib import suppress
 from pathlib import Path
 from typing import Annotated, Any, Literal
@@ -16,6 +17,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 import yaml
 
+from node.host.isolation import in_thread
 from node.pods.credentials import MALFORMED, matches, matching_auths, parse_auths, scope_of
 from node.runtime.images.reference import parse
 from node.runtime.interface import RegistryAuth
@@ -98,7 +100,7 @@ class CredentialProvider:
                 if key in self._cache:
                     return matching_auths(image, self._cache[key][1])
             try:
-                response = await self._run(reference.repository)
+                response = await in_thread(self._run, reference.repository)
                 entries = parse_auths(response.auth or {})
                 cache_s = (
                     self._default_cache_s
@@ -113,26 +115,23 @@ class CredentialProvider:
             self._cache[keys[response.cache_key_type]] = now + cache_s, entries
         return matching_auths(image, entries)
 
-    async def _run(self, repository: str) -> _Response:
+    def _run(self, repository: str) -> _Response:
         settings = self._settings
         request = {"apiVersion": settings.api_version, "kind": "CredentialProviderRequest", "image": repository}
-        process = await asyncio.create_subprocess_exec(
-            self._program,
-            *(settings.args or ()),
+        with subprocess.Popen(
+            [self._program, *(settings.args or ())],
             env={**os.environ, **{variable.name: variable.value for variable in settings.env or ()}},
-            stdin=asyncio.subprocess.PIPE,
-            stdout=asyncio.subprocess.PIPE,
-            stderr=asyncio.subprocess.PIPE,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
             start_new_session=True,
-        )
-        try:
-            async with asyncio.timeout(TIMEOUT_S):
-                output, errors = await process.communicate(msgspec.json.encode(request) + b"\n")
-        except BaseException:
-            with suppress(ProcessLookupError):
-                os.killpg(process.pid, signal.SIGKILL)
-            await process.wait()
-            raise
+        ) as process:
+            try:
+                output, errors = process.communicate(msgspec.json.encode(request) + b"\n", TIMEOUT_S)
+            except subprocess.TimeoutExpired:
+                with suppress(ProcessLookupError):
+                    os.killpg(process.pid, signal.SIGKILL)
+                raise TimeoutError from None
         if process.returncode:
             raise ValueError(f"exit code {process.returncode}: {errors.decode(errors='replace').strip()[-500:]}")
         response = msgspec.json.decode(output, type=_Response)

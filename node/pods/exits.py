@@ -6,7 +6,7 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable
 
-from node.runtime.interface import Container, Exit, Exited, Runtime, RuntimeEvent, RuntimeFailure
+from node.runtime.interface import Container, Exit, ExitDelayed, Exited, Runtime, RuntimeEvent, RuntimeFailure
 
 log = logging.getLogger(__name__)
 
@@ -18,6 +18,7 @@ class ExitWatch:
         self._runtime = runtime
         self._ended: dict[str, Exit] = {}
         self._waiting: dict[str, asyncio.Future[Exit]] = {}
+        self._on_delay: dict[str, Callable[[], None]] = {}
         self.connected = True
         self._on_connection = on_connection
 
@@ -34,6 +35,9 @@ class ExitWatch:
         async for event in stream:
             if isinstance(event, Exited):
                 self._record_exit(event.container)
+            elif isinstance(event, ExitDelayed):
+                if on_delay := self._on_delay.get(event.container_id):
+                    on_delay()
             else:
                 self.connected = event.connected
                 log.log(
@@ -51,15 +55,19 @@ class ExitWatch:
         if waiter is not None and not waiter.done():
             waiter.set_result(container.exit)
 
-    async def wait(self, container_id: str) -> Exit:
-        """Wait for a container to exit, and return its exit status."""
+    async def wait(self, container_id: str, on_delay: Callable[[], None]) -> Exit:
+        """Wait for a container to exit, and return its exit status. See `ExitDelayed` for `on_delay`."""
         ended = self._ended.get(container_id)
         if ended is not None:
             return ended
         waiter = self._waiting.get(container_id)
         if waiter is None:
             waiter = self._waiting[container_id] = asyncio.get_running_loop().create_future()
-        return await asyncio.shield(waiter)
+        self._on_delay[container_id] = on_delay
+        try:
+            return await asyncio.shield(waiter)
+        finally:
+            self._on_delay.pop(container_id, None)
 
     def forget(self, container_id: str) -> None:
         """Drop the exit of a removed container."""

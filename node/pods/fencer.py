@@ -6,12 +6,19 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
+from contextlib import suppress
 
+import msgspec
+
+from node.controlplane import fencing
 from node.controlplane.session import Lease
 from node.host.isolation import Sleep
-from node.pods.checkpoint import Checkpoint, LeaseRecord
+from node.pods.checkpoint import Checkpoint, LeaseRecord, PodRecord
 from node.pods.podworkers import PodWorkers
+from node.runtime.interface import Runtime
 from steersman.clock import Clock
+from steersman.types.core import Pod
 
 SAVE_PERIOD_S = 1.0  # how stale the lease on disk may be; a stale lease fences too early, never too late
 MAX_CHECK_PERIOD_S = 0.5  # used while no deadline is near; bounds how late a newly assigned pod can be fenced
@@ -39,6 +46,17 @@ class Fencer:
             self.fence_due_pods()
             remaining_s = self._next_deadline - self._clock.monotonic()
             await self._sleep(min(MAX_CHECK_PERIOD_S, max(MIN_CHECK_PERIOD_S, remaining_s)))
+
+    async def run_without_workers(self, records: Mapping[str, PodRecord], runtime: Runtime) -> None:
+        """Kill overdue pods until cancelled. A new agent has no workers until the container runtime answers."""
+        pods: dict[str, Pod] = {}
+        for uid, record in records.items():
+            with suppress(msgspec.MsgspecError, ValueError):  # `PodWorkers.adopt` reports it
+                pods[uid] = Pod.decode(bytes(record.document))
+        while True:
+            for due in fencing.fence(pods, self._lease.terms, self._clock.monotonic()):
+                runtime.kill_pod(due.uid)
+            await self._sleep(MAX_CHECK_PERIOD_S)
 
     def fence_due_pods(self) -> None:
         self._next_deadline = self._workers.fence(self._lease.terms)

@@ -87,7 +87,9 @@ class ContainerImages:
     async def _credentials(self, image: str, user: rt.ImageUser) -> list[rt.RegistryAuth]:
         """The pod's credentials for an image, then the node's."""
         node = self._host.node
-        auths = [secret.login for secret in user.secrets] + node_auths(image, node.docker_configs)
+        auths = [secret.login for secret in user.secrets] + await self._host.in_thread(
+            node_auths, image, node.docker_configs
+        )
         for provider in node.credential_providers:
             try:
                 auths += await provider.auths(image)

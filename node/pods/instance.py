@@ -59,7 +59,7 @@ class RunningInstance:
         """Run the hook and the probes until the instance exits, and stop it when that is requested."""
         tasks = [asyncio.ensure_future(work) for work in (self._after_start_with_retries(), self._stop_on_request())]
         try:
-            return await self._host.exits.wait(self._container.id)
+            return await self._host.exits.wait(self._container.id, self._exit_delayed)
         finally:
             for task in tasks:
                 task.cancel()
@@ -69,6 +69,11 @@ class RunningInstance:
                 if self._prober is not None:
                     await self._prober.close()
                     self._prober = None
+
+    def _exit_delayed(self) -> None:
+        """Keep traffic away from an instance that has ended, although its exit is not recorded yet."""
+        self._local.ready = False
+        self._pod.changed(urgent=True)
 
     async def _after_start_with_retries(self) -> None:
         failures = 0

@@ -22,6 +22,7 @@ from steersman_common.kubelet.state import StopProgress
 log = logging.getLogger(__name__)
 
 RETRY_S = 1.0  # the retry delay if the runtime fails to stop a container
+SAVE_WAIT_S = 1.0  # how long a step waits for its record; a stalled disk must not use up the grace period
 HOOK_RESULT_S = 1.0  # how long after a container's exit its preStop hook may still report a result
 
 
@@ -59,8 +60,10 @@ class ContainerKiller:
         pod, progress, now = self._pod, self._progress, self._host.clock.monotonic
         while True:
             step = plan.stop_step(pod.pod, pod.local, self._worker.spec, pod.turns.starting, now())
-            if step.action != "kill":
-                self._save()
+            is_saving = step.action != "kill" and self._save()
+            if is_saving and step.action != "wait":
+                await _first_of(self._host.checkpoint.flush(), self._host.sleep(SAVE_WAIT_S))
+                continue
             match step.action:
                 case "run hook":
                     progress.hook_began_at = now()
@@ -75,12 +78,14 @@ class ContainerKiller:
                     await self._host.runtime.stop(self._target.container_id, 0.0)
                     return
 
-    def _save(self) -> None:
-        """Write the checkpoint, if the stop has advanced."""
+    def _save(self) -> bool:
+        """Queue the checkpoint if the stop has advanced, and return whether it has."""
         state = astuple(self._progress), self._pod.local.stop
-        if state != self._saved:
-            self._saved = state
-            self._pod.save()
+        if state == self._saved:
+            return False
+        self._saved = state
+        self._pod.save()
+        return True
 
     async def _run_hook(self, handler: LifecycleHandler) -> None:
         """Run the preStop hook. As under the kubelet, a hook that is overdue continues until the container exits."""

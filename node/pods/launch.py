@@ -87,7 +87,8 @@ async def _start_instance(
     local.state = default_waiting_state(pod.pod)
     local.applied, local.applied_pod_level = spec.resources, pod_level
     local.probed_at_pod_ip = True
-    pod.changed()  # the attempt is on disk before the instance exists
+    pod.changed()
+    await host.checkpoint.flush()  # the attempt is on disk before the instance exists
     async with host.starts:
         if pod.stopping:
             raise Stopping

@@ -29,6 +29,7 @@ from steersman.types.core import Pod
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.phase import has_finished
 from steersman_common.kubelet.state import PodLocal
+from steersman_common.kubelet.status import record_transitions
 from steersman_common.pods import oomkills
 from steersman_common.pods.references import claim_name
 
@@ -80,7 +81,10 @@ class PodWorkers(Mapping[str, PodWorker]):
         for uid, record in records.items():
             document = bytes(record.document)
             try:
-                self._start_worker(PodWorker(self._host, self._host.assignments.seed(document), document, record.local))
+                pod = self._host.assignments.seed(document)
+                with suppress(OSError):  # agents up to version 0.7.0 saved a change without its transition times
+                    record_transitions(pod, record.local, self._host.checkpoint.saved_at(uid))
+                self._start_worker(PodWorker(self._host, pod, document, record.local))
             except Exception:
                 log.exception(
                     "cannot adopt pod %s from its checkpoint, waiting for the control plane to send it again", uid
@@ -179,6 +183,7 @@ class PodWorkers(Mapping[str, PodWorker]):
             log.warning("pod %s is fenced: %s", live.pop(due.uid).key, due.reason)
             self._host.metrics.fenced.inc()
             self._workers[due.uid].end("NodeLost", f"The node stopped the pod: {due.reason}", 0.0, force=True)
+            self._host.runtime.kill_pod(due.uid)  # the worker may be waiting for the disk
         return fencing.next_deadline(live.values(), terms)
 
     # --- one worker ---
@@ -221,13 +226,15 @@ class PodWorkers(Mapping[str, PodWorker]):
         if self._workers.pop(uid, None) is not None:
             self._reporter.forget(uid)
             self._host.metrics.of_containers.forget(uid, worker.pod.namespace, worker.pod.name)
-            try:
-                self._host.checkpoint.remove(uid)
-                worker.remove_logs()
-            except Exception as error:
-                log.warning(
-                    "cannot remove the directory of pod %s, the next cleanup will retry: %s", worker.pod.key, error
-                )
+            self._tasks.spawn(self._remove_files(worker), name=f"files of pod {worker.pod.key}")
+
+    async def _remove_files(self, worker: PodWorker) -> None:
+        try:
+            await self._host.in_thread(worker.remove_logs)  # first, because only the record leads to the logs
+            if worker.pod.uid not in self._workers:
+                await self._host.checkpoint.remove(worker.pod.uid)
+        except Exception as error:
+            log.warning("cannot remove the directory of pod %s, the next cleanup will retry: %s", worker.pod.key, error)
 
     def record_oom_kill(self, key: ContainerKey, by_node: bool) -> None:
         """Record that a running container lost a process."""

@@ -41,6 +41,7 @@ async def restart_containers(context: PodContext) -> None:
     for state in outdated:
         state.renewing = True
     context.changed()
+    await context.host.checkpoint.flush()
     grace_s = float(context.pod.spec.termination_grace_period_seconds)
     await asyncio.gather(*(runtime.stop(state.container_id, grace_s) for state in outdated))
     local.readdressed = False

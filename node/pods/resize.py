@@ -101,6 +101,7 @@ class Resize:
     async def _apply(self) -> bool:
         """Apply the pod's allocation to its running containers. Return False if some must exit first."""
         pod, runtime = self._pod, self._pod.host.runtime
+        await pod.host.checkpoint.flush()  # the allocation is on disk before it takes effect
         # The pod's limits must always cover its containers' limits.
         await runtime.update_sandbox(pod.pod.uid, bounds(pod.pod, pod.local))
         allocated, complete = pod.pod, True

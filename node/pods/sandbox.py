@@ -6,6 +6,7 @@ Both operations are idempotent. Each call makes one attempt. After a failure, th
 from __future__ import annotations
 
 import dataclasses
+import logging
 from pathlib import Path
 from typing import Final
 
@@ -27,6 +28,8 @@ from steersman_common.pods.containeroptions import valid_options_of
 from steersman_common.pods.references import claim_names
 from steersman_common.pods.sysctls import requested as requested_sysctls
 
+log = logging.getLogger(__name__)
+
 ASSIGNMENTS_WAIT_S: Final = 15.0  # if the control plane is down, pods with claims start this much later after a reboot
 ASSIGNMENTS_POLL_S: Final = 0.25
 
@@ -46,7 +49,9 @@ async def set_up(context: PodContext) -> None:
     if own_network and not local.ip:
         local.ip, local.second_ip = host.addresses.allocate(pod.uid)
         # Record the address before using it, so that a crash cannot leak it.
-        host.checkpoint.save(context.document, local)
+        await host.checkpoint.save(context.document, local)
+    else:
+        await host.checkpoint.flush()
     if host.tokens is not None:
         await context.unless_stopping(host.tokens.obtain(pod))
     async with host.set_ups, host.starts:
@@ -89,7 +94,10 @@ async def set_up(context: PodContext) -> None:
         await _await_assignments(context)
     attached_at = clock()
     await set_up_volumes(context, resumed=local.sandbox_ready, is_running=is_running)
-    _write_etc_files(context)
+    dns_warnings = await host.in_thread(_write_etc_files, context)
+    if not local.sandbox_ready:
+        for dns_warning in dns_warnings:
+            host.events.pod(pod, "DNSConfigForming", dns_warning, warning=True)
     phase.labels("volumes").observe(clock() - attached_at)
     if not local.sandbox_ready and (warning := missing_pull_secrets(pod, host.assignments.secrets)):
         host.events.pod(pod, "FailedToRetrieveImagePullSecret", warning, warning=True)
@@ -102,6 +110,23 @@ async def _is_running(context: PodContext) -> bool:
     """Whether a container of the pod runs. After a reboot, its checkpoint may still say so. Raises RuntimeFailure."""
     ids = {state.container_id for state in context.local.every()}
     return any(container.running and container.id in ids for container in await context.host.runtime.containers())
+
+
+async def wait_for_lease(context: PodContext) -> None:
+    """Hold back an adopted pod that is fenced by lease and does not run, as after a reboot. Raises Stopping.
+
+    Its replacement may run elsewhere by now. So it waits without a time limit for a session, which brings a new lease,
+    and for that session's assignments, which stop the pod if it no longer belongs here.
+    """
+    host = context.host
+    if await _is_running(context):
+        return
+    if not host.assignments.synced:
+        log.info("pod %s is fenced by lease, and starts only once the control plane confirms it", context.pod.key)
+    while not host.assignments.synced:
+        await context.unless_stopping(host.sleep(ASSIGNMENTS_POLL_S))
+    if context.stopping:
+        raise Stopping
 
 
 async def _await_assignments(context: PodContext) -> None:
@@ -133,14 +158,11 @@ def _runtime_handler(context: PodContext) -> str:
     return str(context.host.assignments.objects["RuntimeClass"][name].handler) if name else ""
 
 
-def _write_etc_files(context: PodContext) -> None:
-    """Write the files that containers mount as /etc/hostname, /etc/hosts and /etc/resolv.conf."""
+def _write_etc_files(context: PodContext) -> list[str]:
+    """Write the files that containers mount as /etc/hostname, /etc/hosts and /etc/resolv.conf. Return DNS warnings."""
     pod, cluster = context.pod, context.host.cluster
     directory = context.directory()
     resolver = etcfiles.resolv_conf(pod, cluster.dns_ip, cluster.cluster_domain, context.host.node.resolv_conf.read())
-    if not context.local.sandbox_ready:
-        for warning in resolver.warnings:
-            context.host.events.pod(pod, "DNSConfigForming", warning, warning=True)
     contents = {"resolv.conf": resolver.text}
     if pod.spec.host_network:
         contents["hosts"] = etcfiles.host_network_hosts(pod, Path("/etc/hosts").read_text("utf-8", "replace"))
@@ -152,11 +174,13 @@ def _write_etc_files(context: PodContext) -> None:
         path = directory / name
         if not path.exists() or context.local.readdressed:
             write_atomically(path, text)
+    return list(resolver.warnings)
 
 
 async def tear_down(context: PodContext) -> None:
     """Remove the pod's containers, network, namespaces and volumes, and release its address and resources."""
     host, uid = context.host, context.pod.uid
+    await host.checkpoint.flush()
     await _remove_containers(context)
     if context.local.netns or context.local.ip:
         await host.network.detach(uid)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from pathlib import Path
 
@@ -19,19 +20,22 @@ KEPT_LOGS = 2  # instances whose logs are kept: the present one and the one befo
 def message(host: PodHost, container: Container, key: rt.ContainerKey, ended: rt.Exit) -> str:
     """Return the tail of the termination message file or, with FallbackToLogsOnError, of a failed container's log."""
     text = b""
-    with suppress(OSError):
-        text = message_file(host, key).read_bytes()[-MAX_MESSAGE:]
+    with suppress(OSError), message_file(host, key).open("rb") as file:
+        file.seek(max(0, file.seek(0, os.SEEK_END) - MAX_MESSAGE))
+        text = file.read(MAX_MESSAGE)
     if not text and ended.code != 0 and container.termination_message_policy == "FallbackToLogsOnError":
         text = _log_tail(log_file(host, key))
     # Programs parse this text. With the kubelet, containerd has no message of its own to put before it.
     return text.decode("utf-8", "replace") or ended.message
 
 
-def forget_old_logs(host: PodHost, key: rt.ContainerKey) -> None:
+async def forget_old_logs(host: PodHost, key: rt.ContainerKey) -> None:
     """Delete the log of the instance that is no longer kept once `key` has ended."""
-    attempt = key.attempt - KEPT_LOGS
-    if attempt < 0:
-        return
+    if key.attempt >= KEPT_LOGS:
+        await host.in_thread(_delete_logs, host, key, key.attempt - KEPT_LOGS)
+
+
+def _delete_logs(host: PodHost, key: rt.ContainerKey, attempt: int) -> None:
     for path in log_file(host, key).parent.glob(f"{attempt}.log*"):
         path.unlink(missing_ok=True)
     podlogs.remove_dangling_links(host.node.logs_root, key.pod)

@@ -42,14 +42,14 @@ from node.state.tokens import TokenError, projected_tokens
 from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits
 from steersman.clock import rfc3339
 from steersman.types.core import Pod
-from steersman_common.annotations import EVENT_CAUSE
+from steersman_common.annotations import EVENT_CAUSE, fenced_by_lease
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.amounts import allocated_pod, record_initial_amounts
 from steersman_common.kubelet.phase import has_finished, outcome
 from steersman_common.kubelet.rejections import READMISSION_S, back_off_message
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, GracePeriod, PodLocal
-from steersman_common.kubelet.status import REJECTED, pod_status
+from steersman_common.kubelet.status import REJECTED, pod_status, record_transitions
 from steersman_common.pods.containeroptions import valid_options_of
 from steersman_common.process.cancellation import cancel_and_wait
 
@@ -113,6 +113,7 @@ class PodWorker:
         )
         if unchanged:
             if old.status.conditions != pod.status.conditions and pod.spec.readiness_gates:
+                self.save()  # the next agent reads the gates from the saved document
                 self.host.report(pod.uid, True)
             return
         self.follow_document()
@@ -194,7 +195,7 @@ class PodWorker:
         return self.host.checkpoint.directory(self.pod.uid)
 
     def changed(self, *, urgent: bool = False) -> None:
-        """Save the checkpoint and report the status. If saving fails, containers keep running and it is retried."""
+        """Queue the checkpoint and report the status. If saving fails, containers keep running and it is retried."""
         self._resize.follow()
         self.host.owners.update(self)
         self.save()
@@ -202,8 +203,11 @@ class PodWorker:
         self.host.report(self.pod.uid, urgent)
 
     def save(self) -> None:
-        if problem := self.host.checkpoint.keep(self.document, self.local):
-            self._record_warning("FailedSync", f"Failed to save the pod's checkpoint, will retry: {problem}")
+        record_transitions(self.pod, self.local, rfc3339(self.host.clock.now()))
+        self.host.checkpoint.keep(self.document, self.local, self._save_failed)
+
+    def _save_failed(self, error: Exception) -> None:
+        self._record_warning("FailedSync", f"Failed to save the pod's checkpoint, will retry: {error}")
 
     async def unless_stopping(self, work: Awaitable[T]) -> T:
         if self.stopping:
@@ -281,6 +285,8 @@ class PodWorker:
         """Wait until the pod can run containers. Raises Stopping."""
         exits = self.spawn(self._containers.follow_exits())
         try:
+            if self._adopted and fenced_by_lease(self.pod):
+                await sandbox.wait_for_lease(self)
             await unsupported.wait_for_features(self, self.document)
             await self._set_up()
         finally:
@@ -399,13 +405,17 @@ class PodWorker:
 
     def status(self) -> dict[str, Any]:
         """Return the current PodStatus document."""
-        return pod_status(
+        saved_conditions = dict(self.local.conditions)
+        status = pod_status(
             self.pod,
             self.local,
             host_ip=self.host.node.ip,
             second_host_ip=self.host.cluster.second_host_ip,
             now=rfc3339(self.host.clock.now()),
         )
+        if self.local.conditions != saved_conditions:  # the next agent must report the same transition times
+            self.save()
+        return status
 
 
 _tasks: set[asyncio.Task[None]] = set()  # asyncio references tasks weakly, so keep them alive until they finish

@@ -12,6 +12,7 @@ import os
 import signal
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -19,6 +20,7 @@ from dbus_fast import BusType, Message, MessageType
 from dbus_fast.aio import MessageBus
 from dbus_fast.errors import DBusFastError
 
+from node.host.isolation import in_thread
 from node.pressure.shutdown import InhibitorError
 from steersman._files import write_atomically
 
@@ -80,8 +82,10 @@ class Logind:
         if (delay_s := await self._max_delay_s()) >= seconds:
             return delay_s
         with suppress(OSError, InhibitorError):  # the caller sees that the value is still too low
-            self._drop_in.parent.mkdir(parents=True, exist_ok=True)
-            write_atomically(self._drop_in, f"[Login]\nInhibitDelayMaxSec={math.ceil(seconds)}\n".encode(), 0o644)
+            await in_thread(partial(self._drop_in.parent.mkdir, parents=True, exist_ok=True))
+            await in_thread(
+                write_atomically, self._drop_in, f"[Login]\nInhibitDelayMaxSec={math.ceil(seconds)}\n".encode(), 0o644
+            )
             await self._call(_SYSTEMD, "KillUnit", "ssi", "systemd-logind.service", "main", int(signal.SIGHUP))
             for _ in range(RELOAD_CHECKS):
                 if (delay_s := await self._max_delay_s()) >= seconds:

@@ -288,13 +288,20 @@ class Exited:
 
 
 @dataclass(frozen=True, slots=True)
+class ExitDelayed:
+    """A container's process has ended, but `Exited` is late, for example because the disk is stalled."""
+
+    container_id: str
+
+
+@dataclass(frozen=True, slots=True)
 class ConnectionChanged:
     """The connection to the runtime was lost or restored. Exits during an outage follow as `Exited` events."""
 
     connected: bool
 
 
-RuntimeEvent: TypeAlias = Exited | ConnectionChanged
+RuntimeEvent: TypeAlias = Exited | ExitDelayed | ConnectionChanged
 
 
 @dataclass(frozen=True, slots=True)
@@ -441,6 +448,13 @@ class Runtime(Protocol):
 
     async def remove_sandbox(self, pod_uid: str) -> None:
         """Remove the namespaces and the pod's cgroup. Remove its containers first, except for cancelled starts."""
+        ...
+
+    def kill_pod(self, pod_uid: str) -> None:
+        """Send SIGKILL to all of a pod's processes, and fail its container starts until its sandbox is removed.
+
+        This needs neither the disk nor the runtime's daemon. The exits are reported as usual.
+        """
         ...
 
     async def sandboxes(self) -> list[str]:

@@ -56,7 +56,7 @@ from node.runtime.interface import (
     SandboxSpec,
 )
 from node.runtime.oci import spec as oci
-from node.runtime.oci.cgroups import Cgroups, container_path
+from node.runtime.oci.cgroups import Cgroups, container_path, pod_path
 from node.runtime.oci.handlers import Handlers
 from node.runtime.oci.seccomp import SeccompProfiles
 from node.runtime.stdio import attachments
@@ -197,9 +197,14 @@ class ContainerdRuntime:
         for container in self._containers.of_pod(pod_uid):
             await self._containers.remove(container.id)
         await self._sandboxes.remove(pod_uid)
+        self._creator.killed_pods.discard(pod_uid)
+
+    def kill_pod(self, pod_uid: str) -> None:
+        self._creator.killed_pods.add(pod_uid)
+        self._cgroups.kill(pod_path(self._cgroup_parent, pod_uid))
 
     async def sandboxes(self) -> list[str]:
-        return self._sandboxes.list()
+        return await self._sandboxes.list()
 
     # --- containers -----------------------------------------------------------------------------------------------
 

@@ -19,6 +19,7 @@ from typing import Final
 
 import msgspec
 
+from node.host.isolation import InThread, in_thread
 from steersman.clock import Clock
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2
@@ -88,7 +89,8 @@ class ServiceAccountTokens:
         pods_root: where the pods' directories are.
     """
 
-    def __init__(self, ask: RequestToken, pods_root: Path, clock: Clock) -> None:
+    def __init__(self, ask: RequestToken, pods_root: Path, clock: Clock, run_in_thread: InThread = in_thread) -> None:
+        self._in_thread = run_in_thread
         self._request_token = ask
         self._root = pods_root
         self.clock = clock
@@ -107,7 +109,7 @@ class ServiceAccountTokens:
         """
         tokens = self._cache.setdefault(pod.uid, {})
         for spec, path in projected_tokens(pod).items():
-            if spec not in tokens and (stored := self._read_from_volume(pod, path)) is not None:
+            if spec not in tokens and (stored := await self._in_thread(self._read_from_volume, pod, path)):
                 tokens[spec] = stored
             await self.get(pod, spec)
 

@@ -42,6 +42,7 @@ class StatusUpdater:
         device_counts: Callable[[], Mapping[str, DeviceCount]],
         reporter: Reporter,
         disk_floors: Callable[[], tuple[DiskFloor, ...]] = tuple,
+        disk_problem: Callable[[], str] = str,
     ) -> None:
         self._host = host
         self._data_plane = data_plane
@@ -50,6 +51,7 @@ class StatusUpdater:
         self._device_counts = device_counts
         self._reporter = reporter
         self._measure_floors = disk_floors
+        self._disk_problem = disk_problem
         self._floors: tuple[DiskFloor, ...] = ()
         self._status: NodeStatus | None = None
         self._recorded_reasons: dict[str, str] = {}  # by condition type: the reason in the latest event
@@ -70,6 +72,8 @@ class StatusUpdater:
         """Why the node cannot run pods, or "" if it can."""
         if self._host.shutting_down:
             return "node is shutting down"
+        if disk_problem := self._disk_problem():
+            return disk_problem
         if not self._host.exits.connected and self._runtime_grace_left_s() <= 0:
             return "container runtime is down"
         if network_problem := self._data_plane.network.problem:

@@ -198,6 +198,11 @@ class FakeRuntime:
         assert not left, f"the sandbox of {pod_uid} goes before its containers {left}"
         self._sandboxes.pop(pod_uid, None)
 
+    def kill_pod(self, pod_uid: str) -> None:
+        for container in list(self._containers.values()):
+            if container.key.pod_uid == pod_uid and container.running:
+                self.exit(container.id, 137)
+
     async def sandboxes(self) -> list[str]:
         return list(self._sandboxes)
 

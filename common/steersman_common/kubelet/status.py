@@ -214,6 +214,19 @@ def _resize_condition(kind: str, resize: ResizeLocal) -> Document:
     return document | {key: text for key, text in (("reason", resize.reason), ("message", resize.message)) if text}
 
 
+def record_transitions(pod: Pod, local: PodLocal, now: str) -> None:
+    """Update the transition times in `local.conditions`."""
+    _record_transitions(local, _verdicts(pod, local, phase(pod, local)), now)
+
+
+def _record_transitions(local: PodLocal, verdicts: dict[str, Verdict], now: str) -> None:
+    for kind, (is_true, _, _) in verdicts.items():
+        status = "True" if is_true else "False"
+        transition = local.conditions.get(kind)
+        if transition is None or transition.status != status:
+            local.conditions[kind] = ConditionLocal(status, now)
+
+
 def pod_status(pod: Pod, local: PodLocal, *, host_ip: str, now: str, second_host_ip: str = "") -> Document:
     """Build the PodStatus, and update the transition times in `local.conditions`.
 
@@ -221,12 +234,11 @@ def pod_status(pod: Pod, local: PodLocal, *, host_ip: str, now: str, second_host
     """
     current_phase = phase(pod, local)
     conditions: list[Document] = []
-    for kind, (is_true, reason, message) in _verdicts(pod, local, current_phase).items():
-        status = "True" if is_true else "False"
-        transition = local.conditions.get(kind)
-        if transition is None or transition.status != status:
-            transition = local.conditions[kind] = ConditionLocal(status, now)
-        condition: Document = {"type": kind, "status": status, "lastTransitionTime": transition.since}
+    verdicts = _verdicts(pod, local, current_phase)
+    _record_transitions(local, verdicts, now)
+    for kind, (_, reason, message) in verdicts.items():
+        transition = local.conditions[kind]
+        condition: Document = {"type": kind, "status": transition.status, "lastTransitionTime": transition.since}
         if reason:
             condition["reason"] = reason
         if message:

@@ -16,7 +16,6 @@ is created. They are under `<state>/idmapped/<id>`, away from any directory that
 
 from __future__ import annotations
 
-import asyncio
 import os
 from collections.abc import Sequence
 from dataclasses import replace
@@ -27,6 +26,7 @@ import grpc
 import grpc.aio
 import msgspec
 
+from node.host.isolation import in_thread
 from node.runtime.client import CALL_S, Containerd, explained, run_both, wrap
 from node.runtime.containerd import containers_pb2, snapshots_pb2, tasks_pb2, types_pb2
 from node.runtime.containers import records, rootfs
@@ -75,6 +75,7 @@ class ContainerCreator:
         handlers: Handlers,
     ) -> None:
         self.limits = limits
+        self.killed_pods: set[str] = set()  # see `Runtime.kill_pod`
         self.homes = state / "containers"
         self._client = client
         self._scratch = state / "scratch"
@@ -95,7 +96,7 @@ class ContainerCreator:
             RuntimeFailure: CreateContainerConfigError, CreateContainerError or RunContainerError.
         """
         error_prefix = f"container {spec.key.container}"
-        fifos = self._make_home(container_id, spec)
+        fifos = await in_thread(self._make_home, container_id, spec)
         volumes = self._image_volumes(container_id, spec)
         spec = replace(
             spec,
@@ -113,7 +114,7 @@ class ContainerCreator:
         )
         if idmapped_mounts is not None:
             try:
-                spec = replace(spec, mounts=idmapped_mounts.plan(spec.mounts))
+                spec = replace(spec, mounts=await in_thread(idmapped_mounts.plan, spec.mounts))
             except OSError as error:
                 raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"{error_prefix}: {error}") from error
         with explained(CREATE_CONTAINER_ERROR, error_prefix):
@@ -133,9 +134,9 @@ class ContainerCreator:
                 await rootfs.fill_volume(layers, self._scratch, absolute(mount.destination), Path(mount.source))
         try:
             if labels is not None:
-                await asyncio.to_thread(selinux.relabel, paths_to_relabel, labels.file)
+                await in_thread(selinux.relabel, paths_to_relabel, labels.file)
             if idmapped_mounts is not None:
-                layers = await asyncio.to_thread(idmapped_mounts.mount, layers)
+                layers = await in_thread(idmapped_mounts.mount, layers)
             if labels is not None:
                 layers = selinux.labelled_root(layers, labels.file)
             if spec.log_path:
@@ -146,11 +147,12 @@ class ContainerCreator:
             raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"{error_prefix}: {error}") from error
         finally:
             if idmapped_mounts is not None:
-                idmapped_mounts.unmount()
+                await in_thread(idmapped_mounts.unmount)
 
     async def _start_task(
         self, container_id: str, spec: ContainerSpec, layers: Sequence[types_pb2.Mount], fifos: dict[Stream, Path]
     ) -> int:
+        _, options = await self._handlers.get(spec.sandbox.runtime, spec.sandbox.host_id)
         created = await self._client.tasks.Create(
             tasks_pb2.CreateTaskRequest(
                 container_id=container_id,
@@ -159,11 +161,13 @@ class ContainerCreator:
                 stdout=str(fifos["stdout"]) if "stdout" in fifos else "",
                 stderr=str(fifos["stderr"]) if "stderr" in fifos else "",
                 terminal=spec.tty,
-                options=self._handlers.get(spec.sandbox.runtime, spec.sandbox.host_id)[1],
+                options=options,
             ),
             metadata=self._client.metadata,
             timeout=CALL_S,
         )
+        if spec.key.pod_uid in self.killed_pods:
+            raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"container {spec.key.container}: its pod was killed")
         request = tasks_pb2.StartRequest(container_id=container_id)
         await self._client.tasks.Start(request, metadata=self._client.metadata, timeout=CALL_S)
         return int(created.pid)
@@ -222,7 +226,7 @@ class ContainerCreator:
             capabilities = oci.capabilities(security, self.limits)
             seccomp = await self._profiles.get(security.seccomp, security.seccomp_file, capabilities)
         try:
-            devices, allowed = named_devices(spec.devices)
+            devices, allowed = await in_thread(named_devices, spec.devices) if spec.devices else ([], [])
         except OSError as error:
             raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"container {spec.key.container}: {error}") from error
         document = oci.build(
@@ -239,11 +243,11 @@ class ContainerCreator:
         )
         if spec.cdi_devices:
             try:
-                for edits in await asyncio.to_thread(cdi.resolve, spec.cdi_devices):
+                for edits in await in_thread(cdi.resolve, spec.cdi_devices):
                     cdi.apply(edits, document)
             except (cdi.CdiError, OSError) as error:
                 raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"CDI device injection failed: {error}") from error
-        runtime, options = self._handlers.get(spec.sandbox.runtime, spec.sandbox.host_id)
+        runtime, options = await self._handlers.get(spec.sandbox.runtime, spec.sandbox.host_id)
         request = containers_pb2.CreateContainerRequest(
             container=containers_pb2.Container(
                 id=container_id,

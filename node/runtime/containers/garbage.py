@@ -15,6 +15,7 @@ from pathlib import Path
 
 import grpc.aio
 
+from node.host.isolation import in_thread
 from node.runtime.client import CALL_S, Containerd
 from node.runtime.containers import removal
 from node.runtime.containers.sandboxes import Sandboxes
@@ -56,13 +57,14 @@ class GarbageCollector:
 
     async def sweep(self) -> None:
         """Remove the leftovers of interrupted container starts. Raises AioRpcError."""
-        for container_id in await removal.leftovers(self._client) | set(os.listdir(self._state / "containers")):  # noqa: PTH208
+        homes = await in_thread(os.listdir, self._state / "containers")
+        for container_id in await removal.leftovers(self._client) | set(homes):
             if not self._containers.owns(container_id):
                 log.info("removing the leftovers of an interrupted container start %s", fields(id=container_id))
                 await self._containers.discard(container_id)
-        for name in os.listdir(self._state / "idmapped"):  # noqa: PTH208
+        for name in await in_thread(os.listdir, self._state / "idmapped"):
             if not self._containers.owns(name):
-                userns.remove_mounts(self._state / "idmapped" / name)
+                await in_thread(userns.remove_mounts, self._state / "idmapped" / name)
 
     async def sweep_late(self) -> None:
         """Sweep repeatedly until the previous agent's requests to containerd must have expired."""

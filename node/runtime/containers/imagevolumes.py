@@ -11,6 +11,7 @@ import hashlib
 import shutil
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from node.host.isolation import in_thread
@@ -36,13 +37,13 @@ class ImageVolumes:
     async def show(self, pod_uid: str, image: Image, place: Path) -> None:
         """Mount an image's files at a directory, unless it is already a mount point. Raises RuntimeFailure."""
         async with self._lock:
-            if await asyncio.to_thread(place.is_mount):
+            if await in_thread(place.is_mount):
                 return
             with explained(CREATE_CONTAINER_ERROR, f"ImageVolumeMountFailed: {image.name}"):
                 key = f"volume-{hashlib.sha256(str(place).encode()).hexdigest()[:40]}"
                 marker = self._home / pod_uid / key
-                marker.parent.mkdir(parents=True, exist_ok=True)
-                marker.touch()
+                await in_thread(partial(marker.parent.mkdir, parents=True, exist_ok=True))
+                await in_thread(marker.touch)
                 await removal.remove_snapshot(self._client, key)  # left by an interrupted attempt
                 request = snapshots_pb2.PrepareSnapshotRequest(
                     snapshotter=self._client.snapshotter, key=key, parent=image.chain_id, labels={GC_ROOT: "true"}
@@ -58,10 +59,11 @@ class ImageVolumes:
     async def forget(self, pod_uid: str) -> None:
         """Release the layers of a pod's volumes to containerd. Raises AioRpcError."""
         home = self._home / pod_uid
-        if home.is_dir():
-            for marker in list(home.iterdir()):
-                await removal.remove_snapshot(self._client, marker.name)
-        shutil.rmtree(home, ignore_errors=True)
+        if not await in_thread(home.is_dir):
+            return
+        for marker in await in_thread(lambda: list(home.iterdir())):
+            await removal.remove_snapshot(self._client, marker.name)
+        await in_thread(partial(shutil.rmtree, home, ignore_errors=True))
 
 
 def _mount(layers: Sequence[types_pb2.Mount], place: Path) -> None:

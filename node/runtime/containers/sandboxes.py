@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
+from node.host.isolation import in_thread
 from node.runtime import metrics
 from node.runtime.client import Containerd, explained
 from node.runtime.containers.imagevolumes import ImageVolumes
@@ -49,12 +50,12 @@ class Sandboxes:
         self._handlers = handlers
         self._clock = clock
 
-    def list(self) -> list[str]:
-        return self._namespaces.list()
+    async def list(self) -> list[str]:
+        return await in_thread(self._namespaces.list)
 
     async def create(self, spec: SandboxSpec) -> Sandbox:
         with metrics.OPERATION_SECONDS.labels("create_sandbox").time():
-            self._handlers.get(spec.runtime)  # a missing runtime is reported before anything is made
+            await self._handlers.get(spec.runtime)  # a missing runtime is reported before anything is made
             sandbox = await self._namespaces.create(spec)
             if spec.resources is not None:
                 try:
@@ -83,7 +84,7 @@ class Sandboxes:
             await self._image_volumes.forget(pod_uid)
         try:
             await self._remove_cgroup(pod_uid)
-            self._namespaces.remove(pod_uid)
+            await in_thread(self._namespaces.remove, pod_uid)
         except OSError as error:
             raise RuntimeFailure(CREATE_SANDBOX_ERROR, f"remove sandbox of pod {pod_uid}: {error}") from error
 
@@ -93,5 +94,5 @@ class Sandboxes:
 
     async def remove_stray_cgroups(self) -> None:
         """Remove the cgroups of pods that have no sandbox. Raises OSError."""
-        for pod_uid in set(self._cgroups.pods(self._cgroup_parent)) - set(self.list()):
+        for pod_uid in set(self._cgroups.pods(self._cgroup_parent)) - set(await self.list()):
             await self._remove_cgroup(pod_uid)

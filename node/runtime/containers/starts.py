@@ -12,6 +12,7 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
+from node.host.isolation import in_thread
 from node.runtime import metrics
 from node.runtime.background import BackgroundTasks
 from node.runtime.client import is_shim_exit
@@ -51,6 +52,7 @@ class ContainerStarter:
         self._creator = creator
         self._containers = containers
         self._pause_rootfs = pause_rootfs
+        self._pause_lock = asyncio.Lock()  # all pods share that directory
         self._tasks = tasks
         self._clock = clock
         self._entropy = entropy
@@ -87,12 +89,13 @@ class ContainerStarter:
             missed_before = self.missed_events
             with metrics.OPERATION_SECONDS.labels("start_container").time():
                 container_id, (pid, user) = await self._create_with_new_id(spec, pid_namespace_of)
-        early_exit = self._containers.under_way.pop(container_id)
         started_at = self._clock.now()
         try:
-            records.write(self._containers.homes / container_id / "started", {"pid": pid, "at": started_at})
+            path = self._containers.homes / container_id / "started"
+            await in_thread(records.write, path, {"pid": pid, "at": started_at})
         except OSError as error:  # the container is running, and raising would start a duplicate
             log.warning("cannot save the container's start record %s", fields(container=container_id, why=str(error)))
+        early_exit = self._containers.under_way.pop(container_id)
         stop_signal = spec.stop_signal or spec.image.stop_signal
         container = Container(
             id=container_id,
@@ -166,4 +169,6 @@ class ContainerStarter:
                 # The pause process exited, which killed every process in its namespace.
                 attempt = container.key.attempt + 1
         key = replace(spec.key, container=pause.NAME, attempt=attempt)
-        return (await self.start(pause.spec(key, spec.sandbox, self._pause_rootfs))).pid
+        async with self._pause_lock:
+            pause_spec = await in_thread(pause.spec, key, spec.sandbox, self._pause_rootfs)
+        return (await self.start(pause_spec)).pid

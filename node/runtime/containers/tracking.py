@@ -18,18 +18,20 @@ import logging
 import shutil
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
 import grpc
 import grpc.aio
 
+from node.host.isolation import in_thread
 from node.runtime import metrics
 from node.runtime.background import BackgroundTasks
 from node.runtime.client import CALL_S, Containerd, explained, ignoring
 from node.runtime.containerd import task_pb2, tasks_pb2
 from node.runtime.containers import pause, records, removal, signals
 from node.runtime.containers.creation import VOLUMES
-from node.runtime.interface import Container, Exit, Exited, NotFound, RuntimeEvent, RuntimeFailure
+from node.runtime.interface import Container, Exit, ExitDelayed, Exited, NotFound, RuntimeEvent, RuntimeFailure
 from node.runtime.oci.cgroups import Cgroups, container_path
 from node.runtime.stdio.logs import LogWriter
 from steersman.clock import Clock
@@ -43,6 +45,7 @@ KILL_S = 15.0  # how long to wait for an exit after SIGKILL
 # this time.
 DRAIN_S = 10.0
 EXEC_EXIT_S = 5.0  # how long the deletion of a task waits for the exit codes of the commands that ended with it
+EXIT_DELAY_S = 2.0  # recording an exit normally takes a fraction of this
 UNKNOWN_EXIT_CODE = 137  # Kubernetes' code for a container whose exit was not observed
 
 
@@ -176,6 +179,8 @@ class Containers:
         if entry.finishing is None:
             name = f"finish {entry.container.id[:12]}"
             entry.finishing = self._tasks.spawn(self._finish(entry, code, at, unknown), name)
+            timer = asyncio.get_running_loop().call_later(EXIT_DELAY_S, self.publish, ExitDelayed(entry.container.id))
+            entry.finishing.add_done_callback(lambda _: timer.cancel())
 
     async def _finish(self, entry: Entry, code: int, at: dt.datetime, unknown: str) -> None:
         container = entry.container
@@ -191,7 +196,9 @@ class Containers:
         exit_ = Exit(code, reason, at, message)
         home = self.homes / container.id
         try:
-            records.write(home / "exit", {"code": code, "reason": reason, "at": at, "message": message})
+            await in_thread(
+                records.write, home / "exit", {"code": code, "reason": reason, "at": at, "message": message}
+            )
         except OSError as error:  # the exit status is then lost if the agent restarts
             log.warning("cannot save the container's exit record %s", fields(container=container.id, why=str(error)))
         if entry.execs:
@@ -274,19 +281,19 @@ class Containers:
                     removal.delete_record(self._client, container_id),
                     removal.remove_snapshot(self._client, container_id),
                 )
-                self._forget(container_id)
+                await self._forget(container_id)
             else:
                 await self.discard(container_id)
 
-    def _forget(self, container_id: str) -> None:
+    async def _forget(self, container_id: str) -> None:
         self.entries.pop(container_id, None)
         self._logs.close(container_id)
         home = self.homes / container_id
-        if (home / VOLUMES).exists():  # volumes can be large, so delete them in a thread
-            deletion = asyncio.to_thread(shutil.rmtree, home, ignore_errors=True)
-            self._tasks.spawn(deletion, f"delete {container_id[:12]}")
+        delete = partial(shutil.rmtree, home, ignore_errors=True)
+        if await in_thread((home / VOLUMES).exists):  # volumes can be large, so do not wait for them
+            self._tasks.spawn(in_thread(delete), f"delete {container_id[:12]}")
         else:
-            shutil.rmtree(home, ignore_errors=True)
+            await in_thread(delete)
 
     async def discard(self, container_id: str) -> None:
         """Remove whichever parts of a container exist."""
@@ -302,4 +309,4 @@ class Containers:
             )
             self._logs.close(container_id)
         else:
-            self._forget(container_id)
+            await self._forget(container_id)

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 import grpc.aio
 
+from node.host.isolation import in_thread
 from node.runtime.client import Containerd
 from node.runtime.containerd import content_pb2, types_pb2
 from node.runtime.images.rebase import upper_directory
@@ -51,7 +52,7 @@ async def restore(client: Containerd, digest: str, snapshot: types_pb2.Mount) ->
     """Repair a snapshot that is not committed yet, so nothing else can change its files. Raises AioRpcError."""
     root = upper_directory(snapshot)
     try:
-        if programs := await asyncio.to_thread(_linked_programs, root):
+        if programs := await in_thread(_linked_programs, root):
             await _repair(client, digest, root, programs)
     except (OSError, ValueError) as error:
         log.warning("hard-linked files of layer %s may have lost their capabilities: %s", digest, error)
@@ -68,7 +69,7 @@ async def _repair(client: Containerd, digest: str, root: Path, programs: Mapping
 
     layer = _Chunks(lambda: asyncio.run_coroutine_threadsafe(receive(), loop).result(READ_TIMEOUT_S))
     try:
-        await asyncio.to_thread(_copy_capabilities, io.BufferedReader(layer), root, programs)
+        await in_thread(_copy_capabilities, io.BufferedReader(layer), root, programs)
     finally:
         call.cancel()
 

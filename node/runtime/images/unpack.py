@@ -35,6 +35,7 @@ import grpc
 import grpc.aio
 from google.protobuf import field_mask_pb2
 
+from node.host.isolation import in_thread
 from node.runtime.client import SNAPSHOTTER, Containerd, ignoring
 from node.runtime.containerd import content_pb2, diff_pb2, images_pb2, leases_pb2, snapshots_pb2, types_pb2
 from node.runtime.images import capabilities, rebase
@@ -343,7 +344,7 @@ class _Pull:
         key = f"unpack-{self._entropy.token(8)}-{layer.chain_id}"
         mounts = await self._prepare(key, layer.parent)
         try:
-            if unpacked is None or not await asyncio.to_thread(rebase.move, unpacked, mounts[0]):
+            if unpacked is None or not await in_thread(rebase.move, unpacked, mounts[0]):
                 await self._apply(layer, mounts)
             await capabilities.restore(self._client, layer.descriptor["digest"], mounts[0])
             commit = self._client.snapshots.Commit(

@@ -9,13 +9,14 @@ processes with the same profile.
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import os
 import shutil
 from pathlib import Path
 from typing import Final
 
+from node.host import commands
+from node.host.isolation import in_thread
 from node.runtime.interface import CREATE_CONTAINER_ERROR, RuntimeFailure, Security
 
 log = logging.getLogger(__name__)
@@ -83,12 +84,14 @@ async def profile_for(security: Security) -> str:
     if security.apparmor == "Localhost":
         if not is_enabled():
             raise _failure(f"apparmor is not supported: {NOT_ENABLED}")
-        if not await asyncio.to_thread(_is_loaded, security.apparmor_profile):
+        if not await in_thread(_is_loaded, security.apparmor_profile):
             raise _failure(f"apparmor profile not found {security.apparmor_profile}")
         return security.apparmor_profile
-    if security.apparmor != "RuntimeDefault" or security.privileged or host_problem():
+    if security.apparmor != "RuntimeDefault" or security.privileged:
         return ""
-    if not await asyncio.to_thread(_is_loaded, DEFAULT_PROFILE):  # a restart of apparmor.service can unload it
+    if await in_thread(host_problem):
+        return ""
+    if not await in_thread(_is_loaded, DEFAULT_PROFILE):  # a restart of apparmor.service can unload it
         try:
             await _load_default()
         except RuntimeFailure as error:
@@ -117,16 +120,14 @@ def _is_loaded(name: str) -> bool:
 
 
 async def _load_default() -> None:
-    pipe = asyncio.subprocess.PIPE
     try:
-        parser = await asyncio.create_subprocess_exec(
-            _parser() or PARSER, "--replace", "--skip-cache", stdin=pipe, stdout=pipe, stderr=asyncio.subprocess.STDOUT
-        )
-        output, _ = await parser.communicate(default_profile().encode())
+        program = await in_thread(_parser) or PARSER
+        profile = await in_thread(default_profile)
+        parser = await commands.run_in_thread(program, "--replace", "--skip-cache", stdin=profile.encode())
     except OSError as error:
         raise _failure(f"cannot run {PARSER}: {error}") from error
     if parser.returncode:
-        raise _failure(f"cannot load the profile {DEFAULT_PROFILE}: {output.decode(errors='replace').strip()}")
+        raise _failure(f"cannot load the profile {DEFAULT_PROFILE}: {parser.stdout.decode(errors='replace').strip()}")
 
 
 def _failure(reason: str) -> RuntimeFailure:

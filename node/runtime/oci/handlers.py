@@ -13,6 +13,7 @@ from typing import Final
 
 from google.protobuf import any_pb2
 
+from node.host.isolation import in_thread
 from node.runtime.client import RUNTIME, wrap
 from node.runtime.containerd import runc_options_pb2
 from node.runtime.interface import CREATE_SANDBOX_ERROR, RuntimeFailure
@@ -36,7 +37,7 @@ class Handlers:
         self._root = str(state / "runc")
         self._default = default
 
-    def get(self, handler: str, root_id: int = 0) -> tuple[str, any_pb2.Any | None]:
+    async def get(self, handler: str, root_id: int = 0) -> tuple[str, any_pb2.Any | None]:
         """Containerd's name for a runtime, and its options.
 
         `root_id` is the host's ID of the pod's root user, which must own the output pipes to open /dev/stdout.
@@ -47,9 +48,9 @@ class Handlers:
         if handler in ("", "runc"):
             return self._runc(self._default if not handler else "", root_id)
         for version in ("v2", "v1"):
-            if shutil.which(f"containerd-shim-{handler}-{version}"):
+            if await in_thread(shutil.which, f"containerd-shim-{handler}-{version}"):
                 return f"io.containerd.{handler}.{version}", None
-        if program := find_program(handler):
+        if program := await in_thread(find_program, handler):
             return self._runc(program, root_id)
         raise RuntimeFailure(CREATE_SANDBOX_ERROR, f'no runtime for "{handler}" is configured')
 

@@ -17,6 +17,8 @@ import grpc
 import grpc.aio
 import msgspec
 
+from node.host import commands
+from node.host.isolation import in_thread
 from node.runtime.client import CALL_S, Containerd
 from node.runtime.containerd import containers_pb2
 from node.runtime.interface import CREATE_CONTAINER_ERROR, RuntimeFailure
@@ -48,7 +50,7 @@ class SeccompProfiles:
             RuntimeFailure: CreateContainerError: there is no such profile on this node.
         """
         if kind == LOCALHOST:
-            return self._read(file)
+            return await in_thread(self._read, file)
         if kind != RUNTIME_DEFAULT:
             return None
         key = frozenset(capabilities)
@@ -75,15 +77,11 @@ class SeccompProfiles:
         for capability in sorted(capabilities - CTR_DEFAULTS):
             arguments += ["--cap-add", capability]
         try:
-            process = await asyncio.create_subprocess_exec(
-                CTR, *arguments, "--rootfs", "/", name, "true",
-                stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
-            )  # fmt: skip
-            output, _ = await process.communicate()
+            process = await commands.run_in_thread(CTR, *arguments, "--rootfs", "/", name, "true")
         except OSError as error:
             raise _default_profile_error(f"cannot run containerd's client {CTR}: {error}") from error
         if process.returncode:
-            raise _default_profile_error(output.decode("utf-8", "replace").strip())
+            raise _default_profile_error(process.stdout.decode("utf-8", "replace").strip())
         metadata = (("containerd-namespace", NAMESPACE),)
         request = containers_pb2.GetContainerRequest(id=name)
         try:

@@ -95,7 +95,7 @@ async def test_a_graceful_deletion_ends_when_the_agent_has_nothing_left(plane: A
     assert host.network.attached == {}
     assert (len(host.runtime.signalled), host.runtime.stops) == (1, [])
     await until(lambda: not host.agent.parts.workers)
-    assert not any((host.data / "pods").iterdir())
+    await until(lambda: not any((host.data / "pods").iterdir()))
 
 
 async def test_a_forced_deletion_kills_what_the_node_no_longer_should_run(plane: Any, host: Any, until: Any) -> None:

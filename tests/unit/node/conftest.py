@@ -134,7 +134,7 @@ class Node:
         self.time = ManualTime()
         self.runtime = FakeRuntime(self.time.clock, images=("busybox", "nginx"))
         self.network = FakeNetwork()
-        self.checkpoint = Checkpoint(root)
+        self.checkpoint = Checkpoint(root, at_once)
         self.tasks: list[asyncio.Task[None]] = []
         self.workers: dict[str, PodWorker] = {}
         self.reports: list[tuple[str, bool]] = []

@@ -148,10 +148,11 @@ def test_an_empty_list_does_not_replace_the_learned_members() -> None:
     assert plane.members == ["new:1", "old:1"]
 
 
-def test_learned_members_are_saved_for_the_next_start(tmp_path: Path) -> None:
+async def test_learned_members_are_saved_for_the_next_start(tmp_path: Path) -> None:
     enrolment = Enrolment(IdentityFile(tmp_path), ManualClock(), SeededEntropy(1))
     enrolment.identity = Identity(b"c", b"k", b"a", ("old:1",))
     plane = control_plane(["old:1", "given:1"], Channel(), enrolment.save_members)
     plane.learn(["new:1", "newer:1"])
     plane.learn([])
+    await enrolment._saving_members
     assert IdentityFile(tmp_path).load().members == ("new:1", "newer:1")

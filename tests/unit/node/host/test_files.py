@@ -207,26 +207,27 @@ def test_an_unserved_volume_is_refused_in_words(pod: Any, tmp_path: Path) -> Non
         Volumes(tmp_path).set_up(found, around())
 
 
-def test_a_record_survives_whole_and_a_torn_one_counts_as_absent(tmp_path: Path) -> None:
+async def test_a_record_survives_whole_and_a_torn_one_counts_as_absent(tmp_path: Path) -> None:
     checkpoint = Checkpoint(tmp_path)
     local = PodLocal("u1", "default", "web", "2026-01-01T00:00:00Z", ip="10.0.0.5")
     local.containers["main"] = ContainerLocal(
         "main", state=Running("t"), last=Terminated(1, "Error", "t"), restart_count=2
     )
-    checkpoint.save(b'{"kind":"Pod"}', local)
+    await checkpoint.save(b'{"kind":"Pod"}', local)
     checkpoint.directory("u2").mkdir()
     (checkpoint.directory("u2") / "record.json").write_bytes(b'{"docu')
     (record,) = Checkpoint(tmp_path).load().values()
     assert record.local == local
     assert bytes(record.document) == b'{"kind":"Pod"}'
-    checkpoint.remove("u1")
+    await checkpoint.remove("u1")
     assert checkpoint.directories() == ["u2"]
     assert checkpoint.load() == {}
 
 
-def test_a_lease_counts_only_within_its_boot(tmp_path: Path) -> None:
+async def test_a_lease_counts_only_within_its_boot(tmp_path: Path) -> None:
     checkpoint = Checkpoint(tmp_path)
     checkpoint.save_lease(LeaseRecord("boot-1", 12.5, 8.0))
+    await checkpoint.flush()
     assert checkpoint.load_lease("boot-1") == LeaseRecord("boot-1", 12.5, 8.0)
     assert checkpoint.load_lease("boot-2") is None
 

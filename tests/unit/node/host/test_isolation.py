@@ -72,6 +72,7 @@ async def live(root: Path, make: Any, trap: Trap) -> Node:
         )
         node.assign(pods["leaves"], pods[VICTIM], gone=True)
         await node.until(lambda: len(node.agent.parts.workers) == 2, "nothing is left of it")
+        await until_victim(lambda: "checkpoint.remove" in trap.seen, "its record is removed")
         assert not trap.blocked_the_loop, f"{trap.operation} waits for a disk and holds everybody up"
     finally:
         await node.stop()

@@ -91,7 +91,9 @@ def test_added_pod_ranges_follow_the_leader_unless_it_is_of_an_earlier_release()
 
 async def test_the_saved_protection_is_set_before_the_network_starts(tmp_path: Path) -> None:
     time, network, protection = ManualTime(), AsyncMock(), Protection(("192.0.2.0/24",), encrypt=True)
-    await networking(tmp_path, AsyncMock(), time).set_ranges(msgspec.structs.replace(FACTS, protection=protection))
+    previous = networking(tmp_path, AsyncMock(), time)
+    await previous.set_ranges(msgspec.structs.replace(FACTS, protection=protection))
+    await previous._checkpoint.flush()
     await networking(tmp_path, network, time).restore()
     assert network.mock_calls[:3] == [call.protect(protection), call.set_ranges((), None), call.start(FACTS.pod_cidr)]
 

@@ -226,14 +226,14 @@ class ScriptedNode(Node):
         super().__init__(root)
         self.scenario = scenario
         self.runtime = ScriptedRuntime(self.time, scenario.scripts, dies_at)
-        save = self.checkpoint.save
+        save = self.checkpoint._write
 
         def save_unless_dead(*record: Any) -> None:
             if not self.runtime.is_agent_dead:
                 save(*record)
                 self.runtime.count_step()
 
-        self.checkpoint.save = save_unless_dead
+        self.checkpoint._write = save_unless_dead
 
     @property
     def worker(self) -> PodWorker:

@@ -88,6 +88,7 @@ async def test_an_agent_learns_the_default_from_the_cluster_and_keeps_it_over_a_
         node = new_node()
         await node.agent.welcomed(node_pb2.Welcome(pod_cidr="10.244.1.0/24", confine_by_default=by_default))
         assert node.agent.parts.pod_host.cluster.confine_by_default == by_default
+        await node.agent.parts.checkpoint.flush()
         assert new_node().agent.parts.pod_host.cluster.confine_by_default == by_default
 
 

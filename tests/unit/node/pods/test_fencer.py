@@ -13,14 +13,16 @@ from node.pods.fencer import Fencer
 from steersman.clock import ManualClock
 
 
-def test_a_restart_of_the_agent_does_not_extend_the_lease(tmp_path: Path) -> None:
+async def test_a_restart_of_the_agent_does_not_extend_the_lease(tmp_path: Path) -> None:
     clock, workers = ManualClock(), Mock()
+    checkpoint = Checkpoint(tmp_path)
 
     def start_agent(lease_s: float) -> Fencer:
-        return Fencer(Lease(lease_s, clock.monotonic()), workers, Checkpoint(tmp_path), "boot", clock, asyncio.sleep)
+        return Fencer(Lease(lease_s, clock.monotonic()), workers, checkpoint, "boot", clock, asyncio.sleep)
 
     last_heartbeat = clock.monotonic()
     start_agent(lease_s=10).save_lease()
+    await checkpoint.flush()
     clock.advance(60)
     restarted = start_agent(lease_s=0)
     restarted.restore_lease()

@@ -85,7 +85,7 @@ async def test_an_upgrade_keeps_a_pod_ready_that_answers_only_local_clients(node
     listeners.healthy[LOOPBACK] = True
     worker = await node.start(host_pod())
     worker.local.containers["main"].probed_at_pod_ip = False  # as in an earlier release's checkpoint
-    node.checkpoint.save(worker.document, worker.local)
+    await node.checkpoint.save(worker.document, worker.local)
     listeners.healthy[NODE_IP] = False
     (worker,) = (await node.restart()).values()
     await node.time.advance(3)

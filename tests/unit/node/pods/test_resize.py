@@ -146,7 +146,7 @@ async def test_a_checkpoint_without_pod_level_amounts_causes_no_resize(node: Any
     worker = await node.start(with_pod_level(pod(), "1"))
     local = worker.local
     local.allocated_pod_level = local.applied_pod_level = local.containers["main"].applied_pod_level = None
-    node.checkpoint.save(worker.document, local)
+    await node.checkpoint.save(worker.document, local)
     await node.restart()
     assert (node.runtime.updates, node.messages("ResizeStarted")) == ([], [])
 

@@ -581,19 +581,20 @@ async def test_a_secret_that_is_no_text_is_named_where_a_variable_wants_it(node:
 
 async def test_a_full_disk_stops_no_container_and_its_record_follows(node: Any, pod: Any, monkeypatch: Any) -> None:
     worker = await node.start(pod())
-    save, full = node.checkpoint.save, [True]
+    save, full = node.checkpoint._write, [True]
 
     def fails(document: bytes, local: Any) -> None:
         if full:
             raise OSError(errno.ENOSPC, "No space left on device")
         save(document, local)
 
-    monkeypatch.setattr(node.checkpoint, "save", fails)
+    monkeypatch.setattr(node.checkpoint, "_write", fails)
     await node.exit(code=1)
     assert main(worker.status())["restartCount"] == 1
     assert worker.status()["phase"] == "Running"
     full.clear()
     node.checkpoint.retry()
+    await node.checkpoint.flush()
     assert node.checkpoint.load()["uid-web"].local.containers["main"].restart_count == 1
 
 

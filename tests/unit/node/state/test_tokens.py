@@ -47,7 +47,7 @@ class Leader:
 def leader(node: Any, monkeypatch: pytest.MonkeyPatch) -> Leader:
     monkeypatch.setattr(mounts, "mount", lambda *_, **__: None)
     made = Leader(node.time.clock)
-    node.host.tokens = ServiceAccountTokens(made, node.root / "pods", node.time.clock)
+    node.host.tokens = ServiceAccountTokens(made, node.root / "pods", node.time.clock, node.host.in_thread)
     return made
 
 
@@ -98,7 +98,7 @@ async def test_a_restarted_agent_takes_up_the_token_that_is_there_without_asking
     count = len(leader.requests)
     node.workers = {}
     await node.boot()
-    node.host.tokens = ServiceAccountTokens(leader, node.root / "pods", node.time.clock)
+    node.host.tokens = ServiceAccountTokens(leader, node.root / "pods", node.time.clock, node.host.in_thread)
     for record in node.checkpoint.load().values():
         await node.begin(bytes(record.document), record.local)
     await node.running()
@@ -139,7 +139,7 @@ def test_a_token_that_says_no_times_has_none():
 @pytest.mark.parametrize("ahead_s", [8 * 3600, 3000, -60, -1000 * 86400])
 async def test_a_token_is_replaced_once_after_a_suspend_or_a_jump(node, pod, leader, ahead_s):
     clock = leader.clock = HostClock(node.time.clock)
-    node.host.tokens = ServiceAccountTokens(leader, node.root / "pods", clock)
+    node.host.tokens = ServiceAccountTokens(leader, node.root / "pods", clock, node.host.in_thread)
     await node.start(pod(volumes=VOLUMES, containers=[USER]))
     await node.running()
     clock.ahead_s = ahead_s
@@ -152,7 +152,7 @@ async def test_a_token_is_replaced_once_after_a_suspend_or_a_jump(node, pod, lea
 @pytest.mark.parametrize("ahead_s", [3 * 86400, -3 * 86400])
 async def test_a_token_from_a_leader_that_has_not_accepted_a_jump_yet_is_replaced(node, pod, leader, ahead_s):
     clock = HostClock(node.time.clock)
-    node.host.tokens = ServiceAccountTokens(leader, node.root / "pods", clock)
+    node.host.tokens = ServiceAccountTokens(leader, node.root / "pods", clock, node.host.in_thread)
     await node.start(pod(volumes=VOLUMES, containers=[USER]))
     await node.running()
     clock.ahead_s = ahead_s
