@@ -14,6 +14,7 @@ from typing import Final
 from control.api.context import ApiContext
 from control.api.rest import Check, Checks
 from control.api.rest.aggregation import AUTHENTICATION_CONFIG_MAP
+from control.raft.disk_stall import STALLED
 from control.raft.interface import RaftStatus
 from control.store.interface import StoreError
 
@@ -72,7 +73,10 @@ def checks(
         return None  # any response shows that the event loop, which also writes the log, is running
 
     async def own_store() -> str | None:
-        return raft_status().problem or None
+        problem = raft_status().problem
+        if problem.startswith(STALLED):
+            return None  # the member serves from memory, and could not start again
+        return problem or None
 
     async def leader() -> str | None:
         return None if context.leadership.leader else "no leader is known"

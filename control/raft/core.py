@@ -18,7 +18,8 @@ It must discard the core and build a new one from the disk, as after a crash.
 The core decides which data must be durable before each message is sent (Raft paper, figure 2). Votes, vote requests and
 acknowledgements of entries wait in `batch.messages`. A leader's Append messages do not wait. The leader may send
 entries while it writes them (dissertation §10.2.1), because its own copy counts towards the majority only after
-`advance`. Likewise, a candidate's vote for itself counts only once it is durable.
+`advance`. Likewise, a candidate's vote for itself counts only once it is durable. Heartbeat responses and rejections of
+entries promise nothing about the disk, so they never wait.
 
 Messages may be lost, duplicated, delayed and reordered. Time is counted in ticks and is used only for liveness. No
 safety property depends on clocks, not even for reads.
@@ -26,7 +27,7 @@ safety property depends on clocks, not even for reads.
 Section numbers (§) refer to the Raft paper and to Diego Ongaro's dissertation on Raft.
 
 The module is long because the algorithm's invariants span elections, replication and reads. The separable parts have
-their own modules: quorum, tracker, log, membership and reads.
+their own modules: quorum, tracker, log, membership, reads and disk_stall.
 """
 
 from __future__ import annotations
@@ -39,6 +40,7 @@ from enum import Enum
 import msgspec
 
 from control.raft import membership as changes
+from control.raft.disk_stall import DiskStall
 from control.raft.interface import BusyError, MembershipBusyError, MembershipError, NotLeaderError
 from control.raft.log import Log
 from control.raft.messages import (
@@ -87,6 +89,7 @@ class CoreConfig:
     name: str
     heartbeat_ticks: int = 2
     election_ticks: int = 10  # the minimum; each timeout adds a random amount of up to the same length (§9.3)
+    stall_ticks: int = 20  # the period of `disk_stall`
     max_append_bytes: int = 1 << 20
     max_inflight_bytes: int = 8 << 20
     max_uncommitted_bytes: int = 64 << 20
@@ -149,6 +152,8 @@ class Core:
         self.progress: dict[str, Progress] = {}
         self.transferee = ""  # on the leader, the target of a leadership transfer
         self.term_start = 0  # on the leader, the index of the empty entry that began its term
+        self.was_asked_to_lead = False  # this member's last campaign was a leadership transfer
+        self.disk = DiskStall(config.stall_ticks)
 
         self._entropy = entropy
         self._durable = stored.hard_state
@@ -188,7 +193,7 @@ class Core:
         return bool(
             self._send_now
             or self._reads_ready
-            or self.log.applied < min(self.log.commit, self.log.stable)
+            or self.log.applied < self.log.applicable(from_memory=self._applies_from_memory)
             or (not self._in_flight and (self._send_after_write or self._dirty))
             or (
                 self.role is Role.LEADER
@@ -208,9 +213,8 @@ class Core:
             else:
                 self._send_now += self._send_after_write
                 self._send_after_write = []
-        ready = Ready(
-            tuple(self._send_now), self.log.take_committed(self.config.max_apply_bytes), tuple(self._reads_ready), batch
-        )
+        committed = self.log.take_committed(self.config.max_apply_bytes, from_memory=self._applies_from_memory)
+        ready = Ready(tuple(self._send_now), committed, tuple(self._reads_ready), batch)
         self._send_now = []
         self._reads_ready = []
         return ready
@@ -218,6 +222,7 @@ class Core:
     def advance(self, batch: Batch) -> None:
         """Record that `batch` is durable."""
         self._in_flight = False
+        self.disk.write_ticks = 0
         self._durable = batch.hard_state
         if self._restoring is None:  # a pending snapshot supersedes this batch, and later entries are written again
             self._snapshot_durable = True
@@ -234,7 +239,9 @@ class Core:
     def tick(self) -> None:
         """Advance the election and heartbeat timers by one tick."""
         self._elapsed += 1
+        self.disk.tick(is_writing=self._in_flight)
         if self.role is Role.LEADER:
+            self._hand_over_if_hung()
             self._heartbeat_elapsed += 1
             if self._elapsed >= self.config.election_ticks:
                 self._elapsed = 0
@@ -243,7 +250,8 @@ class Core:
                 self._broadcast_heartbeat()
         elif self._elapsed >= self._timeout:
             self._reset_timer()
-            if self.is_voter:
+            # Another campaign would only raise the term while the last one is still being written.
+            if self.is_voter and self._is_vote_durable and not self.disk.is_stalled:
                 self._campaign_pre()
             else:
                 self.leader = ""  # do not redirect clients to a leader that has gone silent
@@ -361,7 +369,7 @@ class Core:
         """Record that messages to `to` were dropped, so the Append messages in flight are probably lost."""
         peer = self.progress.get(to)
         if peer is not None and peer.state is ProgressState.REPLICATE:
-            peer.probe(peer.match + 1)
+            peer.probe(peer.first_missing)
             peer.paused = True  # the peer's next heartbeat response resumes replication
 
     # --- messages -----------------------------------------------------------------------------------------------------
@@ -386,8 +394,7 @@ class Core:
                 self._handle_append_response(message)
             case Heartbeat():
                 self._follow(message.sender)
-                self.log.commit_to(message.commit)
-                self._send(HeartbeatResponse(self.name, message.sender, self.term, message.round))
+                self._handle_heartbeat(message)
             case HeartbeatResponse():
                 self._handle_heartbeat_response(message)
             case InstallSnapshot():
@@ -407,7 +414,7 @@ class Core:
             case ReadIndexResponse():
                 self._reads_ready.append(ReadState(message.context, message.index))
             case TimeoutNow():
-                if self.is_voter and self.role is not Role.LEADER:
+                if self.is_voter and self.role is not Role.LEADER and not self.disk.is_stalled:
                     self._campaign(transfer=True)
 
     def _accept_higher_term(self, message: Message) -> bool:
@@ -429,7 +436,7 @@ class Core:
             case Append() | Heartbeat() | InstallSnapshot():
                 # Tell a formerly partitioned leader that its term is over. With pre-vote, it has no other way to find
                 # out.
-                self._send(AppendResponse(self.name, message.sender, self.term, 0, rejected=True))
+                self._send_now.append(AppendResponse(self.name, message.sender, self.term, 0, rejected=True))
             case VoteRequest():
                 self._send(VoteResponse(self.name, message.sender, self.term, granted=False, pre=message.pre))
             case _:
@@ -444,13 +451,19 @@ class Core:
             self._become_follower(self.term, leader)
         self._elapsed = 0
 
+    def _handle_heartbeat(self, message: Heartbeat) -> None:
+        self.log.commit_to(message.commit)
+        is_slow = self.disk.is_slow
+        commit = self.log.commit if is_slow else 0
+        self._send_now.append(HeartbeatResponse(self.name, message.sender, self.term, message.round, is_slow, commit))
+
     def _handle_append(self, message: Append) -> None:
         if message.prev_index < self.log.commit:  # a delayed message; committed entries are known to match
             self._acknowledge(message.sender, self.log.commit)
             return
         if self.log.term(message.prev_index) != message.prev_term:
             hint = self.log.find_agreement(message.prev_index, message.prev_term)
-            self._send(
+            self._send_now.append(
                 AppendResponse(
                     self.name,
                     message.sender,
@@ -519,6 +532,8 @@ class Core:
             return
         peer.active = True
         peer.paused = False
+        peer.note_disk(is_slow=message.slow_disk, received=min(message.commit, self.log.last_index))
+        self.disk.responsive.add(message.sender)
         if peer.match < self.log.last_index:
             peer.poked = True
         self._reads.acknowledge(message.sender, message.round)
@@ -572,6 +587,7 @@ class Core:
         self._reset(self.term + 1)
         self.role = Role.CANDIDATE
         self.vote = self.name
+        self.was_asked_to_lead = transfer
         logger.info("starting an election %s", fields(term=self.term, last_index=self.log.last_index))
         self._ask_for_votes(self.term, pre=False, transfer=transfer)
 
@@ -746,7 +762,15 @@ class Core:
         for name, peer in self.progress.items():
             peer.active = name == self.name
 
+    def _hand_over_if_hung(self) -> None:
+        successor = self.disk.choose_successor(self.log, self.membership.voters, self.progress)
+        if successor and not self.transferee:
+            logger.warning("transferring leadership because the disk is stalled %s", fields(to=successor))
+            self.transfer(successor)
+
     def _maybe_finish_transfer(self) -> None:
+        if self.disk.is_stalled and self.log.commit < self.log.last_index:
+            return  # the successor's copy alone commits nothing, so the last proposals would end as uncertain
         if self.transferee and self._match(self.transferee) == self.log.last_index:
             self._send_now.append(TimeoutNow(self.name, self.transferee, self.term))
 
@@ -778,10 +802,19 @@ class Core:
     # --- durability ---------------------------------------------------------------------------------------------------
 
     @property
+    def _applies_from_memory(self) -> bool:
+        """Whether to apply entries before writing them. They cannot overtake a snapshot, which is read from the disk."""
+        return self.disk.is_slow and self._snapshot_durable
+
+    @property
+    def _is_vote_durable(self) -> bool:
+        return (self.term, self.vote) == (self._durable.term, self._durable.vote)
+
+    @property
     def _dirty(self) -> bool:
         """Whether the disk must be written. A newer commit index alone is not worth an fsync."""
         return (
-            (self.term, self.vote) != (self._durable.term, self._durable.vote)
+            not self._is_vote_durable
             or self.log.stable < self.log.last_index
             or self._restoring is not None
         )
@@ -800,7 +833,7 @@ class Core:
 
     def _send(self, message: Message) -> None:
         """Send a response now if the current term and vote are durable, or else after the next batch."""
-        if (self.term, self.vote) == (self._durable.term, self._durable.vote):
+        if self._is_vote_durable:
             self._send_now.append(message)
         else:
             self._send_after_write.append(message)

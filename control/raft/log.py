@@ -6,7 +6,7 @@
 - `offset`: the last entry that is no longer held; its term is still known, for the check of the entry after it.
 - `stable`: entries up to here are on this member's disk.
 - `commit`: a majority has them on disk; they never change. May run ahead of `stable` on this member.
-- `applied`: handed out to the state machine. Never beyond min(commit, stable).
+- `applied`: handed out to the state machine. Beyond `stable` only while the disk is slow (see `disk_stall`).
 
 Entries stay in memory, so that sending old entries to a follower never waits for the disk. The node's snapshot policy
 limits their number. Applied entries are compressed.
@@ -144,9 +144,13 @@ class Log:
         if self.term(index) == term and index > self.stable:
             self.stable = index
 
-    def take_committed(self, max_bytes: int) -> tuple[Entry, ...]:
+    def applicable(self, *, from_memory: bool) -> int:
+        """Return the last index that can be applied. With `from_memory`, it need not be on this member's disk."""
+        return self.commit if from_memory else min(self.commit, self.stable)
+
+    def take_committed(self, max_bytes: int, *, from_memory: bool = False) -> tuple[Entry, ...]:
         """Return the next entries to apply, and mark them as applied."""
-        upto = min(self.commit, self.stable)
+        upto = self.applicable(from_memory=from_memory)
         if self.applied >= upto:
             return ()
         entries = self.slice(self.applied, upto, max_bytes)
@@ -181,7 +185,10 @@ class Log:
         self.offset, self.offset_term = index, term
 
     def trailing(self, before: int, max_entries: int, max_bytes: int) -> int:
-        """Return the compaction index that retains at most `max_entries` and `max_bytes` up to `before`."""
+        """Return the compaction index that retains at most `max_entries` and `max_bytes` up to `before`.
+
+        Entries that are not on the disk yet are always retained.
+        """
         index, total = before, 0
         while index > self.offset and before - index < max_entries:
             entry = self._entries[index - self.offset - 1]
@@ -191,4 +198,4 @@ class Log:
             if total > max_bytes:
                 break
             index -= 1
-        return index
+        return min(index, self.stable)

@@ -158,6 +158,8 @@ class HeartbeatResponse(msgspec.Struct, frozen=True):
     to: str
     term: int
     round: int = 0
+    slow_disk: bool = False  # see `disk_stall`
+    commit: int = 0  # with `slow_disk`: the sender has the entries up to here, but perhaps only in memory
 
 
 class InstallSnapshot(msgspec.Struct, frozen=True):

@@ -11,12 +11,16 @@ batch. Another thread writes snapshots. The core decides which messages must wai
 If a write or sync fails, nothing in the batch is acknowledged and the member halts. It hands leadership to the most
 up-to-date voter, rejects proposals, and reports the reason in `status().problem` and to its peers. It retries the disk
 once a second, and then restarts from the log as after a crash. The state machine is kept, because it has applied only
-durable entries. If the state machine raises, or the disk has lost acknowledged entries, the member halts permanently,
+committed entries. If the state machine raises, or the disk has lost acknowledged entries, the member halts permanently,
 because it would otherwise diverge.
 
 Before a full disk halts the member, the log uses its reserve (see `wal`, `disk_space`). The member reports that, hands
 leadership to a member with free space, and tries to free space with a snapshot. If no majority has free space, the
 leader sets `deletions_only_reason`, and the store accepts only deletions.
+
+While a write does not return, the member reports that and serves from memory (see `disk_stall`). It halts if it cannot
+keep up that way, so that its clients go elsewhere. After such a halt, the state machine is ahead of the log, and skips
+the entries that it receives again.
 
 The module is long because the ordering between disk, network and callers must be read in one place.
 """
@@ -38,6 +42,7 @@ from control.raft.barriers import Barriers
 from control.raft.core import Batch, Core, CoreConfig, ReadState, Role, StoredState
 from control.raft.disk_latency import STATE_BYTES_PER_S, DiskLatency
 from control.raft.disk_space import deletions_only_reason, successor
+from control.raft.disk_stall import PERIOD_S, STALLED
 from control.raft.files import Closeable, File, Files, OsFiles
 from control.raft.interface import (
     LeaderState,
@@ -54,7 +59,7 @@ from control.raft.messages import Entry, EntryKind, InstallSnapshot, Membership,
 from control.raft.metrics import RaftMetrics
 from control.raft.network import NetworkTransport
 from control.raft.proposals import Proposals
-from control.raft.status import describe, disk_space_message, explain
+from control.raft.status import describe, disk_space_message, explain, stall_message
 from control.raft.transport import Transport
 from control.raft.wal import NO_ROOM, Wal
 from steersman.clock import Clock, Entropy
@@ -65,6 +70,7 @@ __all__ = ["Entry", "LeaderState", "NotLeaderError", "RaftConfig", "RaftNode", "
 logger = logging.getLogger(__name__)
 
 RETRY_DISK_S = 1.0  # short enough to resume soon after space is freed, and long enough to cost nothing
+LOG_STALL_S = 10.0  # between the warnings about one stalled write
 
 
 class RaftNode:
@@ -104,6 +110,14 @@ class RaftNode:
         self._barriers = Barriers(entropy, self.metrics)
         self._members: Membership | None = None  # as last given to the transport
         self._applied = 0
+        self._applied_on_disk = 0  # the entries up to here are applied, and known to be in this member's log
+        self._save_started = 0.0
+        self._bytes_since_save = 0  # applied since the last write began
+        self._stall_problem = ""
+        self._stall_logged_at = -math.inf
+        self._last_leader = ""
+        # Why the current leader was elected, if that is this member. Empty after a requested transfer or a cold start.
+        self.election_cause = ""
         self._progress = (0, 0, 0)  # the values last exported as metrics
         self._bytes_since_snapshot = 0
         # The size of the last snapshot. Larger snapshots are written less often, to keep the cost per write constant.
@@ -130,9 +144,7 @@ class RaftNode:
         self._lock = self._files.lock()
         stored = await self._log_thread.do(self._wal.open, self._bootstrap())
         await self._log_thread.do(self._wal.reserve_space)
-        if stored.snapshot.index:
-            self._machine.restore(self._wal.snapshots.chunks(stored.snapshot))
-        self._applied = stored.snapshot.index
+        self._restore(stored.snapshot)
         await self._transport.start(self)
         self._begin(stored)
         self._timer = self._loop.call_later(self.config.tick_s, self._tick)
@@ -172,16 +184,18 @@ class RaftNode:
             name=self.config.name,
             heartbeat_ticks=self.config.heartbeat_ticks,
             election_ticks=self.config.election_ticks,
+            stall_ticks=math.ceil(PERIOD_S / self.config.tick_s),
             max_append_bytes=self.config.max_append_bytes,
             max_inflight_bytes=self.config.max_inflight_bytes,
             max_uncommitted_bytes=self.config.max_uncommitted_bytes,
         )
-        self._core = Core(config, stored, self._entropy, applied=self._applied)
+        self._core = Core(config, stored, self._entropy, applied=self._applied_on_disk)
         if self._core.membership.voters == {self.config.name}:
             self._core.campaign()  # the only voter need not wait for an election timeout
         self._members = None
         self._problem = ""
-        self._transport.announce("")
+        self._stall_problem = ""
+        self._announce()
         logger.info(
             "started Raft %s",
             fields(
@@ -284,11 +298,13 @@ class RaftNode:
     async def transfer_leadership(self, to: str) -> None:
         """Transfer leadership to `to`, and wait until it has taken over.
 
-        Raises NotLeaderError, MembershipError (`to` is not a voter) or TimeoutError.
+        Raises NotLeaderError, MembershipError (`to` is not a voter, or its disk is stalled) or TimeoutError.
         """
         core = self._leading_core()
         if to in core.membership.voters and to != core.name and not self._transport.reachable(to):
             raise TimeoutError(f"{to} is unreachable")  # fail early, because a transfer blocks writes
+        if to in core.membership.voters and (problem := self._transport.problem(to)).startswith(STALLED):
+            raise MembershipError(f"cannot transfer leadership to {to}: {problem}")
         core.transfer(to)
         self._wake()
         limit_s = 3 * self.config.election_ticks * self.config.tick_s
@@ -346,7 +362,7 @@ class RaftNode:
         """
         core = self._core
         term = core.log.term(self._applied) if core is not None else None
-        if core is None or term is None:
+        if core is None or term is None or self._is_ahead_of_log(core):
             raise NotLeaderError(self._problem or f"{self.config.name} is not running")
         return SnapshotMeta(self._applied, term, core.history.at(self._applied)), self._machine.snapshot()
 
@@ -361,7 +377,7 @@ class RaftNode:
     def status(self) -> RaftStatus:
         """Return this member's status and its view of the cluster."""
         core = self._core
-        problem = self._problem or self._space_problem or self._snapshot_problem
+        problem = self._problem or self._space_problem or self._stall_problem or self._snapshot_problem
         if core is None:
             name, term, leader = self.config.name, self.term, self.leader
             return RaftStatus(name, "", "stopped", term, leader, 0, self._applied, 0, 0, 0, (), problem)
@@ -412,6 +428,8 @@ class RaftNode:
 
     async def incoming_size(self, meta: SnapshotMeta) -> int:
         """Return the number of bytes of a snapshot that earlier attempts have received."""
+        if self._stall_problem:
+            self._halt(OSError(f"{STALLED}, and the leader no longer has the entries that this member needs"))
         return await self._snapshot_thread.do(self._wal.snapshots.incoming_size, meta)
 
     async def receive_snapshot(self, meta: SnapshotMeta, offset: int, data: bytes) -> None:
@@ -453,6 +471,7 @@ class RaftNode:
             self.metrics.commit_index.set(progress[0])
             self.metrics.applied_index.set(progress[1])
             self.metrics.log_entries.set(progress[2])
+        self._check_stall(core)
 
     def _pump(self) -> None:
         """Perform the core's pending work. See the module's docstring."""
@@ -502,8 +521,10 @@ class RaftNode:
             self._transport.send_snapshot(message, file)
 
     def _save(self, core: Core, batch: Batch) -> None:
+        self._save_started = self._clock.monotonic()
+        self._bytes_since_save = 0
         self._saving = self._log_thread.do(self._write, batch)
-        self._saving.add_done_callback(partial(self._on_batch_saved, core, batch, self._clock.monotonic()))
+        self._saving.add_done_callback(partial(self._on_batch_saved, core, batch, self._save_started))
 
     def _write(self, batch: Batch) -> None:
         """Write and sync a batch. Runs in the log thread."""
@@ -518,6 +539,10 @@ class RaftNode:
         if isinstance(error, Exception):
             self._halt(error)
             return
+        if self._stall_problem:
+            logger.info("the stalled write finished after %.0f s", self._clock.monotonic() - started)
+            self._stall_problem = ""
+            self._announce()
         self._disk_latency.observe(max(self._clock.monotonic() - started, self._snapshot_length / STATE_BYTES_PER_S))
         self._adapt_election_timeout(core)
         if self._wal.low and not self._space_problem:
@@ -544,14 +569,24 @@ class RaftNode:
             self.metrics.election_timeout_seconds.set(ticks * self.config.tick_s)
 
     def _apply(self, core: Core, entries: Sequence[Entry]) -> None:
+        self._applied_on_disk = min(entries[-1].index, core.log.stable)
+        entries = entries[max(0, self._applied + 1 - entries[0].index) :]
+        if not entries:
+            return
+        applied_bytes = sum(map(size, entries))
+        self._bytes_since_snapshot += applied_bytes
+        self._bytes_since_save += applied_bytes
         commands = [entry for entry in entries if entry.kind is EntryKind.COMMAND]
         results = iter(self._machine.apply(commands) if commands else ())
         for entry in entries:
-            self._bytes_since_snapshot += size(entry)
             self._proposals.resolve(entry, next(results) if entry.kind is EntryKind.COMMAND else None)
         self._applied = entries[-1].index
         self._barriers.applied(self._applied)
         self._maybe_snapshot(core, self.config.snapshot_bytes)
+
+    def _is_ahead_of_log(self, core: Core) -> bool:
+        """Whether a halt has dropped applied entries from the log. No snapshot is possible until they are back."""
+        return self._applied > core.log.applied
 
     def _answer_reads(self, reads: Sequence[ReadState]) -> None:
         for read in reads:
@@ -573,7 +608,20 @@ class RaftNode:
             self._proposals.fail(f"{self.config.name} lost leadership", core.leader)
         if state.leader != before.leader or state.term != before.term:
             self._barriers.ask_again()
+        if state.leader and (state.leader, state.term) != (before.leader, before.term):
+            self.election_cause = self._explain_election(core) if leads else ""
+            self._last_leader = state.leader
         self._publish_leadership(state)
+
+    def _explain_election(self, core: Core) -> str:
+        former = self._last_leader
+        if former not in core.membership.voters or len(core.membership.voters) == 1:
+            return ""
+        if former == core.name:
+            return f"{former} lost contact with a majority"
+        if problem := self._transport.problem(former):
+            return f"{former} reported: {problem}"
+        return "" if core.was_asked_to_lead else f"{former} stopped responding"
 
     def _publish_leadership(self, state: LeaderState, *, force: bool = False) -> None:
         if state.leader and state.leader != self._leadership.leader:
@@ -628,7 +676,9 @@ class RaftNode:
         if self._snapshot_problem:
             raise RaftError(self._snapshot_problem)
 
-    def _begin_snapshot(self, core: Core, trailing_entries: int) -> asyncio.Task[None]:
+    def _begin_snapshot(self, core: Core, trailing_entries: int) -> asyncio.Task[None] | None:
+        if self._is_ahead_of_log(core):
+            return None
         term = core.log.term(self._applied)
         assert term is not None
         meta = SnapshotMeta(self._applied, term, core.history.at(self._applied))
@@ -677,13 +727,19 @@ class RaftNode:
         except OSError as error:
             logger.warning("cannot remove old log segments %s", fields(error=str(error)))
 
+    def _restore(self, meta: SnapshotMeta) -> None:
+        """Load a durable snapshot, unless the state machine is already past it."""
+        if meta.index > self._applied:
+            self._machine.restore(self._wal.snapshots.chunks(meta))
+            self._applied = meta.index
+        self._applied_on_disk = max(self._applied_on_disk, meta.index)
+
     def _install(self, meta: SnapshotMeta) -> None:
         """Restore the state machine from a leader's snapshot that is now durable."""
-        self._machine.restore(self._wal.snapshots.chunks(meta))
-        self._applied = meta.index
+        self._restore(meta)
         self._bytes_since_snapshot = 0
         self._snapshot_too_large, self._snapshot_problem = False, ""
-        self._barriers.applied(meta.index)
+        self._barriers.applied(self._applied)
         self.metrics.snapshots.labels("installed").inc()
         self._log_thread.do(self._remove_compacted, meta, meta.index)
         logger.info("installed a snapshot %s", fields(index=meta.index, term=meta.term))
@@ -708,7 +764,7 @@ class RaftNode:
         try:
             while (self._wal.low or self._snapshot_too_large) and (core := self._core) is not None:
                 self._space_problem = self._disk_space_problem()
-                self._transport.announce(self._space_problem or self._snapshot_problem)
+                self._announce()
                 if self._wal.low and not core.transferee and (name := successor(core, self._transport)):
                     logger.info("transferring leadership because the disk is full %s", fields(to=name))
                     core.transfer(name)
@@ -725,9 +781,29 @@ class RaftNode:
         finally:
             self._freeing_space = None
             self._space_problem = ""
-            self._transport.announce(self._problem)
+            self._announce()
 
     # --- failures ---
+
+    def _announce(self) -> None:
+        """Tell the peers this member's most serious problem, or that it has none."""
+        snapshot_problem = self._snapshot_problem if self._snapshot_too_large else ""
+        self._transport.announce(self._problem or self._space_problem or self._stall_problem or snapshot_problem)
+
+    def _check_stall(self, core: Core) -> None:
+        """Report a hung disk, and bound the memory of the entries that wait for it."""
+        if not core.disk.is_hung:
+            return
+        now = self._clock.monotonic()
+        problem = stall_message(self._files.describe(""), now - self._save_started)
+        if not self._stall_problem or now - self._stall_logged_at >= LOG_STALL_S:
+            self._stall_logged_at = now
+            logger.warning("%s", problem)
+        if problem != self._stall_problem:
+            self._stall_problem = problem
+            self._announce()
+        if self._bytes_since_save > self.config.max_uncommitted_bytes and core.log.applied > core.log.stable:
+            self._halt(OSError(f"{STALLED}, and {self._bytes_since_save >> 20} MiB are waiting to be written"))
 
     def _halt(self, error: Exception) -> None:
         """Stop participating in Raft after an error. See the module's docstring."""
@@ -756,6 +832,7 @@ class RaftNode:
                 wal = Wal(self._files, self.config.segment_bytes)
                 stored = await self._log_thread.do(wal.open, self._bootstrap())
                 self._wal = wal
+                self._restore(stored.snapshot)  # the failed write may have installed one
                 self._begin(stored)
             except OSError as error:
                 self._problem = explain(error, self._files.describe(""), self.config.segment_bytes)

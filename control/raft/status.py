@@ -6,6 +6,7 @@ import errno
 
 from control.raft.core import Core, Role
 from control.raft.disk_space import FULL
+from control.raft.disk_stall import STALLED
 from control.raft.interface import MemberStatus, RaftStatus
 from control.raft.transport import Transport
 
@@ -48,6 +49,11 @@ def disk_space_message(where: str, segment_bytes: int) -> str:
         f"{FULL}: the log in {where} is using its reserved space and needs {need} MiB more. Delete objects, or free "
         "disk space"
     )
+
+
+def stall_message(where: str, seconds: float) -> str:
+    """Return the message for a write that has not returned."""
+    return f"{STALLED}: a write to the log in {where} has been waiting for {seconds:.0f} s"
 
 
 def _member(core: Core, transport: Transport, name: str, own_problem: str) -> MemberStatus:

@@ -38,6 +38,8 @@ class Progress:
         "next",
         "paused",
         "poked",
+        "received",
+        "slow_disk",
         "snapshot_index",
         "state",
     )
@@ -49,6 +51,8 @@ class Progress:
         self.paused = False  # PROBE: an Append is under way
         self.poked = True  # send an Append even without new entries, because the response reveals lost messages
         self.active = True  # the peer has responded since the last quorum check, or is new
+        self.slow_disk = False  # see `disk_stall`
+        self.received = 0  # with a slow disk: the peer has these entries in memory, which never counts for a commit
         self.commit_sent = 0  # the newest commit index sent to the peer
         self.snapshot_index = 0  # SNAPSHOT: the index of the snapshot being sent
         self.max_inflight_bytes = max_inflight_bytes
@@ -71,14 +75,30 @@ class Progress:
 
     def accepted(self, index: int) -> bool:
         """Record that the peer has stored the entries up to `index`, and return whether `match` advanced."""
-        while self._inflight and self._inflight[0][0] <= index:
-            self._inflight_bytes -= self._inflight.popleft()[1]
+        self._release(index)
         self.paused = False
         if index <= self.match:
             return False
         self.match = index
         self.next = max(self.next, index + 1)
         return True
+
+    def note_disk(self, *, is_slow: bool, received: int) -> None:
+        """Record the state of the peer's disk. If it is slow, continue after `received` without an acknowledgement."""
+        self.slow_disk = is_slow
+        self.received = received
+        self._release(received)
+        if received > self.match and self.state is ProgressState.PROBE:
+            self.replicate()
+
+    @property
+    def first_missing(self) -> int:
+        """The first index that the peer is not known to have."""
+        return max(self.match, self.received) + 1
+
+    def _release(self, index: int) -> None:
+        while self._inflight and self._inflight[0][0] <= index:
+            self._inflight_bytes -= self._inflight.popleft()[1]
 
     def rejected(self, index: int, retry_at: int) -> bool:
         """Handle a rejected Append that followed `index`, by probing at `retry_at` or earlier.
@@ -89,10 +109,11 @@ class Progress:
         if self.state is ProgressState.REPLICATE:
             if index <= self.match:
                 return False
-            self.probe(self.match + 1)
+            self.probe(self.first_missing)
             return True
         if self.state is ProgressState.SNAPSHOT or index != self.next - 1:
             return False
+        self.received = 0  # the peer may have restarted
         self.next = max(min(index, retry_at), self.match + 1)
         self.paused = False
         return True
@@ -102,8 +123,8 @@ class Progress:
         self._become(ProgressState.PROBE, next_index)
 
     def replicate(self) -> None:
-        """Enter REPLICATE, to pipeline the entries after `match`."""
-        self._become(ProgressState.REPLICATE, self.match + 1)
+        """Enter REPLICATE, to pipeline the entries that the peer lacks."""
+        self._become(ProgressState.REPLICATE, self.first_missing)
 
     def install(self, snapshot_index: int) -> None:
         """Enter SNAPSHOT, while a snapshot is being sent."""

@@ -32,7 +32,8 @@ def encode(message: m.Message) -> pb.Message:
         case m.Heartbeat(term=term):
             return pb.Message(term=term, heartbeat=pb.Heartbeat(commit=message.commit, round=message.round))
         case m.HeartbeatResponse(term=term):
-            return pb.Message(term=term, heartbeat_response=pb.HeartbeatResponse(round=message.round))
+            echo = pb.HeartbeatResponse(round=message.round, slow_disk=message.slow_disk, commit=message.commit)
+            return pb.Message(term=term, heartbeat_response=echo)
         case m.VoteRequest(term=term):
             request = pb.VoteRequest(
                 last_index=message.last_index,
@@ -75,7 +76,8 @@ def decode(message: pb.Message, sender: str, to: str) -> m.Message:
         case "heartbeat":
             return m.Heartbeat(sender, to, term, message.heartbeat.commit, message.heartbeat.round)
         case "heartbeat_response":
-            return m.HeartbeatResponse(sender, to, term, message.heartbeat_response.round)
+            echo = message.heartbeat_response
+            return m.HeartbeatResponse(sender, to, term, echo.round, echo.slow_disk, echo.commit)
         case "vote_request":
             request = message.vote_request
             return m.VoteRequest(sender, to, term, request.last_index, request.last_term, request.pre, request.transfer)

@@ -1,4 +1,4 @@
-"""Run seeds in both kinds of worlds, count them, and say how to run a failing one again."""
+"""Run seeds in every kind of world, count them, and say how to run a failing one again."""
 
 from __future__ import annotations
 
@@ -12,15 +12,17 @@ from collections.abc import Callable
 
 from tests.sim.raft.bugs import Bug
 from tests.sim.raft.simulator import RaftSimulation
+from tests.sim.raft.stalls import StallWorld
 from tests.sim.store.bugs import StoreBug
 from tests.sim.store.world import StoreWorld
 
 Make = Callable[..., RaftSimulation]
 WORLDS: dict[str, Make] = {
     "raft": lambda seed, bug, **more: RaftSimulation(seed, bug=Bug(bug), **more),
+    "stalls": lambda seed, bug, **more: StallWorld(seed, bug=Bug(bug), **more),
     "store": lambda seed, bug, **more: StoreWorld(seed, bug=StoreBug(bug), **more),
 }
-BUGS = {"raft": [bug.value for bug in Bug], "store": [bug.value for bug in StoreBug]}
+BUGS = {"raft": [bug.value for bug in Bug], "stalls": [Bug.NONE.value], "store": [bug.value for bug in StoreBug]}
 
 
 def main() -> int:
@@ -32,7 +34,7 @@ def main() -> int:
         "--seeds", type=int, default=300, metavar="N", help="how many worlds of each kind (default: 300)"
     )
     parser.add_argument("--first", type=int, default=0, metavar="K", help="seed of the first (default: 0)")
-    parser.add_argument("--world", choices=WORLDS, help="only this kind: raft (the core) or store (the whole member)")
+    parser.add_argument("--world", choices=WORLDS, help="only this kind: raft (the core), stalls (its disks) or store (the whole member)")
     parser.add_argument(
         "--seed", type=int, metavar="K", help="one world (of --world), with a trace of what happens in it"
     )

@@ -48,6 +48,13 @@ class Member:
         self.voted = (0, "")
         self.reads: dict[int, int] = {}  # context -> newest index acknowledged when it was asked
         self.tick_ms = TICK_MS * world.random.uniform(0.8, 1.25)  # clocks differ
+        self.read_index = 0  # of the last read that was answered here
+        self.applied_on_disk = 0
+        self.stalled_until_ms = 0.0
+
+    @property
+    def is_stalled(self) -> bool:
+        return self.world.now_ms < self.stalled_until_ms
 
     # --- life
 
@@ -62,8 +69,7 @@ class Member:
             self.world.after(500, self._alive(self.start))
             return
         self.applied = []
-        if stored.snapshot.index:
-            self._restore(stored.snapshot)
+        self.applied_on_disk = 0
         self._begin(stored)
         self.world.after(self.world.random.uniform(0, self.tick_ms), self._alive(self.tick))
 
@@ -73,9 +79,10 @@ class Member:
         return self.wal.open(self.first)
 
     def _begin(self, stored: StoredState) -> None:
+        self._restore(stored.snapshot)
         config = CoreConfig(name=self.name, max_append_bytes=self.world.max_append_bytes, max_inflight_bytes=1500)
         core = CORES.get(self.world.bug, Core)
-        self.core = core(config, stored, SeededEntropy(self.world.random.getrandbits(32)), applied=len(self.applied))
+        self.core = core(config, stored, SeededEntropy(self.world.random.getrandbits(32)), applied=self.applied_on_disk)
         self.world.trace(f"{self.name} starts: term {self.core.term}, log to {self.core.log.last_index}")
         self.pump()
 
@@ -140,6 +147,8 @@ class Member:
             return
         if isinstance(message, InstallSnapshot):
             assert payload is not None
+            if self.is_stalled:
+                return
             try:
                 self.wal.snapshots.receive(message.meta, 0, payload)
                 self.wal.snapshots.check_incoming(message.meta)
@@ -165,11 +174,16 @@ class Member:
         self.saving = batch
         dice = self.world.random
         latency_ms = dice.choice((0.5, 1, 3, 10)) if dice.random() < 0.95 else dice.uniform(50, 400)
+        if self.world.sync_range_ms:
+            latency_ms = dice.uniform(*self.world.sync_range_ms)
         if self.world.bug is Bug.ACK_BEFORE_FSYNC:
             self.world.send(batch.messages)
         self.world.after(latency_ms, self._alive(self._saved))
 
     def _saved(self) -> None:
+        if self.is_stalled:
+            self.world.after(TICK_MS, self._alive(self._saved))
+            return
         batch, self.saving = self.saving, None
         if batch is None or self.core is None:
             return
@@ -193,6 +207,8 @@ class Member:
         self.pump()
 
     def _restore(self, meta: SnapshotMeta) -> None:
+        if meta.index <= len(self.applied):
+            return
         self.applied = [
             (term, bytes(data))
             for chunk in self.wal.snapshots.chunks(meta)
@@ -206,7 +222,13 @@ class Member:
             self.world.check_applied(self, index, entry)
 
     def _apply(self, entries: tuple[Entry, ...]) -> None:
+        core = self.core
+        assert core is not None
         for entry in entries:
+            self.applied_on_disk = min(entry.index, core.log.stable)
+            if entry.index <= len(self.applied):  # applied from memory before the disk failed
+                self.world.check_applied(self, entry.index, (entry.term, entry.data))
+                continue
             self.world.check(
                 entry.index == len(self.applied) + 1, f"{self.name} applied {entry.index} after {len(self.applied)}"
             )
@@ -215,16 +237,16 @@ class Member:
             proposed = self.pending.pop(entry.index, None)
             if proposed is not None and proposed[0] == entry.term:
                 self.world.acknowledge(entry.index, proposed)
-        core = self.core
-        assert core is not None
-        if len(self.applied) - core.snapshot.index >= SNAPSHOT_ENTRIES and self.saving is None:
+        if self.is_stalled or core.log.applied != len(self.applied):
+            return
+        if len(self.applied) - core.snapshot.index >= SNAPSHOT_ENTRIES:
             index = len(self.applied)
             term = core.log.term(index)
             assert term is not None
             meta = SnapshotMeta(index, term, core.history.at(index))
             try:
                 self.wal.snapshots.write(meta, self._chunks())
-                upto = core.log.trailing(index, TRAILING_ENTRIES, 1 << 20)
+                upto = core.log.trailing(index, self.world.trailing_entries, 1 << 20)
                 core.compact(meta, upto)
                 self.wal.compact(upto)
                 self.wal.snapshots.remove_before(meta)
@@ -257,6 +279,7 @@ class Member:
         read = self.reads.pop(context, None)
         if read is not None:
             self.world.reads += 1
+            self.read_index = index
             self.world.check(
                 index >= read, f"{self.name} may read at {index}, but {read} was acknowledged before it asked"
             )

@@ -1,8 +1,8 @@
 """A faulty world for Raft, decided by one seed.
 
 The real core and the real write-ahead log run on simulated time, disks and network. A nemesis crashes members (losing
-everything not synced, or keeping a torn part of it), cuts links (also one way), fails disks, moves leadership, changes
-the membership. Clients propose and read all the while. What must never happen is checked as it would happen:
+everything not synced, or keeping a torn part of it), cuts links (also one way), fails and stalls disks, moves leadership,
+changes the membership. Clients propose and read all the while. What must never happen is checked as it would happen:
 
 - election safety: one leader in a term
 - leader completeness: a new leader's log has every committed entry
@@ -33,7 +33,7 @@ from control.raft.messages import (
     TimeoutNow,
 )
 from tests.sim.raft.bugs import Bug
-from tests.sim.raft.member import Member
+from tests.sim.raft.member import TRAILING_ENTRIES, Member
 
 HEAL_LIMIT_MS = 30_000.0
 
@@ -82,6 +82,9 @@ class RaftSimulation:
         self.max_append_bytes = dice.choice((40, 400, 4000))  # 40: one entry in a message
         self.pause_ms = dice.choice((100.0, 300.0, 900.0))  # between faults, on average
         self.size = dice.choice((3, 3, 5))
+        self.stalls = 1  # weight of stalled disks
+        self.trailing_entries = TRAILING_ENTRIES
+        self.sync_range_ms: tuple[float, float] | None = None  # what every sync takes; None: most are fast
         for name, value in severity.items():
             assert hasattr(self, name)
             setattr(self, name, value)
@@ -206,6 +209,7 @@ class RaftSimulation:
             self._cut_one_way,
             self._isolate_leader,
             self._fail_disk,
+            *[self._stall_any_disk] * self.stalls,
             self._transfer,
             *[self._contest] * self.contests,
             *[self._change_membership] * self.churn,
@@ -276,6 +280,13 @@ class RaftSimulation:
 
         self.after(self.random.uniform(100, 3000), mend)
 
+    def _stall_any_disk(self) -> None:
+        self.stall_disk(self.random.choice(list(self.members.values())), self.random.uniform(500, 5000))
+
+    def stall_disk(self, member: Member, duration_ms: float) -> None:
+        self.trace(f"{member.name}'s disk stalls for {duration_ms:.0f} ms")
+        member.stalled_until_ms = self.now_ms + duration_ms
+
     def _leader(self) -> Member | None:
         leaders = [
             member for member in self.members.values() if member.core is not None and member.core.role is Role.LEADER
@@ -330,6 +341,7 @@ class RaftSimulation:
         for member in self.members.values():
             member.disk.fail_sync = None
             member.disk.capacity = None
+            member.stalled_until_ms = 0.0
             if member.core is None:
                 member.crash()
                 member.start()

@@ -11,6 +11,7 @@ import pytest
 from control.raft.log import LostEntriesError
 from tests.sim.raft.bugs import Bug
 from tests.sim.raft.simulator import RaftSimulation, ViolationError, run
+from tests.sim.raft.stalls import SCENARIOS, StallWorld
 
 SEEDS = 60  # a sample: ./check simulations runs more
 BLOCK = 30
@@ -33,6 +34,11 @@ def test_no_promise_is_broken_when_the_cluster_shrinks_to_one_voter() -> None:
     worlds = [run(seed, churn=20, size=3) for seed in range(SEEDS)]
     cores = [member.core for world in worlds for member in world.members.values() if member.core is not None]
     assert any(len(core.membership.voters) == 1 for core in cores)
+
+
+@pytest.mark.parametrize("scenario", SCENARIOS)
+def test_stalled_disks_cause_no_needless_outage_or_election(scenario: str) -> None:
+    StallWorld(SCENARIOS.index(scenario)).run()
 
 
 def test_same_seed_same_world() -> None:

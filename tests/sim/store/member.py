@@ -251,6 +251,8 @@ class StoreMember(Member):
 
     def _latency_ms(self) -> float:
         dice = self.world.random
+        if self.is_stalled:
+            return self.stalled_until_ms - self.world.now_ms
         if self.world.disk_ms:
             return self.world.disk_ms * dice.uniform(0.7, 1.3)
         slow = dice.uniform(50, 400) if dice.random() < 0.03 else dice.choice((0.5, 1, 3, 10))

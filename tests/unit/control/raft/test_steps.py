@@ -68,7 +68,7 @@ SNAPSHOT = SnapshotMeta(9, 2, membership("abc"))
         (InstallSnapshot("b", "a", 1, SNAPSHOT), "b AppendResponse term=2 refused=0 hint=0/0", 2),
         (VoteRequest("b", "a", 1, 9, 9, pre=True), "b VoteResponse term=2 refused pre", 2),
         (TimeoutNow("b", "a", 1), "", 2),
-        (Heartbeat("b", "a", 3, 0, 7), "b HeartbeatResponse term=3 round=7 durable", 3),
+        (Heartbeat("b", "a", 3, 0, 7), "b HeartbeatResponse term=3 round=7", 3),
         (AppendResponse("b", "a", 3, 0), "", 3),
         (ReadIndex("b", "a", 2, 1), "", 2),
         (VoteResponse("b", "a", 3, granted=True, pre=True), "", 2),
