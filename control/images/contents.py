@@ -11,12 +11,15 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import io
 import os
 import re
 import shutil
-from collections.abc import AsyncIterator, Collection
+from collections.abc import AsyncIterator, Callable, Collection
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import BinaryIO, Final, ParamSpec, TypeVar
 
 from steersman._files import sync_data, sync_directory
 from steersman.clock import Clock, Entropy
@@ -29,6 +32,12 @@ YOUNG_S: Final = 3600.0  # grace period for unreferenced blobs, which are upload
 ABANDONED_S: Final = 3600.0  # an upload that receives nothing for this long is discarded
 
 _DIGEST = re.compile(r"sha256:[0-9a-f]{64}")
+
+# Not the event loop's own threads: on a stalled disk, a few pushes would take all of those, and API requests need them.
+_THREADS: Final = ThreadPoolExecutor(thread_name_prefix="images")
+
+P = ParamSpec("P")
+T = TypeVar("T")
 
 
 class ContentError(Exception):
@@ -64,7 +73,7 @@ class Contents:
     async def _load_sizes(self) -> dict[str, int]:
         async with self._scanning:  # a second scan would delete the uploads that began after the first
             if self._sizes is None:
-                self._sizes = await asyncio.to_thread(self._scan)
+                self._sizes = await _on_disk(self._scan)
         return self._sizes
 
     def _scan(self) -> dict[str, int]:
@@ -86,30 +95,38 @@ class Contents:
 
     async def capacity(self) -> int:
         """Return the most that the blobs can take in bytes: the limit, or less on a small disk."""
-        return min(self._limit, await self.used() + max(0, shutil.disk_usage(self._blob_dir).free - RESERVE))
+        return min(self._limit, await self.used() + max(0, await self._free_bytes() - RESERVE))
+
+    async def _free_bytes(self) -> int:
+        return (await _on_disk(shutil.disk_usage, self._blob_dir)).free
 
     async def read(self, digest: str, offset: int = 0) -> AsyncIterator[bytes]:
         """Stream a blob, starting at `offset`. Raises FileNotFoundError."""
-        file = await asyncio.to_thread(self._path(digest).open, "rb")
+        file = await _on_disk(self._path(digest).open, "rb")
         try:
-            await asyncio.to_thread(file.seek, offset)
-            while piece := await asyncio.to_thread(file.read, CHUNK_BYTES):
+            await _on_disk(file.seek, offset)
+            while piece := await _on_disk(file.read, CHUNK_BYTES):
                 yield piece
         finally:
             file.close()
 
     async def whole(self, digest: str) -> bytes:
         """Read a small blob, such as a manifest, into memory. Raises FileNotFoundError."""
-        return await asyncio.to_thread(self._path(digest).read_bytes)
+        return await _on_disk(self._path(digest).read_bytes)
 
     # --- uploads ---
 
     async def start_upload(self, expected: int = 0, namespace: str = "") -> Upload:
         """Start an upload of `expected` bytes (0 if unknown). Raises RegistryFullError."""
         await self._load_sizes()
-        await self.check_room(expected)
         upload = Upload(self, self._upload_dir / self._entropy.token(24), self._clock, namespace)
-        self._uploads[upload.id] = upload
+        self._uploads[upload.id] = upload  # before waiting for the disk, so that the quotas count it
+        try:
+            await self.check_room(expected)
+            await upload.create_file()
+        except BaseException:
+            await upload.abort()
+            raise
         return upload
 
     def find_upload(self, identity: str) -> Upload | None:
@@ -135,7 +152,7 @@ class Contents:
                 f"{_gib(needed_bytes)} GiB more are needed. Delete images with `steer image remove`, or raise "
                 "`--image-storage` on the members"
             )
-        free = shutil.disk_usage(self._blob_dir).free
+        free = await self._free_bytes()
         if free - needed_bytes < RESERVE:
             raise RegistryFullError(
                 f"the disk of this member is nearly full: the remaining {_gib(free)} GiB are reserved for the Raft log"
@@ -158,7 +175,7 @@ class Contents:
         """Remove the blobs that are not in `kept`, except recent blobs. Return the bytes freed."""
         known = await self._load_sizes()
         unused = [digest for digest in known if digest not in kept]
-        removed = await asyncio.to_thread(self._remove_old, unused)
+        removed = await _on_disk(self._remove_old, unused)
         return sum(known.pop(digest, 0) for digest in removed)
 
     def _remove_old(self, digests: list[str]) -> list[str]:
@@ -182,11 +199,11 @@ class Contents:
         known = await self._load_sizes()
         for digest in digests:
             if known.pop(digest, None) is not None:
-                await asyncio.to_thread(self._path(digest).unlink, missing_ok=True)
+                await _on_disk(self._path(digest).unlink, missing_ok=True)
 
     async def touch(self, digest: str) -> None:
         """Reset the age of a blob that is about to be reused, so that `sweep` keeps it."""
-        await asyncio.to_thread(os.utime, self._path(digest))
+        await _on_disk(os.utime, self._path(digest))
 
 
 class Upload:
@@ -201,8 +218,11 @@ class Upload:
         self.id = path.name
         self.size = 0
         self._hash = hashlib.sha256()
-        self._file = path.open("wb")
+        self._file: BinaryIO = io.BytesIO()  # until `create_file`
         self._space_checked_until = 0
+
+    async def create_file(self) -> None:
+        self._file = await _on_disk(lambda: self.path.open("wb"))
 
     async def add(self, piece: bytes) -> None:
         """Append a chunk. Raises ContentError."""
@@ -212,7 +232,7 @@ class Upload:
         if self.size + len(piece) > self._space_checked_until:
             await self._contents.check_room(len(piece))
             self._space_checked_until = self.size + CHECK_BYTES
-        await asyncio.to_thread(self._write, piece)
+        await _on_disk(self._write, piece)
         self.size += len(piece)
 
     def _write(self, piece: bytes) -> None:
@@ -227,7 +247,7 @@ class Upload:
             await self.abort()
             raise DigestError(f"digest mismatch: the content has the digest {actual_digest}, not {digest}")
         try:
-            await asyncio.to_thread(self._commit, actual_digest)
+            await _on_disk(self._commit, actual_digest)
         except BaseException:
             await self.abort()
             raise
@@ -242,9 +262,16 @@ class Upload:
 
     async def abort(self) -> None:
         """Discard the upload."""
+        self._contents.end_upload(self)
+        await asyncio.shield(_on_disk(self._discard))
+
+    def _discard(self) -> None:
         self._file.close()
         self.path.unlink(missing_ok=True)
-        self._contents.end_upload(self)
+
+
+async def _on_disk(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    return await asyncio.get_running_loop().run_in_executor(_THREADS, partial(function, *args, **kwargs))
 
 
 def _gib(size: int) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import Callable
 from typing import Final
@@ -52,7 +53,7 @@ class ServingCertificate:
         while True:
             pem = pki.read(pki.certificate)
             if needs_renewal(pem, self._clock) and self._is_ca_valid():
-                renew_member(pki, self._name, server_names(pem), self._clock)
+                await asyncio.to_thread(renew_member, pki, self._name, server_names(pem), self._clock)
                 renewed()
                 log.info("renewed the certificate of member %s", self._name)
             for label, path in (("member", pki.certificate), ("ca", pki.ca_certificate)):

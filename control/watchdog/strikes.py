@@ -5,7 +5,7 @@ progress is kept in a marker in shared memory, and the next start turns it into 
 strike. An object that was in progress by chance when the member was killed is therefore cleared by its next attempt.
 
 The marker is in /dev/shm rather than in the data directory for two reasons: a slow disk must not block the event loop,
-and a power failure is no object's fault. Strikes are rare, and are kept in the data directory.
+and a power failure is no object's fault. Strikes are rare, and are written to the data directory by a thread.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ import hashlib
 import logging
 import mmap
 import os
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -47,6 +48,8 @@ class Strikes:
         self._marker = mmap.mmap(-1, MARKER_SIZE)
         self._marker_path: Path | None = None
         self._file: Path | None = None
+        self._writer = ThreadPoolExecutor(1, "strikes")
+        self._saving: Future[None] | None = None
 
     def open(self, data_dir: Path) -> None:
         """Load the strikes, and add one for the work that was in progress when the previous process died."""
@@ -64,9 +67,11 @@ class Strikes:
         if name:
             log.warning("the previous process of this member exited while processing: %s", name)
             self.add(name)
+            self._wait_until_saved()  # the same work may end this process too
 
     def close(self) -> None:
         """Delete the marker, when the member stops in an orderly way."""
+        self._wait_until_saved()
         if self._marker_path is not None:
             self._marker_path.unlink(missing_ok=True)
 
@@ -89,15 +94,22 @@ class Strikes:
             self._save()
 
     def _save(self) -> None:
-        if self._file is None:
-            return
-        try:
-            if not self.counts:
-                self._file.unlink(missing_ok=True)
-                return
-            write_atomically(self._file, msgspec.json.encode(_Saved(VERSION, self.counts)))
-        except OSError as error:
-            log.warning("cannot write %s: %s", self._file, error)
+        if self._file is not None:
+            self._saving = self._writer.submit(_write, self._file, dict(self.counts))
+
+    def _wait_until_saved(self) -> None:
+        if self._saving is not None:
+            self._saving.result()
+
+
+def _write(file: Path, counts: dict[str, int]) -> None:
+    try:
+        if counts:
+            write_atomically(file, msgspec.json.encode(_Saved(VERSION, counts)))
+        else:
+            file.unlink(missing_ok=True)
+    except OSError as error:
+        log.warning("cannot write %s: %s", file, error)
 
 
 def _open_marker(data_dir: Path) -> tuple[Path, mmap.mmap]:

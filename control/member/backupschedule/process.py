@@ -56,8 +56,11 @@ class JobRunner:
                 lifetime = dt.timedelta(seconds=timeout_s + STOP_S)
                 credentials = pki.authority(SystemClock()).issue_user(SCHEDULE_USER, [MASTERS], lifetime)
                 certificate, key = credentials.certificate, credentials.key
-            directory = tempfile.TemporaryDirectory(
-                prefix="steersman-backup-", ignore_cleanup_errors=True, dir=scratch_directory()
+            directory = await asyncio.to_thread(
+                tempfile.TemporaryDirectory,
+                prefix="steersman-backup-",
+                ignore_cleanup_errors=True,
+                dir=scratch_directory(),
             )
             child = await asyncio.create_subprocess_exec(
                 *steersman_servers.command("backup-job"),
