@@ -24,7 +24,7 @@ from control.controllers.network.addresspool import parse_pool
 from control.controllers.nodes import nodelifecycle
 from control.controllers.workloads import podautoscaler
 from control.ingress.controller import IngressController
-from control.member import apiaddress, bootstrap, relocation, volumecopies
+from control.member import apiaddress, bootstrap, elections, relocation, volumecopies
 from control.member.apitasks import ApiTasks
 from control.member.supervision import Part, Pausable, supervise
 from control.raft.node import RaftNode
@@ -81,6 +81,7 @@ class LeaderTasks(ApiTasks):
         }
         if isinstance(self.store.raft, RaftNode):
             parts["member addresses"] = partial(relocation.record_moves, self.store.raft)
+            parts["election event"] = partial(elections.record, self.client, self.store.raft, self.context.clock)
         try:
             await self._run_tasks(parts)
         finally:

@@ -30,7 +30,7 @@ from steersman_cli.doctor import endpoints, proxies
 from steersman_cli.doctor.endpoints import Endpoint
 from steersman_common import newdefaults
 from steersman_common.backups.results import live_copy_problem, schedule_problem
-from steersman_common.checks import certificates, health
+from steersman_common.checks import certificates, elections, health
 from steersman_common.checks.certificates import Certificate
 from steersman_common.checks.findings import Finding, Status, error, ok, skipped, warning
 from steersman_common.cluster.relocation import FIND_MEMBERS
@@ -107,6 +107,7 @@ async def check(
             _attempt("backups", _backup_schedule(client, clock)),
             _attempt("backups", _live_copies(client)),
             _attempt("defaults", _defaults(client)),
+            _attempt("elections", _elections(client, clock)),
         )
     return findings + [finding for answer in answers for finding in answer]
 
@@ -169,6 +170,12 @@ async def _attempt(check_name: str, work: Awaitable[list[Finding]]) -> list[Find
 
 async def _members(client: AsyncClient) -> list[Finding]:
     return health.judge_members(await client.members(timeout=LIST_TIMEOUT_S))
+
+
+async def _elections(client: AsyncClient, clock: Clock) -> list[Finding]:
+    selector = f"reason={elections.REASON}"
+    events = await client.list("v1/Event", elections.NAMESPACE, fields=selector, timeout=LIST_TIMEOUT_S)
+    return elections.judge(events.items, clock.now())
 
 
 async def _backup_schedule(client: AsyncClient, clock: Clock) -> list[Finding]:

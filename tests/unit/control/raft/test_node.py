@@ -400,3 +400,16 @@ async def test_metrics_show_what_happened(cluster: RaftNodes) -> None:
     await node.barrier()
     assert node.metrics.proposals.labels("applied")._value.get() == 7
     assert node.metrics.barriers.labels("confirmed")._value.get() == 1
+
+
+async def test_only_an_unplanned_election_has_a_cause(cluster: RaftNodes) -> None:
+    await cluster.start("a", "b", "c")
+    first = await cluster.leader()
+    assert not first.election_cause
+    await first.stop()  # as in an upgrade
+    await cluster.start(first.config.name)
+    second = await cluster.leader()
+    assert not second.election_cause
+    await asyncio.gather(*(node.barrier() for node in cluster.nodes.values()))
+    await cluster.crash(second.config.name)
+    assert (await cluster.leader()).election_cause == f"{second.config.name} stopped responding"
