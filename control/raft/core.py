@@ -813,11 +813,7 @@ class Core:
     @property
     def _dirty(self) -> bool:
         """Whether the disk must be written. A newer commit index alone is not worth an fsync."""
-        return (
-            not self._is_vote_durable
-            or self.log.stable < self.log.last_index
-            or self._restoring is not None
-        )
+        return not self._is_vote_durable or self.log.stable < self.log.last_index or self._restoring is not None
 
     def _take_batch(self) -> Batch:
         batch = Batch(

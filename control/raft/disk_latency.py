@@ -12,6 +12,8 @@ from __future__ import annotations
 
 import math
 
+from control.raft.disk_stall import HUNG_PERIODS, PERIOD_S
+
 WRITES_IN_TURN = 3  # an election's sequential syncs: the candidate's vote, a voter's vote and the first entry
 DECAY_FACTOR = 0.9  # applied at each sync, so a slow sync is forgotten after about twenty fast ones
 # Applied to the recorded delay at each tick, so a pause at startup is forgotten in seconds, even without writes.
@@ -32,6 +34,8 @@ class DiskLatency:
 
     def observe(self, seconds: float) -> None:
         """Record the duration of a sync."""
+        if self.slowest_s >= HUNG_PERIODS * PERIOD_S:
+            self.slowest_s = 0.0  # a hang says nothing about later syncs, and would slow down failover for minutes
         self.slowest_s = max(seconds, self.slowest_s * DECAY_FACTOR)
 
     def ticked(self, late_s: float, tick_s: float) -> bool:

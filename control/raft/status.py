@@ -53,7 +53,7 @@ def disk_space_message(where: str, segment_bytes: int) -> str:
 
 def stall_message(where: str, seconds: float) -> str:
     """Return the message for a write that has not returned."""
-    return f"{STALLED}: a write to the log in {where} has been waiting for {seconds:.0f} s"
+    return f"{STALLED}: a write to the log in {where} has been waiting for {seconds:.0f} s. Check the disk and `dmesg`"
 
 
 def _member(core: Core, transport: Transport, name: str, own_problem: str) -> MemberStatus:

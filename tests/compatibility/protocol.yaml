@@ -40,7 +40,9 @@ control.raft.Entry.kind: 3 uint32
 control.raft.Entry.term: 2 uint64
 control.raft.Heartbeat.commit: 1 uint64
 control.raft.Heartbeat.round: 2 uint64
+control.raft.HeartbeatResponse.commit: 3 uint64
 control.raft.HeartbeatResponse.round: 1 uint64
+control.raft.HeartbeatResponse.slow_disk: 2 bool
 control.raft.Message.append: 4 control.raft.Append
 control.raft.Message.append_response: 5 control.raft.AppendResponse
 control.raft.Message.heartbeat: 6 control.raft.Heartbeat

@@ -34,7 +34,11 @@ def main() -> int:
         "--seeds", type=int, default=300, metavar="N", help="how many worlds of each kind (default: 300)"
     )
     parser.add_argument("--first", type=int, default=0, metavar="K", help="seed of the first (default: 0)")
-    parser.add_argument("--world", choices=WORLDS, help="only this kind: raft (the core), stalls (its disks) or store (the whole member)")
+    parser.add_argument(
+        "--world",
+        choices=WORLDS,
+        help="only this kind: raft (the core), stalls (its disks) or store (the whole member)",
+    )
     parser.add_argument(
         "--seed", type=int, metavar="K", help="one world (of --world), with a trace of what happens in it"
     )

@@ -82,6 +82,7 @@ class RaftSimulation:
         self.max_append_bytes = dice.choice((40, 400, 4000))  # 40: one entry in a message
         self.pause_ms = dice.choice((100.0, 300.0, 900.0))  # between faults, on average
         self.size = dice.choice((3, 3, 5))
+        self.client_pause_ms = 60.0  # between writes, at most
         self.stalls = 1  # weight of stalled disks
         self.trailing_entries = TRAILING_ENTRIES
         self.sync_range_ms: tuple[float, float] | None = None  # what every sync takes; None: most are fast
@@ -180,7 +181,7 @@ class RaftSimulation:
     # --- clients
 
     def _client(self) -> None:
-        self.after(self.random.uniform(5, 60), self._client)
+        self.after(self.random.uniform(5, self.client_pause_ms), self._client)
         members = list(self.members.values())
         self.random.shuffle(members)
         for member in members:

@@ -25,7 +25,16 @@ class StallWorld(RaftSimulation):
     """One scenario, which the seed selects."""
 
     def __init__(self, seed: int, **more: Any) -> None:
-        super().__init__(seed, loss=0.0, slow=0.0, vote_crash=0.0, trailing_entries=200, **more)
+        super().__init__(
+            seed,
+            loss=0.0,
+            slow=0.0,
+            vote_crash=0.0,
+            trailing_entries=100,
+            max_append_bytes=400,
+            client_pause_ms=300,
+            **more,
+        )
 
     def run(self) -> None:
         for member in self.members.values():

@@ -82,6 +82,7 @@ class WireEnd:
     async def _carry(self, message: InstallSnapshot, content: bytes) -> None:
         other = self._other(message.to)
         if other is not None:
+            await other.receiver.incoming_size(message.meta)
             await other.receiver.receive_snapshot(message.meta, 0, content)
             await other.receiver.finish_snapshot(message)
         self.receiver.snapshot_sent(message.to, arrived=other is not None)

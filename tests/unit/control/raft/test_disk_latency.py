@@ -39,3 +39,11 @@ def test_a_late_tick_stretches_the_time_out_for_some_seconds_without_any_sync() 
     for _ in range(60):
         pace.ticked(0.0, 0.05)
     assert pace.election_ticks(10, 0.05) == 10
+
+
+def test_a_stall_that_has_ended_does_not_delay_later_failovers() -> None:
+    latency = DiskLatency()
+    latency.observe(30.0)
+    assert latency.election_ticks(10, 0.05) == 100
+    latency.observe(0.001)
+    assert latency.election_ticks(10, 0.05) == 10
