@@ -39,6 +39,7 @@ from steersman_common.cluster import relocation
 from steersman_common.network.ipfamilies import MODES
 from steersman_common.pods import failover
 from steersman_common.process import logs, memory
+from steersman_common.process.logqueue import logging_in_thread
 
 log = logging.getLogger("control.main")
 
@@ -526,11 +527,12 @@ async def _run(config: MemberConfig) -> int:
     moved = asyncio.create_task(location.wait_for_change(lambda: bool(member.leadership.leader)))
     moved.add_done_callback(lambda _: stop.set())
     watching = [asyncio.create_task(steady.watch()) for steady in (clock, credentials_clock)]
-    await stop.wait()
-    for task in (trimming, *watching):
-        task.cancel()
-    log.info("stopping")
-    await member.stop()
+    with logging_in_thread():
+        await stop.wait()
+        for task in (trimming, *watching):
+            task.cancel()
+        log.info("stopping")
+        await member.stop()
     return moved.result() if moved.done() else 0
 
 

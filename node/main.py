@@ -33,7 +33,6 @@ from node.flags import pulls as pull_flags
 from node.flags import registration as registration_flags
 from node.flags.listening import listener_options
 from node.host.isolation import keep_running
-from node.host.logqueue import logging_in_thread
 from node.kubeletapi.listeners import Listeners
 from node.network import hostipv6
 from node.pods import podlogs
@@ -51,6 +50,7 @@ from steersman_common.cluster.relocation import Location
 from steersman_common.network.ipfamilies import IPV4, IPV6, canonical, family_of
 from steersman_common.pods import sysctls
 from steersman_common.process import logs, memory
+from steersman_common.process.logqueue import logging_in_thread
 
 log = logging.getLogger("node")
 

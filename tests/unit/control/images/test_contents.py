@@ -1,6 +1,8 @@
 import hashlib
 import os
+import threading
 from contextlib import nullcontext
+from pathlib import Path
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -39,6 +41,23 @@ async def test_what_is_other_than_promised_leaves_nothing(tmp_path):
         await put(into, b"sent", digest_of(b"promised"))
     assert await into.used() == 0
     assert not [*(tmp_path / "arriving").iterdir()]
+
+
+async def test_an_upload_uses_the_disk_only_in_the_registrys_threads(tmp_path, monkeypatch):
+    threads = set()
+
+    def watched(function):
+        def call(*args, **kwargs):
+            threads.add(threading.current_thread().name.partition("_")[0])
+            return function(*args, **kwargs)
+
+        return call
+
+    for owner, name in ((Path, "open"), (Path, "unlink"), (module.shutil, "disk_usage")):
+        monkeypatch.setattr(owner, name, watched(getattr(owner, name)))
+    upload = await contents(tmp_path).start_upload()
+    await upload.abort()
+    assert threads == {"images"}
 
 
 async def test_a_full_registry_refuses_before_and_while_contents_come(tmp_path):

@@ -1,4 +1,4 @@
-"""Writes the agent's own log in a thread. Standard error is a file or journald's socket, and a stalled disk blocks both."""
+"""Writes a server's own log in a thread. Standard error is a file or journald's socket, and a stalled disk blocks both."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from typing import Final
 from steersman_common.process.logs import LineFormatter
 
 MAX_QUEUED: Final = 2_000  # records; further ones are dropped and counted
-CLOSE_S: Final = 2.0  # how long an exiting agent waits for its last records
+CLOSE_S: Final = 2.0  # how long an exiting server waits for its last records
 STDERR: Final = 2
 
 
