@@ -226,6 +226,8 @@ class Parts:
             events=self.events,
             metrics=self.metrics,
             clock=self.clock,
+            stalls=self.stalls,
+            wait_for_disk=self.disk_watch.wait_for_disk,
             report=self.reporter.changed,
             starts=Slots(facts.cpus + SPARE_STARTS),
             set_ups=Slots(facts.cpus + SPARE_STARTS),

@@ -47,6 +47,12 @@ class DiskWatch:
                 await self._sleep(PERIOD_S)
                 self._update_problem()
 
+    async def wait_for_disk(self) -> None:
+        """Probe now, with a write, and return when the disk has responded."""
+        self._written_at = -math.inf
+        with suppress(OSError):
+            await self._stalls.on_disk(self._probe)
+
     def _update_problem(self) -> None:
         problem = ""
         if self._stalls.disk_wait_s() >= STALLED_S:

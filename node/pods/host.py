@@ -13,6 +13,7 @@ from typing import Any, Protocol
 from net.dns.resolvconf import ResolvConf
 from node.devices.allocator import DeviceAllocator
 from node.host.isolation import InThread, in_thread
+from node.host.stalls import Stalls
 from node.metrics import NodeMetrics
 from node.pods.checkpoint import Checkpoint
 from node.pods.credentialproviders import CredentialProvider
@@ -109,6 +110,8 @@ class PodHost:
     events: EventRecorder
     metrics: NodeMetrics
     clock: Clock
+    stalls: Stalls
+    wait_for_disk: Callable[[], Awaitable[None]]
     report: Callable[[str, bool], None]
     starts: AbstractAsyncContextManager[Any]
     set_ups: AbstractAsyncContextManager[Any]

@@ -2,12 +2,16 @@
 
 The startup probe runs first. Liveness and readiness probes begin when it succeeds, or immediately if there is none.
 A container starts as live, and as not ready if it has a readiness probe. A restarted agent keeps the previous results.
+
+A probe that fails because of the node is repeated instead of counted: any probe while the agent was paused, and one that
+could not run or whose command hung while the disk was stalled.
 """
 
 from __future__ import annotations
 
 import asyncio
 import math
+import zlib
 from typing import Protocol
 
 from node.pods import probes
@@ -19,6 +23,7 @@ from steersman_common.pods.containeroptions import Healthcheck
 from steersman_common.process.cancellation import cancel_and_wait
 
 STARTUP, READINESS, LIVENESS = "Startup", "Readiness", "Liveness"
+MAX_REPEATS = 2  # then a failure counts, or a node that stalls all the time would never restart a container
 
 
 class Threshold:
@@ -73,6 +78,7 @@ class Prober:
         self._host = host
         self._listener = listener
         self._age = age
+        self._is_adopted = bool(local.started and local.ready)  # only a previous agent can have seen it ready
         self._tasks: list[tuple[str, asyncio.Task[None]]] = []
 
     def start(self, *, is_stopping: bool) -> None:
@@ -104,11 +110,10 @@ class Prober:
         threshold = Threshold(probe)
         if probe.initial_delay_seconds > self._age:
             await self._host.sleep(probe.initial_delay_seconds - self._age)
+        else:
+            await self._spread(kind, probe.period_seconds)
         while True:
-            began = self._host.clock.monotonic()
-            outcome = await probes.check(probe, self._target)
-            elapsed_s = self._host.clock.monotonic() - began
-            self._listener.probed(kind, outcome, elapsed_s)
+            outcome = await self._probe(kind, probe)
             if outcome.unknown:  # the probe could not run, so it does not count
                 await self._host.sleep(max(1, probe.period_seconds))
                 continue
@@ -117,15 +122,40 @@ class Prober:
                 return
             await self._host.sleep(max(1, probe.period_seconds))
 
+    async def _spread(self, kind: str, period_s: float) -> None:
+        """After the agent's restart, wait for a part of the period, so that the node's probes do not all run at once."""
+        if self._is_adopted:
+            share = zlib.crc32(f"{kind} {self._target.container_id}".encode()) / 2**32
+            await self._host.sleep(share * period_s)
+
+    async def _probe(self, kind: str, probe: Probe) -> probes.ProbeResult:
+        """Run a probe, and report its result to the listener."""
+        for _ in range(1 + MAX_REPEATS):
+            began = self._host.clock.monotonic()
+            outcome = await probes.check(probe, self._target)
+            elapsed_s = self._host.clock.monotonic() - began
+            if outcome.ok or not await self._has_node_stalled(outcome, began):
+                break
+        self._listener.probed(kind, outcome, elapsed_s)
+        return outcome
+
+    async def _has_node_stalled(self, outcome: probes.ProbeResult, since: float) -> bool:
+        """Return whether a stall of the node can explain a failure. Wait for the end of that stall."""
+        stalls = self._host.stalls
+        if outcome.hung or (outcome.unknown and stalls.longest_disk_wait_s(since)):
+            await self._host.wait_for_disk()
+            if stalls.longest_disk_wait_s(since):
+                return True
+        return stalls.longest_loop_stall_s(since) > 0
+
     async def _check_health(self, check: Healthcheck) -> None:
         """Run a Docker health check in place of the readiness probe."""
         clock, local = self._host.clock.monotonic, self._local
         probe = Probe(exec=ExecAction(check.command), timeout_seconds=max(1, math.ceil(check.timeout)))
         tracker, started_at = HealthTracker(check, local.health), clock() - self._age
+        await self._spread(READINESS, tracker.pause)
         while True:
-            began = clock()
-            outcome = await probes.check(probe, self._target)
-            self._listener.probed(READINESS, outcome, clock() - began)
+            outcome = await self._probe(READINESS, probe)
             tracker.count(ok=outcome.ok, age=clock() - started_at)
             if tracker.health != local.health:
                 local.health, local.ready = tracker.health, tracker.health == "Healthy"

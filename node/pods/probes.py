@@ -14,8 +14,11 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Protocol
 
+import grpc.aio
+from grpc_health.v1 import health_pb2, health_pb2_grpc
+
 from node.pods import httpclient, httprequest
-from node.runtime.interface import ExecProcess, Runtime, RuntimeFailure
+from node.runtime.interface import EXEC_START_S, ExecProcess, Runtime, RuntimeFailure
 from steersman.types.core import (
     Container,
     GRPCAction,
@@ -37,7 +40,7 @@ class ProbeResult:
     """The result of one probe. `message` explains a failure or a `warning`.
 
     `unknown` means that the probe could not run (a missing command, an unavailable runtime), which says nothing about
-    the container's health. `unreachable` means that the connection failed.
+    the container's health. `unreachable` means that the connection failed, and `hung` that a command timed out.
     """
 
     ok: bool
@@ -45,6 +48,7 @@ class ProbeResult:
     warning: bool = False
     unknown: bool = False
     unreachable: bool = False
+    hung: bool = False
 
     @property
     def name(self) -> str:
@@ -150,7 +154,12 @@ async def _result_of(attempt: Awaitable[ProbeResult]) -> ProbeResult:
 
 
 async def _exec(command: Sequence[str], target: Target, timeout_s: float | None) -> ProbeResult:
-    """Run a command. Its timeout ends with its exit, because its children may keep the output open for longer."""
+    """Run a command, and time it from its start to its exit. Its children may keep the output open for longer.
+
+    As in containerd's CRI, the time that the runtime takes to start the command does not count. A start that exceeds its
+    own limit is a failure, as under the kubelet: the container may be too short of memory to run anything.
+    """
+    problem = f"did not start within {EXEC_START_S:.0f}s"
     output = bytearray()
 
     async def collect(process: ExecProcess) -> None:
@@ -159,9 +168,12 @@ async def _exec(command: Sequence[str], target: Target, timeout_s: float | None)
 
     try:
         async with (
-            asyncio.timeout(timeout_s) as timeout,
+            asyncio.timeout(None if timeout_s is None else EXEC_START_S) as timeout,
             await target.runtime.exec(target.container_id, command) as process,
         ):
+            if timeout_s is not None:
+                problem = f"timed out after {timeout_s}s"
+                timeout.reschedule(asyncio.get_running_loop().time() + timeout_s)
             collecting = asyncio.ensure_future(collect(process))
             try:
                 code = await process.wait()
@@ -171,7 +183,7 @@ async def _exec(command: Sequence[str], target: Target, timeout_s: float | None)
             finally:
                 collecting.cancel()
     except TimeoutError:
-        return ProbeResult(False, f'command timed out: "{" ".join(command)}" timed out after {timeout_s}s')
+        return ProbeResult(False, f'command timed out: "{" ".join(command)}" {problem}', hung=True)
     except RuntimeFailure as error:
         return ProbeResult(False, error.message, unknown=True)
     return ProbeResult(code == 0, output.decode("utf-8", "replace"))
@@ -221,9 +233,6 @@ def _server(action: HTTPGetAction, target: Target) -> str:
 
 
 async def _grpc(action: GRPCAction, address: str) -> ProbeResult:
-    import grpc.aio  # noqa: PLC0415 - most pods have no such probe
-    from grpc_health.v1 import health_pb2, health_pb2_grpc  # noqa: PLC0415
-
     async with grpc.aio.insecure_channel(
         host_port(address, action.port), options=[("grpc.enable_http_proxy", 0)]
     ) as channel:

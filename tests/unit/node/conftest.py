@@ -14,6 +14,7 @@ import msgspec
 import pytest
 
 from node.host import mounts
+from node.host.stalls import Stalls
 from node.metrics import NodeMetrics
 from node.network.addresses import AddressBook
 from node.pods.checkpoint import Checkpoint
@@ -159,6 +160,8 @@ class Node:
             events=EventRecorder("node-1", clock, lambda document: self.events.append(msgspec.json.decode(document))),
             metrics=NodeMetrics(),
             clock=clock,
+            stalls=Stalls(clock, lambda _lag: None, self.time.sleep),
+            wait_for_disk=lambda: asyncio.sleep(0),
             report=lambda uid, urgent: self.reports.append((uid, urgent)),
             starts=asyncio.Semaphore(2),
             set_ups=asyncio.Semaphore(2),
