@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import importlib
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor
 from pathlib import Path
@@ -116,6 +117,8 @@ class InspectionServer:
         return Sockets(listening, dict(zip(ports, outcomes, strict=True)))
 
     async def _inspect_proxy(self, question: FindRoute | SendRequest) -> object:
+        for module in ("node.inspection.proxy", "node.inspection.requests"):  # reads many files the first time
+            await asyncio.to_thread(importlib.import_module, module)
         from node.inspection import proxy, requests  # noqa: PLC0415 - imports Envoy's messages
 
         if isinstance(question, FindRoute):

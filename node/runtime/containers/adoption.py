@@ -14,6 +14,7 @@ from pathlib import Path
 
 import grpc.aio
 
+from node.host.isolation import in_thread
 from node.runtime.client import CALL_S, Containerd
 from node.runtime.containerd import containers_pb2, task_pb2, tasks_pb2
 from node.runtime.containers import records, removal, signals
@@ -101,7 +102,7 @@ class Reconciler:
         self._containers.entries[record.id] = entry
         fifos: dict[Stream, Path] = {s: home / s for s in ("stdout", "stderr") if (home / s).is_fifo()}
         if task is not None and fifos:
-            self._logs.open(record.id, container.log_path, fifos)
+            await in_thread(self._logs.open, record.id, container.log_path, fifos)
         if exit_ is not None:
             if task is not None:
                 await removal.delete_task(self._client, record.id)

@@ -140,7 +140,7 @@ class ContainerCreator:
             if labels is not None:
                 layers = selinux.labelled_root(layers, labels.file)
             if spec.log_path:
-                self._logs.open(container_id, spec.log_path, fifos, keep_first=spec.stdin_once)
+                await in_thread(lambda: self._logs.open(container_id, spec.log_path, fifos, keep_first=spec.stdin_once))
             with explained(RUN_CONTAINER_ERROR, error_prefix):
                 return Process(await self._start_task(container_id, spec, layers, fifos), user)
         except OSError as error:
