@@ -215,8 +215,8 @@ class HollowNode:
     def status_ack(self, _ack: node_pb2.StatusAck) -> None:
         return
 
-    def open_stream(self, _command: node_pb2.OpenStream, _channel: grpc.aio.Channel) -> None:
-        return
+    def open_stream(self, _command: node_pb2.OpenStream, _channel: grpc.aio.Channel) -> asyncio.Task[None]:
+        return asyncio.create_task(asyncio.sleep(0))
 
     def close_stream(self, _stream_id: str) -> None:
         return

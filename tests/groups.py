@@ -41,6 +41,7 @@ SHORT = (
     "test_stalled_node_disk",
     "test_etcd_store",
     "test_lab_command",
+    "test_leader_change",
     "test_replacement",
     "test_scale",
 )

@@ -9,6 +9,7 @@ import grpc.aio
 from control.api.cluster.members import Members
 from control.api.grpc.forwarding import LeaderClient
 from control.api.leadership import Leadership
+from control.sessions import remotestreams
 
 
 class ClusterView:
@@ -36,4 +37,4 @@ class ClusterView:
         return self._members.grpc_address(name)
 
     def new_channel(self, address: str) -> grpc.aio.Channel:
-        return self._link.new_channel(address)
+        return self._link.new_channel(address, remotestreams.OPTIONS)

@@ -139,6 +139,7 @@ class Member:
             await self.servers.drain()  # before the watches end, or their clients would come back here
         await parts.link.writes.finish()
         await cancel_all(*self._tasks)
+        self.sessions.bridges.close_all()
         has_peers = len(self.members.announced) > 1
         await asyncio.gather(self.store.stop(), return_exceptions=True)
         if has_peers:

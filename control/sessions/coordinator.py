@@ -270,7 +270,8 @@ class Coordinator:
     def hand_over(self, streaming: Collection[str]) -> None:
         """Move a batch of the leader's own sessions to followers, where they survive a change of leader.
 
-        The nodes that are `streaming` logs, an exec or a connection stay, because moving would end those streams.
+        The nodes that are `streaming` logs, an exec or a connection stay, because agents up to 0.7 end their streams
+        with their session.
         """
         self._quiet_rounds = 0 if len(self._presences) > self._most_sessions else self._quiet_rounds + 1
         self._most_sessions = max(self._most_sessions, len(self._presences))

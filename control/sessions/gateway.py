@@ -8,20 +8,17 @@ from contextlib import asynccontextmanager
 
 from control.sessions.feed import Feeds
 from control.sessions.sessions import NOT_LEADING, Sessions
-from control.sessions.streams import Bridges
 from control.store.interface import Store
 from steersman.client import AsyncClient
-from steersman.clock import Entropy
 from steersman.errors import unavailable
 
 
 class Gateway:
-    """The caches, and the sessions and streams that they feed."""
+    """The caches, and the sessions that they feed."""
 
-    def __init__(self, client: AsyncClient, store: Store, entropy: Entropy) -> None:
+    def __init__(self, client: AsyncClient, store: Store) -> None:
         self.feeds = Feeds(client, store)
         self.sessions = Sessions(self.feeds)
-        self.bridges = Bridges(self.sessions, entropy)
         self.users = 0
         self.running = asyncio.create_task(self.feeds.run())
 
@@ -31,7 +28,6 @@ class Gateway:
 
     async def close(self) -> None:
         self.sessions.end_all(unavailable(NOT_LEADING))
-        self.bridges.close_all()
         self.running.cancel()
         await asyncio.gather(self.running, return_exceptions=True)
 
@@ -39,17 +35,16 @@ class Gateway:
 class SharedGateway:
     """Keeps one gateway for as long as this member needs it in either role, so that sessions outlive a change of role."""
 
-    def __init__(self, client: AsyncClient, store: Store, entropy: Entropy) -> None:
+    def __init__(self, client: AsyncClient, store: Store) -> None:
         self.current: Gateway | None = None
         self._client = client
         self._store = store
-        self._entropy = entropy
 
     @asynccontextmanager
     async def use(self) -> AsyncIterator[Gateway]:
         """Yield the shared gateway, and create it if necessary. The caller must run `Gateway.watch`."""
         if self.current is None or self.current.running.done():
-            self.current = Gateway(self._client, self._store, self._entropy)
+            self.current = Gateway(self._client, self._store)
         gateway = self.current
         gateway.users += 1
         try:

@@ -1,4 +1,7 @@
-"""Forwards a client's stream to the member that has the node's session."""
+"""Forwards a client's stream to the member that has the node's session.
+
+Each stream has a connection of its own, so it does not depend on which member leads.
+"""
 
 from __future__ import annotations
 
@@ -8,12 +11,20 @@ from typing import Any, Final
 
 import grpc.aio
 
-from control.sessions.streams import METHODS, OPEN_TIMEOUT_S, SESSION_WAIT_S, Frame
+from control.sessions.streams import METHODS, OPEN_TIMEOUT_S, SESSION_WAIT_S, Frame, not_started
 from steersman._streamframes import FrameQueue
 from steersman.errors import ApiError, unavailable
+from steersman.transport import CHANNEL_OPTIONS
 from steersman.v1 import streams_pb2, streams_pb2_grpc
 
 CONNECT_S: Final = 5.0
+# A stream cannot be repeated like a request, so it outwaits a stall that costs the other member its leadership.
+SILENCE_MS: Final = 15_000
+OPTIONS: Final = tuple(
+    (
+        dict(CHANNEL_OPTIONS) | {"grpc.keepalive_timeout_ms": SILENCE_MS, "grpc.http2.ping_timeout_ms": SILENCE_MS}
+    ).items()
+)
 SILENT_MEMBER: Final = (
     "the control plane member that the node is connected to does not respond: "
     "try again in a few seconds, when the node has moved to another member"
@@ -21,18 +32,12 @@ SILENT_MEMBER: Final = (
 
 
 async def open_over(channel: grpc.aio.Channel, start: Frame) -> RemoteDuplex:
-    """Open a stream at another member. Raises ApiError."""
+    """Open a stream at another member, over a new channel that is closed with the stream. Raises ApiError."""
     kind = RemoteLogs if start.WhichOneof("frame") == "logs" else RemoteDuplex
-    return await kind.open(streams_pb2_grpc.StreamsStub(channel), start)
-
-
-async def open_over_own(channel: grpc.aio.Channel, start: Frame) -> RemoteDuplex:
-    """Open a stream at a follower, over a new channel that is closed with the stream. Raises ApiError."""
     try:
-        async with asyncio.timeout(CONNECT_S):
-            await channel.channel_ready()
+        await _connect(channel)
         async with asyncio.timeout(OPEN_TIMEOUT_S + SESSION_WAIT_S):
-            duplex = await open_over(channel, start)
+            duplex = await kind.open(streams_pb2_grpc.StreamsStub(channel), start)
     except BaseException as error:
         await channel.close()
         if isinstance(error, TimeoutError):
@@ -40,6 +45,14 @@ async def open_over_own(channel: grpc.aio.Channel, start: Frame) -> RemoteDuplex
         raise
     duplex.own_channel = channel
     return duplex
+
+
+async def _connect(channel: grpc.aio.Channel) -> None:
+    try:
+        async with asyncio.timeout(CONNECT_S):
+            await channel.channel_ready()
+    except TimeoutError:
+        raise not_started(SILENT_MEMBER) from None
 
 
 class RemoteDuplex:

@@ -33,14 +33,23 @@ from control.sessions.gateway import Gateway, SharedGateway
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.identity import ClusterIdentity
 from control.sessions.lease import ADAPT_PERIOD_S, NodeLease
-from control.sessions.relay.client import RelayClient, ask
+from control.sessions.relay.client import RelayClient, ask, locate
 from control.sessions.relay.server import Relays
-from control.sessions.remotestreams import open_over, open_over_own
+from control.sessions.remotestreams import open_over
 from control.sessions.reports import StatusWriter
 from control.sessions.returns import Returns
-from control.sessions.sessions import NOT_LEADING
+from control.sessions.sessions import NOT_LEADING, Session
 from control.sessions.settings import SessionSettings
-from control.sessions.streams import POLL_INTERVAL_S, Frame, Target, follower_of, target_of
+from control.sessions.streams import (
+    NOT_STARTED,
+    POLL_INTERVAL_S,
+    Bridges,
+    Frame,
+    Target,
+    follower_of,
+    not_started,
+    target_of,
+)
 from control.store.interface import Store, StoreError
 from control.transport.duplex import Duplex
 from control.transport.pacing import PacedDuplex
@@ -54,6 +63,7 @@ from steersman_common.network import mesh
 log = logging.getLogger(__name__)
 
 ELECTION_S: Final = 5.0  # how long a client's stream waits for a leader: an election takes about a second
+REROUTE_S: Final = 10.0  # how long a new stream is retried while the leader or the node's member changes
 SIZE_PERIOD_S: Final = 1.0  # how often the nodes of a small cluster are counted
 RELAY_RETRY_S: Final = 0.1
 CATCH_UP_S: Final = 5.0  # how long a new session waits for this member's caches
@@ -86,7 +96,7 @@ class Cluster(Protocol):
         ...
 
     def new_channel(self, address: str) -> grpc.aio.Channel:
-        """Open a channel to any member, using this member's certificate. The caller must close the channel."""
+        """Open a stream's channel to a member, with this member's certificate. The caller must close the channel."""
         ...
 
 
@@ -153,7 +163,8 @@ class SessionService:
         self._count_requests = count_requests
         self.simulate_stream = simulate_stream
         self._term: _Term | None = None
-        self._gateway = SharedGateway(client, store, entropy)
+        self._gateway = SharedGateway(client, store)
+        self.bridges = Bridges(self._session_of, entropy)
         self._serves_as_follower = False
         self._events = EventRecorder(client, "node-sessions", clock)
         self.identity = ClusterIdentity(store, self._events)
@@ -176,6 +187,9 @@ class SessionService:
     def nodes(self) -> list[str]:
         """The nodes that have a session with this member."""
         return self._gateway.current.sessions.nodes if self._gateway.current is not None else []
+
+    def _session_of(self, node: str) -> Session | None:
+        return self._gateway.current.sessions.get(node) if self._gateway.current is not None else None
 
     def ipv6_obstacles(self) -> dict[str, str]:
         """Return why each connected node cannot use IPv6, or "" if it can. Raises ApiError unless this member leads."""
@@ -221,7 +235,7 @@ class SessionService:
                     while True:
                         await asyncio.sleep(ADAPT_PERIOD_S)
                         await self._update_settings(coordinator)
-                        coordinator.hand_over(gateway.bridges.nodes)
+                        coordinator.hand_over(self.bridges.nodes)
                         self.heartbeats.forget_deleted(lambda node: feeds.nodes.get("", node) is not None)
             finally:
                 self._term = None
@@ -349,9 +363,11 @@ class SessionService:
         The address is "" if this member, the leader, has the session. Raises ApiError.
         """
         await self.led()
-        term = self.term()
+        term = self._term
+        if term is None:
+            raise not_started(NOT_LEADING)
         target = target_of(term.gateway.feeds, start)
-        follower = await follower_of(target, term.gateway.feeds, term.coordinator)
+        follower = await follower_of(target, term.gateway.feeds, term.coordinator, lambda: self._term is term)
         return target, follower and self._cluster.member_address(follower)
 
     async def connect(self, start: Frame, *, forwarded: bool = False) -> Duplex:
@@ -365,7 +381,18 @@ class SessionService:
             ApiError: the pod or container does not exist, the pod is not scheduled, or its node or the leader does not
                 respond.
         """
-        return PacedDuplex(await self._open_stream(start, forwarded=forwarded), self._count_requests, self.clock)
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + REROUTE_S
+        while True:
+            try:
+                duplex = await self._open_stream(start, forwarded=forwarded)
+            except ApiError as error:
+                may_retry = any(cause.reason == NOT_STARTED for cause in error.causes)
+                if forwarded or not may_retry or loop.time() >= deadline:
+                    raise
+                await asyncio.sleep(POLL_INTERVAL_S)
+            else:
+                return PacedDuplex(duplex, self._count_requests, self.clock)
 
     async def _open_stream(self, start: Frame, *, forwarded: bool) -> Duplex:
         if self.simulate_stream is not None:
@@ -374,21 +401,20 @@ class SessionService:
             await feeds.caught_up()  # the caller may just have seen the pod
             return self.simulate_stream(target_of(feeds, start))
         if not self.leading and (target := self._local_target(start)) is not None:
-            return await self.gateway().bridges.connect(target)
+            return await self.bridges.connect(target)
         await self.led()
         if self.leading:
             target, address = await self.locate(start)
             if not address:
-                return await self.gateway().bridges.connect(target)
-            return await open_over_own(self._cluster.new_channel(address), start)
+                return await self.bridges.connect(target)
+            return await open_over(self._cluster.new_channel(address), start)
         if forwarded:
-            raise unavailable("the node is no longer connected to the member that was asked: try again")
+            raise not_started("the node is no longer connected to the member that was asked: try again")
         channel = self._cluster.leader_channel()
         if channel is None:
             raise unavailable("the control plane has no leader at the moment: try again")
-        if self._serves_sessions and (address := (await ask(channel, "Locate", start)).address):
-            return await open_over_own(self._cluster.new_channel(address), start)
-        return await open_over(channel, start)
+        leader = self._cluster.leader_address()
+        return await open_over(self._cluster.new_channel(await locate(channel, start) or leader), start)
 
     def _local_target(self, start: Frame) -> Target | None:
         """The stream's target, if its node has a session with this member."""

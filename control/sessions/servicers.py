@@ -50,7 +50,7 @@ class NodeGateway:
 
     async def Stream(self, _requests: Any, context: Any, caller: Caller) -> None:  # noqa: N802
         node = _node_of(caller)
-        await self._sessions.gateway().bridges.serve_agent(node, context)
+        await self._sessions.bridges.serve_agent(node, context)
 
     async def Renew(self, request: node_pb2.RenewRequest, context: Any, caller: Caller) -> node_pb2.JoinResponse:  # noqa: N802
         renewal = relay_pb2.Renewal(node=_node_of(caller), certificate_pem=peer_certificate(context), request=request)

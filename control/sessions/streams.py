@@ -7,6 +7,9 @@ The code that serves a client holds a `Duplex`. In the member that has the node'
 (`Bridges.connect`), and elsewhere a call to that member (`remotestreams`). Both behave alike, so gRPC and REST serve
 clients on any member.
 
+The session only carries the request. An open bridge depends on its two calls alone, and outlives the session and the
+leader's term. gRPC's keepalive ends the call of a dead node, and the chain of guards ends that of a revoked node.
+
 Each direction of a bridge is a short queue: a slow side makes the other wait, and nothing is buffered without limit.
 When one side goes away, the other is notified: the agent's stream ends (see `node.agent.relay`), and a client whose node
 is gone gets Unavailable. Input that is still queued is lost, so a client that closes sends `CLIENT_GONE` and waits.
@@ -15,6 +18,7 @@ is gone gets Unavailable. Input that is still queued is lost, so a client that c
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
 import grpc.aio
@@ -24,7 +28,7 @@ from control.sessions.coordinator import Coordinator
 from control.sessions.documents import PodDocument
 from control.sessions.feed import Feeds
 from control.sessions.follower import Sleep
-from control.sessions.sessions import Sessions
+from control.sessions.sessions import NOT_LEADING, Session
 from control.transport.duplex import BROKEN, Duplex, refusal
 from control.transport.rpc import StreamWriter
 from steersman._streamframes import POD_STARTING, FrameQueue
@@ -42,6 +46,8 @@ SESSION_WAIT_S = 5.0  # a node reconnects quickly after an election or an agent 
 POLL_INTERVAL_S = 0.05  # while waiting for a session or a leader
 # How long an agent may take to open its stream. This allows for a busy node; a dead node's session ends sooner.
 OPEN_TIMEOUT_S = 10.0
+LATE_OPEN_S = 3.0  # an agent that got the request just before its session ended still opens the stream
+NOT_STARTED = "StreamNotStarted"  # the cause of a failure on the way to the node's session
 # gRPC reports a cancelled call like a half-close, and cancels its handler a moment later. The end of the input waits
 # for this long, so that a command never takes a cut input for a complete one.
 HALF_CLOSE_DELAY_S = 0.25
@@ -56,6 +62,11 @@ METHODS = {
     "volumes": "Volumes",
     "inspect": "Inspect",
 }
+
+
+def not_started(message: str) -> ApiError:
+    """The error for a request that no agent has seen. Another attempt cannot run a command twice."""
+    return ApiError("ServiceUnavailable", message, causes=[Cause(NOT_STARTED, message)], retry_after=1)
 
 
 class Bridge:
@@ -163,7 +174,9 @@ def _resolve_pod(feeds: Feeds, start: Frame) -> tuple[Frame, PodDocument]:
     return resolved, pod
 
 
-async def follower_of(target: Target, feeds: Feeds, coordinator: Coordinator, sleep: Sleep = asyncio.sleep) -> str:
+async def follower_of(
+    target: Target, feeds: Feeds, coordinator: Coordinator, is_leading: Callable[[], bool], sleep: Sleep = asyncio.sleep
+) -> str:
     """The name of the follower that has the node's session, or "" for the leader. Raises ApiError.
 
     Waits for a session unless the node is gone or counts as lost.
@@ -173,6 +186,8 @@ async def follower_of(target: Target, feeds: Feeds, coordinator: Coordinator, sl
         if coordinator.endpoint(target.node) is not None or node is None or node.lost:
             break
         await sleep(POLL_INTERVAL_S)
+        if not is_leading():
+            raise not_started(NOT_LEADING)
     endpoint = coordinator.endpoint(target.node)
     if endpoint is None:
         raise target.not_connected
@@ -180,10 +195,10 @@ async def follower_of(target: Target, feeds: Feeds, coordinator: Coordinator, sl
 
 
 class Bridges:
-    """The streams of the nodes that have their sessions with this member."""
+    """The streams between this member and agents. `session_of` returns a node's session with this member."""
 
-    def __init__(self, sessions: Sessions, entropy: Entropy) -> None:
-        self._sessions = sessions
+    def __init__(self, session_of: Callable[[str], Session | None], entropy: Entropy) -> None:
+        self._session_of = session_of
         self._entropy = entropy
         self._bridges: dict[str, Bridge] = {}
 
@@ -197,15 +212,17 @@ class Bridges:
     async def connect(self, target: Target) -> Duplex:
         """Ask the node to serve a stream, and wait until its agent connects. Raises ApiError if the agent does not."""
         node, start = target.node, target.start
-        session = self._sessions.get(node)
-        if session is None:
-            raise target.not_connected
+        session = self._session_of(node)
+        if session is None or session.problem is not None:
+            raise not_started(target.not_connected.message)
         stream_id = self._entropy.token(24)
         bridge = self._bridges[stream_id] = Bridge(node)
         session.send(node_pb2.GatewayMessage(open_stream=node_pb2.OpenStream(stream_id=stream_id, start=start)))
         opened, ended = asyncio.create_task(bridge.opened.wait()), asyncio.create_task(session.ended())
         try:
             await asyncio.wait((opened, ended), timeout=OPEN_TIMEOUT_S, return_when=asyncio.FIRST_COMPLETED)
+            if ended.done():
+                await asyncio.wait((opened,), timeout=LATE_OPEN_S)
             if bridge.opened.is_set():
                 return BridgeDuplex(self, stream_id, bridge)
             if ended.done():
@@ -224,7 +241,7 @@ class Bridges:
         if bridge is None:
             return
         bridge.close()
-        session = self._sessions.get(bridge.node)
+        session = self._session_of(bridge.node)  # without a session here, the agent asks about its streams
         if session is not None and bridge.opened.is_set() and not bridge.ended:
             session.send(node_pb2.GatewayMessage(close_stream=node_pb2.CloseStream(stream_id=stream_id)))
 
@@ -239,7 +256,12 @@ class Bridges:
         first = await context.read()
         if first is grpc.aio.EOF or first.WhichOneof("frame") != "opened":
             raise bad_request("the first frame of Stream must contain `opened`")
-        if not first.opened.stream_id and self._sessions.get(node) is not None:
+        if first.opened.asks_about:
+            bridge = self._bridges.get(first.opened.asks_about)
+            if bridge is None or bridge.node != node:
+                raise ApiError("NotFound", "the stream's client is gone")
+            return
+        if not first.opened.stream_id and self._session_of(node) is not None:
             return  # behind a load balancer, the agent asks whether this connection has reached its session's member
         bridge = self._bridges.get(first.opened.stream_id)
         if bridge is None or bridge.node != node or bridge.opened.is_set():

@@ -302,9 +302,9 @@ class Agent:
         self.parts.image_tracker.heartbeat_acked()
         self._absence.heard(self.parts.control.lease.acknowledged)
 
-    def open_stream(self, command: node_pb2.OpenStream, channel: grpc.aio.Channel) -> None:
+    def open_stream(self, command: node_pb2.OpenStream, channel: grpc.aio.Channel) -> asyncio.Task[None]:
         """Open a stream for a client that wants logs, exec, attach, port-forward or a kubelet endpoint."""
-        self.parts.streams.open(command, channel)
+        return self.parts.streams.open(command, channel)
 
     def close_stream(self, stream_id: str) -> None:
         self.parts.streams.end(stream_id)

@@ -100,13 +100,14 @@ class StreamServer:
         self._tasks: dict[str, asyncio.Task[None]] = {}  # by stream id
         self._outliving: set[str] = set()  # the streams whose commands outlive their clients
 
-    def open(self, command: node_pb2.OpenStream, channel: grpc.aio.Channel) -> None:
+    def open(self, command: node_pb2.OpenStream, channel: grpc.aio.Channel) -> asyncio.Task[None]:
         """Serve a stream in a task of its own."""
         task = asyncio.create_task(self._serve(command, channel), name=f"stream {command.stream_id}")
         self._tasks[command.stream_id] = task
         if command.start.exec.outlives_client:
             self._outliving.add(command.stream_id)
         task.add_done_callback(lambda _: self._forget(command.stream_id))
+        return task
 
     def _forget(self, stream_id: str) -> None:
         self._tasks.pop(stream_id, None)

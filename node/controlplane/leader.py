@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -48,16 +47,19 @@ class Search:
 
     Args:
         connect: makes a channel to an address, which need not connect at once.
+        release: closes a channel, once no stream uses it.
     """
 
     def __init__(
         self,
         connect: Connect,
+        release: Callable[[grpc.aio.Channel], Awaitable[None]],
         clock: Clock,
         entropy: Entropy,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
         self._connect = connect
+        self._release = release
         self._clock = clock
         self._entropy = entropy
         self._sleep = sleep
@@ -105,15 +107,13 @@ class Search:
         """Close all connections except the one that has a session."""
         others = [self._dialled.pop(other) for other in list(self._dialled) if other != address]
         for member in others:
-            await _close(member)
+            await self._close(member)
 
     async def end(self, leader: str = "") -> None:
         """Close all connections. `leader` is the member to dial first in the next search."""
         self._leader, self._next_dial = leader, 0.0
         while self._dialled:
-            await _close(self._dialled.popitem()[1])
+            await self._close(self._dialled.popitem()[1])
 
-
-async def _close(member: _DialledMember) -> None:
-    with suppress(Exception):
-        await member.channel.close()
+    async def _close(self, member: _DialledMember) -> None:
+        await self._release(member.channel)

@@ -7,6 +7,7 @@ While there is no leader, the agent tries the members in turn (see `leader`).
 Within a session, one task writes and one reads. A heartbeat is sent every `heartbeat_seconds`, ahead of all queued
 messages. The agent abandons a leader that is silent for several heartbeats, because a dead connection can look alive
 for a long time. Streams use a second connection, because on a slow link heartbeats would wait behind their data.
+They outlive the session (see `openstreams`).
 
 The leader sends the list of members at the start of a session and whenever it changes. The addresses that the agent was
 started with remain as a last resort. So an agent stays connected even if all members are replaced one by one.
@@ -34,6 +35,7 @@ import grpc.aio
 from node.controlplane.clusterclock import ClusterClock
 from node.controlplane.fencing import Terms
 from node.controlplane.leader import Connect, Search
+from node.controlplane.openstreams import OpenStreams, Stream
 from node.controlplane.streamchannel import StreamChannel
 from node.metrics import NodeMetrics
 from steersman.clock import Clock, Entropy
@@ -91,7 +93,7 @@ class Handler(Protocol):
     async def welcomed(self, welcome: node_pb2.Welcome) -> None: ...
     def changes(self, changes: node_pb2.Changes) -> None: ...
     def status_ack(self, ack: node_pb2.StatusAck) -> None: ...
-    def open_stream(self, command: node_pb2.OpenStream, channel: grpc.aio.Channel) -> None: ...
+    def open_stream(self, command: node_pb2.OpenStream, channel: grpc.aio.Channel) -> asyncio.Task[None]: ...
     def close_stream(self, stream_id: str) -> None: ...
     def heartbeat_acked(self) -> None: ...
     def image_source(self, source: node_pb2.ImageSource) -> None: ...
@@ -157,7 +159,8 @@ class ControlPlane:
         self.connected = False
         self.channel: grpc.aio.Channel | None = None
         self._connect = connect
-        self._search = Search(connect, clock, entropy, sleep)
+        self._streams = OpenStreams()
+        self._search = Search(connect, self._streams.release, clock, entropy, sleep)
         self._stream_channel: grpc.aio.Channel | None = None  # made for a session's first stream
         self._stream_channels: list[grpc.aio.Channel] = []  # including those with an outdated certificate
         self._entropy = entropy
@@ -221,6 +224,7 @@ class ControlPlane:
                     self._search.refused(target, leader, max(retry_after, self._spread_s / 2))
         finally:
             await self._search.end()
+            await self._streams.close()
 
     async def dial(self) -> tuple[str, grpc.aio.Channel]:
         """Return the member to ask next, and its channel."""
@@ -267,7 +271,7 @@ class ControlPlane:
             if target in welcome.members:
                 streams = partial(self._channel_for_streams, target)
             else:
-                second = StreamChannel(channel, partial(self._connect, target), self._sleep)
+                second = StreamChannel(channel, partial(self._connect, target), self._streams.release, self._sleep)
                 tasks.append(asyncio.create_task(second.run()))
                 streams = second.current
             tasks.append(asyncio.create_task(self._read(call, handler, streams)))
@@ -302,7 +306,7 @@ class ControlPlane:
                 handler.disconnected()
             self._stream_channel = None
             while self._stream_channels:
-                await self._stream_channels.pop().close()
+                await self._streams.release(self._stream_channels.pop())
 
     def _on_refusal(self, target: str, error: ApiError, handler: Handler) -> None:
         now = self._clock.monotonic()
@@ -363,7 +367,9 @@ class ControlPlane:
                 case "close_stream":
                     handler.close_stream(message.close_stream.stream_id)
                 case "open_stream":
-                    handler.open_stream(message.open_stream, streams())
+                    channel = streams()
+                    task = handler.open_stream(message.open_stream, channel)
+                    self._streams.add(Stream(message.open_stream.stream_id, channel, task, handler.close_stream))
 
 
 async def _write(call: Any, outbox: Outbox) -> None:

@@ -31,11 +31,13 @@ class StreamChannel:
         self,
         session: grpc.aio.Channel,
         connect: Callable[[], grpc.aio.Channel],
+        release: Callable[[grpc.aio.Channel], Awaitable[None]],
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
         self._current = session
         self._session = session
         self._connect = connect
+        self._release = release
         self._sleep = sleep
 
     def current(self) -> grpc.aio.Channel:
@@ -43,7 +45,7 @@ class StreamChannel:
         return self._current
 
     async def run(self) -> NoReturn:
-        """Keep a confirmed connection until cancelled, and then close it."""
+        """Keep a confirmed connection until cancelled, and then release it."""
         channels = []  # streams may still use one that was confirmed earlier
         pause_s = FIRST_PAUSE_S
         try:
@@ -61,7 +63,7 @@ class StreamChannel:
                 pause_s = min(2 * pause_s, MAX_PAUSE_S)
         finally:
             for channel in channels:
-                await channel.close()
+                await self._release(channel)
 
     async def _watch(self, channel: grpc.aio.Channel) -> None:
         """Return when the connection has broken, or its member no longer confirms."""
@@ -76,11 +78,14 @@ class StreamChannel:
 
 
 async def _has_session(channel: grpc.aio.Channel, timeout_s: float | None) -> bool:
-    """Ask the member at the other end whether it has this node's session, with a stream that has no ID."""
-    question = streams_pb2.StreamFrame()
-    question.opened.SetInParent()
+    return await ask_member(channel, timeout_s) is grpc.StatusCode.OK
+
+
+async def ask_member(channel: grpc.aio.Channel, timeout_s: float | None, stream_id: str = "") -> grpc.StatusCode:
+    """Ask the member at the other end whether it has a stream, or by default this node's session. OK means yes."""
+    question = streams_pb2.StreamFrame(opened=streams_pb2.StreamFrame.StreamOpened(asks_about=stream_id))
     call = node_pb2_grpc.NodeGatewayStub(channel).Stream(iter([question]), timeout=timeout_s)
     try:
-        return await call.code() is grpc.StatusCode.OK
+        return await call.code()
     finally:
         call.cancel()

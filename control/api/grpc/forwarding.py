@@ -14,7 +14,7 @@ client has to check the outcome.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
@@ -225,7 +225,7 @@ class LeaderClient:
             raise BrokenError(f"the leader could not be reached: {error.details()}", never_sent=never_sent) from None
 
     def channel(self) -> grpc.aio.Channel | None:
-        """Return the channel to the leader, for streams; None when this member leads, or none is known."""
+        """Return the channel to the leader; None when this member leads, or none is known."""
         if self._leadership.is_self:
             return None
         try:
@@ -233,9 +233,9 @@ class LeaderClient:
         except ApiError:
             return None
 
-    def new_channel(self, address: str) -> grpc.aio.Channel:
+    def new_channel(self, address: str, options: Sequence[tuple[str, int]] = CHANNEL_OPTIONS) -> grpc.aio.Channel:
         """Open a channel to any member, with this member's current certificate."""
-        return grpc.aio.secure_channel(address, self._credentials(), options=CHANNEL_OPTIONS)
+        return grpc.aio.secure_channel(address, self._credentials(), options=options)
 
     def credentials_changed(self) -> None:
         """Replace the channel once its connection breaks. It would reconnect with the certificate that it was made with."""

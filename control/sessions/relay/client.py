@@ -16,9 +16,9 @@ from control.sessions.feed import Feeds
 from control.sessions.relay import proxies
 from control.sessions.relay.batches import Batches
 from control.sessions.sessions import Sessions
-from control.sessions.streams import POLL_INTERVAL_S
+from control.sessions.streams import POLL_INTERVAL_S, Frame, not_started
 from control.transport.rpc import ReferralError
-from steersman.errors import ApiError, bad_request, unavailable
+from steersman.errors import DETAILS_KEY, ApiError, bad_request, unavailable
 from steersman.v1 import node_pb2
 from steersman_common.process.cancellation import cancel_all, is_cancelled
 
@@ -29,16 +29,26 @@ TOO_LARGE: Final = f"the agent sent a message of more than {MAX_MESSAGE_BYTES >>
 CALL_TIMEOUT_S: Final = 10.0
 
 
-async def ask(channel: grpc.aio.Channel, method: str, request: Any) -> Any:
-    """Make one of the relay's unary calls. Raises ApiError."""
+async def locate(channel: grpc.aio.Channel, start: Frame) -> str:
+    """Ask the leader for the address of the follower that serves a stream, or "" for itself. Raises ApiError."""
+    location: relay_pb2.Location = await ask(channel, "Locate", start, unanswered=not_started)
+    return location.address
+
+
+async def ask(
+    channel: grpc.aio.Channel, method: str, request: Any, unanswered: Callable[[str], ApiError] = unavailable
+) -> Any:
+    """Make one of the relay's unary calls. Raises the leader's ApiError, or the one that `unanswered` builds."""
     try:
         return await getattr(relay_pb2_grpc.SessionRelayStub(channel), method)(request, timeout=CALL_TIMEOUT_S)
     except grpc.aio.AioRpcError as error:
-        raise ApiError.from_rpc(error) from None
+        if any(key == DETAILS_KEY for key, _ in error.trailing_metadata() or ()):
+            raise ApiError.from_rpc(error) from None
+        raise unanswered(f"the leader could not be reached: {error.details()}") from None
     except asyncio.CancelledError:
         if is_cancelled():
             raise
-        raise unavailable("the leader has changed: try again") from None  # gRPC cancels the calls of a closed channel
+        raise unanswered("the leader has changed: try again") from None  # gRPC cancels the calls of a closed channel
 
 
 class RelayClient:

@@ -54,4 +54,4 @@ async def test_a_follower_that_is_down_is_named_as_the_cause(tmp_path, monkeypat
     channel = grpc.aio.insecure_channel(f"unix://{tmp_path}/absent")
 
     with pytest.raises(ApiError, match="member that the node is connected to does not respond: try again"):
-        await remotestreams.open_over_own(channel, Frame(exec={"pod": "web"}))
+        await remotestreams.open_over(channel, Frame(exec={"pod": "web"}))

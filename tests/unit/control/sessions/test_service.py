@@ -85,20 +85,21 @@ async def test_a_stream_waits_for_the_session_of_a_node_unless_that_is_lost(plan
     async def comes_back(_seconds: float) -> None:
         await leader.open(session)
 
-    assert await follower_of(target, plane.feeds, leader, comes_back) == "control-2"
+    assert await follower_of(target, plane.feeds, leader, lambda: True, comes_back) == "control-2"
 
     leader.close(session)
     unknown = {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
     await plane.client.patch(Node, "node-1", unknown, subresource="status", format="strategic")
     await plane.caught_up()
     with pytest.raises(ApiError, match='node "node-1" of pod "web" is not connected'):
-        await follower_of(target, plane.feeds, leader, comes_back)
+        await follower_of(target, plane.feeds, leader, lambda: True, comes_back)
     assert leader.endpoint("node-1") is None, "nobody waited"
 
 
-async def test_a_stream_fails_as_soon_as_the_session_of_its_node_ends() -> None:
+async def test_a_stream_that_is_not_open_yet_fails_when_the_session_of_its_node_ends(monkeypatch) -> None:
+    monkeypatch.setattr("control.sessions.streams.LATE_OPEN_S", 0)
     session = Session(Hello(node_name="node-1"))
-    bridges = Bridges(Mock(get=lambda _: session), SeededEntropy(1))
+    bridges = Bridges(lambda _: session, SeededEntropy(1))
     asyncio.get_running_loop().call_soon(session.close)
     with pytest.raises(ApiError, match='node "node-1" is not connected'):
         await bridges.connect(Target("node-1", Frame()))

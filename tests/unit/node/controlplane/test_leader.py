@@ -37,7 +37,7 @@ class Network:
         self.clock = ManualClock()
         self.hosts = hosts
         self.dialled: list[tuple[str, Channel]] = []
-        self.search = Search(self._connect, self.clock, SeededEntropy(1), self._sleep)  # type: ignore[arg-type]
+        self.search = Search(self._connect, Channel.close, self.clock, SeededEntropy(1), self._sleep)  # type: ignore[arg-type]
 
     def _connect(self, address: str) -> Channel:
         channel = Channel(self.clock, *self.hosts[address])

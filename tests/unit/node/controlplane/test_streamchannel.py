@@ -34,7 +34,7 @@ class Channel:
 
 
 def stream_channel(session, *dialled):
-    return StreamChannel(session, iter(dialled).__next__, lambda _: asyncio.sleep(0.001))
+    return StreamChannel(session, iter(dialled).__next__, Channel.close, lambda _: asyncio.sleep(0.001))
 
 
 async def test_the_agent_dials_until_it_reaches_the_member_of_its_session():
