@@ -34,9 +34,11 @@ from net.plan import Underlay, pod_link
 from net.rulekeeper import RuleKeeper
 from net.running import NetworkResources
 from net.selftest import peers_to_test
+from net.services import apiconnections
 from net.view import DualStack, HostNetwork, NetworkView, OpenPort, PolicyView, Protection
 from steersman.clock import Clock
 from steersman.types.core import ContainerPort
+from steersman_common.network.mesh import API
 from steersman_common.process.logs import fields
 
 log = logging.getLogger(__name__)
@@ -55,6 +57,7 @@ class PodNetwork:
         self._cluster = ClusterState(host.node_name)
         self._links = LinkKeeper(host, self._cluster, self._encryption, self._require_resources)
         self._rules = RuleKeeper(host, self._cluster, self._require_resources, clock)
+        self._api_connections = apiconnections.ApiConnections(self._cluster, self._links.attachments)
         self._lifecycle = asyncio.Lock()  # for starting, stopping and reconfiguring; taken before `_syncing`
         self._syncing = asyncio.Lock()  # for changing rules and routes
         self._running: NetworkResources | None = None
@@ -100,6 +103,9 @@ class PodNetwork:
                     self._update_internal_clients()
                 self._update_firewall()
                 await running.watch(self.repair)
+                if self.host.proxy_mode in apiconnections.PROXY_MODES:
+                    checks = self._api_connections.run(running.rules_thread)
+                    running.api_checks = asyncio.create_task(checks, name="net-api-connections")
                 if self.host.dns_ip:
                     running.dns = Nameserver(self.host, self._cluster.all_dns_names)
                     await running.dns.start(running.links_thread)
@@ -313,6 +319,8 @@ class PodNetwork:
         """Index the latest view and update the DNS server. Return the keys of the Services that changed."""
         changed = self._cluster.refresh()
         self._update_dns(changed)
+        if API in changed:
+            self._api_connections.changed.set()
         metrics.SERVICES_CHANGED.inc(len(changed))
         return changed
 

@@ -50,6 +50,7 @@ class NetworkResources:
         self.rules_thread = NamespaceThread("net-rules", host.netns)
         self.dns: Nameserver | None = None
         self.settled = False  # whether the initial setup has finished
+        self.api_checks: asyncio.Task[None] | None = None
         self._watch: DriftWatch | None = None
         self._task: asyncio.Task[None] | None = None
         self._check_links = False
@@ -158,10 +159,10 @@ class NetworkResources:
 
     async def stop_watching(self, *, leave_dns: bool = True) -> None:
         """Cancel the background tasks and disconnect from the DNS server, which keeps running if `leave_dns` is set."""
-        for task in (self._task, self._forgetting, self._reviewing):
+        for task in (self._task, self._forgetting, self._reviewing, self.api_checks):
             if task:
                 await cancel_and_wait(task)
-        self._task = self._forgetting = self._reviewing = None
+        self._task = self._forgetting = self._reviewing = self.api_checks = None
         if self._watch:
             self._watch.close()
             self._watch = None

@@ -6,7 +6,7 @@ while its Service had no endpoints would never be translated. Both kinds of entr
 is translated again.
 
 Established TCP connections stay, because a terminating endpoint may finish them. Unanswered TCP connections are
-deleted, so that the client's next SYN goes elsewhere.
+deleted, so that the client's next SYN goes elsewhere. `net.services.apiconnections` handles those to a lost member.
 
 The kernel walks its whole table for every query, which takes about 10 ms for 262,144 buckets even with few entries. All
 endpoints of a protocol therefore share one query. The kernel filters by protocol, and for TCP returns only translated,
@@ -27,7 +27,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
 from steersman_common.cluster.relocation import is_own_address
-from steersman_common.network.ipfamilies import IPV4, IPV6, Family
+from steersman_common.network.ipfamilies import IPV4, IPV6, Family, family_of
 
 NETLINK_NETFILTER = 12
 NEW, GET, DELETE = 1 << 8, 1 << 8 | 1, 1 << 8 | 2  # NFNL_SUBSYS_CTNETLINK: IPCTNL_MSG_CT_NEW, GET, DELETE
@@ -40,7 +40,9 @@ CTA_TUPLE_IP, CTA_TUPLE_PROTO = 1, 2
 CTA_IP_SRC, CTA_IP_DST = {IPV4: 1, IPV6: 3}, {IPV4: 2, IPV6: 4}
 CTA_PROTO_NUM, CTA_PROTO_SRC_PORT, CTA_PROTO_DST_PORT = 1, 2, 3
 CTA_FILTER_ORIG_FLAGS, CTA_FILTER_REPLY_FLAGS = 1, 2
-MATCH_PROTOCOL = 1 << 3
+CTA_PROTOINFO, CTA_PROTOINFO_TCP, CTA_PROTOINFO_TCP_STATE = 4, 1, 1
+ESTABLISHED = b"\x03"  # TCP_CONNTRACK_ESTABLISHED
+MATCH_DESTINATION, MATCH_PROTOCOL = 1 << 1, 1 << 3
 SEEN_REPLY, TRANSLATED = 1 << 1, 1 << 5  # IPS_SEEN_REPLY, IPS_DST_NAT
 TCP, UDP, SCTP = 6, 17, 132
 FORBIDDEN = 0x4000  # bit of a connection's mark
@@ -98,6 +100,34 @@ def flows(family: Family) -> list[Entry]:
             channel.send(question(protocol, family, unanswered=False))
             connections += entries(_read_dump(channel), family)
     return connections
+
+
+def established(address: str) -> list[Entry]:
+    """Return the established TCP connections whose clients send to this address. Raises OSError."""
+    family = family_of(address)
+    packed = socket.inet_pton(family.socket_family, address)
+    flow = _attribute(CTA_TUPLE_IP | NESTED, _attribute(CTA_IP_DST[family], packed))
+    flow += _attribute(CTA_TUPLE_PROTO | NESTED, _attribute(CTA_PROTO_NUM, bytes([TCP])))
+    # Some kernels invert the filter's comparison of IPv6 addresses.
+    match = MATCH_PROTOCOL | MATCH_DESTINATION if family is IPV4 else MATCH_PROTOCOL
+    flags = _attribute(CTA_FILTER_ORIG_FLAGS, struct.pack("=I", match))
+    body = _attribute(CTA_TUPLE_ORIG | NESTED, flow) + _attribute(CTA_FILTER | NESTED, flags)
+    with _open() as channel:
+        channel.send(_message(family, GET, NLM_F_REQUEST | NLM_F_DUMP, body))
+        answers = (answer for answer in _read_dump(channel) if packed in answer and _is_established(answer))
+        return [entry for entry in entries(answers, family) if entry.destination[1] == address]
+
+
+def _is_established(answer: bytes) -> bool:
+    for kind in (CTA_PROTOINFO, CTA_PROTOINFO_TCP, CTA_PROTOINFO_TCP_STATE):
+        answer = dict(_attributes(answer)).get(kind, b"")
+    return answer == ESTABLISHED
+
+
+def delete(entry: Entry) -> None:
+    """Delete one entry. Raises OSError."""
+    with _open() as channel:
+        _change_entry(channel, deletion(entry.key, family_of(entry.destination[1])))
 
 
 def end(family: Family, forbidden: Collection[Entry]) -> int:
