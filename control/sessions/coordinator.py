@@ -104,7 +104,7 @@ class Coordinator:
             member has announced its address.
 
     Attributes:
-        followers: the names of the followers that serve sessions.
+        followers: the names of the followers that agents are referred to.
     """
 
     def __init__(

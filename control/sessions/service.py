@@ -4,6 +4,9 @@ The leader runs `SessionService.lead`, which coordinates all sessions. In a smal
 session, so sessions end with its term, and followers only redirect agents to the leader. In a large cluster the
 followers serve sessions through `SessionService.follow`, and their sessions survive a change of leader.
 
+A *detour* is the session of an agent that reaches a follower but not the leader. A small cluster's follower loads its
+caches and relays to the leader only while it has a detour.
+
 The gRPC methods are in `servicers`.
 """
 
@@ -12,6 +15,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final, NamedTuple, Protocol
 
@@ -53,6 +57,7 @@ from control.sessions.streams import (
 from control.store.interface import Store, StoreError
 from control.transport.duplex import Duplex
 from control.transport.pacing import PacedDuplex
+from control.transport.rpc import ReferralError
 from steersman._reconciliation.events import EventRecorder
 from steersman.client import AsyncClient
 from steersman.clock import Clock, Entropy
@@ -165,7 +170,9 @@ class SessionService:
         self._term: _Term | None = None
         self._gateway = SharedGateway(client, store)
         self.bridges = Bridges(self._session_of, entropy)
-        self._serves_as_follower = False
+        self._is_large = False  # once set, it stays until the member restarts
+        self._detours = 0
+        self._detour_began = asyncio.Event()
         self._events = EventRecorder(client, "node-sessions", clock)
         self.identity = ClusterIdentity(store, self._events)
         self.bootstrap = Bootstrap(
@@ -249,22 +256,43 @@ class SessionService:
         await coordinator.adapt_lease()
 
     async def follow(self) -> None:
-        """Once the cluster is large enough, serve sessions whenever another member leads. Runs until cancelled."""
-        while (await self._store.range(key_prefix(NodeDocument), limit=1)).count < self.settings.followers_from:
-            await asyncio.sleep(SIZE_PERIOD_S)
-        self._serves_as_follower = True
-        async with self._gateway.use() as gateway, asyncio.TaskGroup() as group:
-            group.create_task(gateway.watch())
-            await gateway.feeds.synced()
-            while True:
-                if (channel := self._cluster.leader_channel()) is not None:
-                    await self._relay(gateway, channel)
-                await asyncio.sleep(RELAY_RETRY_S)
+        """Serve a large cluster's sessions, or else detours, whenever another member leads. Runs until cancelled."""
+        while True:
+            self._detour_began.clear()
+            if not await self._should_relay():
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(SIZE_PERIOD_S):
+                        await self._detour_began.wait()
+                continue
+            async with self._gateway.use() as gateway, asyncio.TaskGroup() as group:
+                tasks = group.create_task(gateway.watch()), group.create_task(self._keep_relaying(gateway))
+                while await self._should_relay():
+                    await asyncio.sleep(SIZE_PERIOD_S)
+                for task in tasks:
+                    task.cancel()
+
+    async def _should_relay(self) -> bool:
+        if not self._is_large:
+            nodes = await self._store.range(key_prefix(NodeDocument), limit=1)
+            self._is_large = nodes.count >= self.settings.followers_from
+        return self._serves_as_follower
+
+    @property
+    def _serves_as_follower(self) -> bool:
+        return self._is_large or self._detours > 0
+
+    async def _keep_relaying(self, gateway: Gateway) -> None:
+        await gateway.feeds.synced()
+        while True:
+            if (channel := self._cluster.leader_channel()) is not None:
+                await self._relay(gateway, channel)
+            await asyncio.sleep(RELAY_RETRY_S)
 
     async def _relay(self, gateway: Gateway, channel: grpc.aio.Channel) -> None:
+        is_large = self._is_large
         try:
-            await RelayClient(gateway.sessions, gateway.feeds).run(
-                channel, lambda: self._cluster.leader_channel() is channel
+            await RelayClient(gateway.sessions, gateway.feeds, detours_only=not is_large).run(
+                channel, lambda: self._cluster.leader_channel() is channel and self._is_large == is_large
             )
         except ApiError as error:  # the leader is not ready yet, has just failed, or runs an older release
             log.debug("cannot relay sessions to the leader: %s", error)
@@ -302,8 +330,33 @@ class SessionService:
     async def serve_session(self, node: str, hello: node_pb2.Hello, context: Any, certificate: bytes) -> None:
         """Serve an agent's session to its end. Raises ApiError."""
         self.heartbeats.beat(node)  # a connection attempt shows that the node is alive, even if it is refused
+        leader = self._cluster.leader_address()
+        if self._is_large or not leader:
+            await self._serve_session(node, hello, context, certificate)
+            return
+        if hello.unreachable_leader != leader:
+            raise ReferralError(leader, NOT_LEADING)
+        self._detours += 1
+        try:
+            await self._start_relaying(leader)
+            await self._serve_session(node, hello, context, certificate)
+        finally:
+            self._detours -= 1
+
+    async def _start_relaying(self, leader: str) -> None:
+        """Wait up to `CATCH_UP_S` for the relay. Raises ApiError if the leader changes, since it was probably down."""
+        self._detour_began.set()
+        for _ in range(round(CATCH_UP_S / POLL_INTERVAL_S)):
+            if self._cluster.leader_address() != leader:
+                raise ReferralError(self._cluster.leader_address(), NOT_LEADING)
+            if self._serves_sessions:
+                return
+            await asyncio.sleep(POLL_INTERVAL_S)
+
+    async def _serve_session(self, node: str, hello: node_pb2.Hello, context: Any, certificate: bytes) -> None:
         gateway = self.gateway()
-        if self._serves_as_follower and self._serves_sessions:
+        has_relays = self._term is not None and self._term.relays.were_used
+        if (self._serves_as_follower or has_relays) and self._serves_sessions:
             # The agent may come from a member that was ahead. Older state would make it stop a new pod.
             try:
                 async with asyncio.timeout(CATCH_UP_S):
@@ -312,9 +365,9 @@ class SessionService:
                 raise unavailable("this member is behind the others: try another member") from None
         await gateway.sessions.serve(node, hello, context, certificate)
 
-    async def serve_relay(self, follower: str, context: Any) -> None:
+    async def serve_relay(self, follower: str, context: Any, *, detours_only: bool) -> None:
         """Serve a follower's relay to its end. Raises ApiError."""
-        await self.term().relays.serve(follower, context)
+        await self.term().relays.serve(follower, context, detours_only=detours_only)
 
     async def renew(self, renewal: relay_pb2.Renewal) -> node_pb2.JoinResponse:
         """Renew a node's certificate, at the leader. Raises ApiError."""

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+import grpc.aio
+
 from control.ca.identity import MEMBER_PREFIX, Caller
 from control.sessions import relay_pb2
 from control.sessions.bootstrap import peer_certificate
@@ -86,8 +88,9 @@ class SessionRelay:
 
     async def Relay(self, _requests: Any, context: Any, caller: Caller) -> None:  # noqa: N802
         follower = _follower_of(caller)
-        await context.read()  # a refusal before the first message would be lost
-        await self._sessions.serve_relay(follower, context)
+        first = await context.read()  # a refusal before the first message would be lost
+        if first is not grpc.aio.EOF:
+            await self._sessions.serve_relay(follower, context, detours_only=first.detours_only)
 
     async def Locate(self, request: Frame, _context: Any, caller: Caller) -> relay_pb2.Location:  # noqa: N802
         _follower_of(caller)

@@ -242,6 +242,7 @@ class ControlPlane:
         outbox = self._outbox = Outbox()
         hello = handler.hello()
         hello.takes_packed_changes = hello.takes_longer_lease = hello.takes_cluster_cidrs = True
+        hello.unreachable_leader = self._search.unreachable_leader(target)
         outbox.put(node_pb2.AgentMessage(hello=hello))
         tasks: list[asyncio.Task[Any]] = []
         welcomed = False

@@ -105,6 +105,7 @@ control.sessions.ToSession.ended: 3 steersman.v1.Status
 control.sessions.ToSession.message: 2 steersman.v1.GatewayMessage
 control.sessions.ToSession.referral: 4 string
 control.sessions.ToSession.session: 1 uint64
+control.sessions.Upstream.detours_only: 2 bool
 control.sessions.Upstream.messages: 1 repeated control.sessions.FromSession
 steersman.v1.Absence.disk_seconds: 4 double
 steersman.v1.Absence.paused_seconds: 3 double
@@ -419,6 +420,7 @@ steersman.v1.Hello.takes_cluster_cidrs: 11 bool
 steersman.v1.Hello.takes_ipv6: 30 bool
 steersman.v1.Hello.takes_longer_lease: 10 bool
 steersman.v1.Hello.takes_packed_changes: 4 bool
+steersman.v1.Hello.unreachable_leader: 50 string
 steersman.v1.HistoryEntry.before_forgotten: 7 bool
 steersman.v1.HistoryEntry.cause: 4 steersman.v1.Cause
 steersman.v1.HistoryEntry.chain: 5 repeated steersman.v1.HistoryLink
@@ -790,6 +792,7 @@ steersman.v1.StreamFrame.Refused.cause: 4 string
 steersman.v1.StreamFrame.Refused.code: 1 int32
 steersman.v1.StreamFrame.Refused.message: 3 string
 steersman.v1.StreamFrame.Refused.reason: 2 string
+steersman.v1.StreamFrame.StreamOpened.asks_about: 2 string
 steersman.v1.StreamFrame.StreamOpened.stream_id: 1 string
 steersman.v1.StreamFrame.attach: 11 steersman.v1.AttachStart
 steersman.v1.StreamFrame.client_gone: 19 bool

@@ -54,7 +54,8 @@ async def ask(
 class RelayClient:
     """A proxy for the leader's coordinator, for the lifetime of one stream."""
 
-    def __init__(self, sessions: Sessions, feeds: Feeds) -> None:
+    def __init__(self, sessions: Sessions, feeds: Feeds, *, detours_only: bool = False) -> None:
+        self._detours_only = detours_only
         self._sessions = sessions
         self._feeds = feeds
         self._outgoing: Batches[relay_pb2.FromSession] = Batches()
@@ -84,7 +85,7 @@ class RelayClient:
 
     async def _write(self, call: Any) -> None:
         with suppress(asyncio.InvalidStateError, grpc.aio.AioRpcError):
-            await call.write(relay_pb2.Upstream())
+            await call.write(relay_pb2.Upstream(detours_only=self._detours_only))
             while True:
                 await call.write(relay_pb2.Upstream(messages=await self._outgoing.take()))
         await asyncio.Event().wait()  # the reader gets the reason why the call has ended

@@ -33,12 +33,20 @@ class Relays:
         self._lease = lease
         self._streams: dict[str, _Stream] = {}
 
-    async def serve(self, follower: str, context: Any) -> None:
+    @property
+    def were_used(self) -> bool:
+        """Whether a follower has served sessions in this term."""
+        return bool(self._streams)
+
+    async def serve(self, follower: str, context: Any, *, detours_only: bool = False) -> None:
         """Serve a follower's stream until it ends, the follower opens another one, or the term ends."""
         if (previous := self._streams.get(follower)) is not None:
             previous.close()
         stream = self._streams[follower] = _Stream(follower, self._coordinator)
-        self._coordinator.followers.add(follower)
+        if detours_only:
+            self._coordinator.followers.discard(follower)
+        else:
+            self._coordinator.followers.add(follower)
         log.info("member %s serves node sessions", follower)
         writer = StreamWriter(context)
         work = self._read(stream, context), self._write(stream, writer), stream.closed.wait()
@@ -50,7 +58,7 @@ class Relays:
         finally:
             stream.close()
             if self._streams[follower] is stream:
-                self._coordinator.followers.remove(follower)
+                self._coordinator.followers.discard(follower)
             await cancel_all(*tasks)
             await writer.drained()
 

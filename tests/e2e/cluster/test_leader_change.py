@@ -122,3 +122,10 @@ def test_streams_to_a_node_that_lost_power_fail_after_a_transfer(lab: Lab, tmp_p
         for name, client in clients.items():
             code = client.process.wait(PATIENCE_S)
             assert code != 0 or name.endswith("port"), f"{name} looks like a success"
+
+
+def test_a_node_that_is_cut_off_from_the_leader_only_is_served_by_a_follower(lab: Lab) -> None:
+    lab.command("cut", lab.leader(), "node-1")
+    lab.apply(pod("late"))
+    lab.wait_ready("default", "late")
+    assert lab.in_pod("default", "late", "echo served") == "served\n"

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 import grpc
+import pytest
 
-from node.controlplane.leader import MAX_PAUSE_S, NEXT_S, POLL_S, Search
+from node.controlplane.leader import MAX_PAUSE_S, NEXT_S, POLL_S, REDIAL_S, UNREACHABLE_S, Search
 from steersman.clock import ManualClock, SeededEntropy
 
 READY = grpc.ChannelConnectivity.READY
@@ -107,3 +108,30 @@ async def test_a_session_closes_the_other_connections_and_its_end_its_own():
     await network.search.end("c")
     assert network.dialled[1][1].closed
     assert await network.next() == "c"
+
+
+async def test_a_leader_that_does_not_answer_is_reported_as_unreachable():
+    network = Network(a=(5.0, READY), b=(0.0, READY), c=(0.0, READY))
+    network.search.refused(await network.next(), "a")
+    assert network.search.unreachable_leader("b") == ""
+    network.clock.advance(UNREACHABLE_S)
+    assert network.search.unreachable_leader("b") == "a"
+    network.clock.advance(5.0)
+    assert network.search.unreachable_leader("b") == ""
+
+
+@pytest.mark.parametrize(("connect_s", "expected_s"), [(0.003, REDIAL_S), (0.4, 15.0)], ids=["small", "large"])
+async def test_only_a_small_cluster_redials_before_the_kernels_next_attempt(connect_s, expected_s):
+    network = Network(a=(15.0, READY), b=(0.0, FAILED))
+    began = network.clock.monotonic()
+    await network.search.next(["a", "b"], connect_s)
+    network.hosts["a"] = (0.0, READY)
+    await network.search.next(["a"], connect_s)
+    assert network.clock.monotonic() - began == pytest.approx(expected_s, abs=0.1)
+    await network.search.end()
+    assert all(channel.closed for _, channel in network.dialled)
+
+
+async def test_redialling_does_not_interrupt_a_slow_handshake():
+    network = Network(a=(3 * REDIAL_S, READY))
+    assert await network.search.next(["a"], 0.003) == network.dialled[0]
