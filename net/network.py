@@ -18,7 +18,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 
-from net import metrics
+from net import apiconnections, metrics
 from net.clusterstate import ClusterState
 from net.diagnosis import HOOKS, Problem, diagnose
 from net.dns.nameserver import Nameserver
@@ -34,7 +34,6 @@ from net.plan import Underlay, pod_link
 from net.rulekeeper import RuleKeeper
 from net.running import NetworkResources
 from net.selftest import peers_to_test
-from net.services import apiconnections
 from net.view import DualStack, HostNetwork, NetworkView, OpenPort, PolicyView, Protection
 from steersman.clock import Clock
 from steersman.types.core import ContainerPort

@@ -6,7 +6,7 @@ while its Service had no endpoints would never be translated. Both kinds of entr
 is translated again.
 
 Established TCP connections stay, because a terminating endpoint may finish them. Unanswered TCP connections are
-deleted, so that the client's next SYN goes elsewhere. `net.services.apiconnections` handles those to a lost member.
+deleted, so that the client's next SYN goes elsewhere. `net.apiconnections` handles those to a lost member.
 
 The kernel walks its whole table for every query, which takes about 10 ms for 262,144 buckets even with few entries. All
 endpoints of a protocol therefore share one query. The kernel filters by protocol, and for TCP returns only translated,

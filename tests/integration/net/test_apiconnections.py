@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from net.services import apiconnections
+from net import apiconnections
 from tests.support.patience import PATIENCE_S
 
 TCP_REPAIR = 19  # such a socket closes without a packet
