@@ -77,8 +77,8 @@ def test_requests_must_move_to_a_reachable_pod(faults, time, is_harm):
     assert bool(verdict(*faults, runs=runs, failed_requests=failure(time, "original-node-2"))) == is_harm
 
 
-@pytest.mark.parametrize(("time", "is_harm"), [(20, False), (79, False), (81, True)])
-def test_power_loss_excuses_requests_until_a_pod_serves_again(time, is_harm):
+@pytest.mark.parametrize(("time", "is_harm"), [(20, False), (94, False), (96, True)])
+def test_power_loss_excuses_requests_until_the_pod_could_have_started_again(time, is_harm):
     runs = [original(ended=10.1, lost_power=True), replacement(serving=60)]
     assert bool(verdict(REBOOT, runs=runs, failed_requests=failure(time))) == is_harm
 
@@ -91,6 +91,12 @@ def test_pod_may_stop_only_after_its_replacement_serves(stop, serving, expected)
 
 def test_surplus_replacement_may_stop():
     assert verdict(runs=[original(), replacement(serving=30, stopping=50)]) == []
+
+
+@pytest.mark.parametrize(("restarted", "expected"), [(29, []), (31, ["stopped for a pod that started later"])])
+def test_starting_replacement_may_not_give_way_to_a_much_later_restart(restarted, expected):
+    restart = replace(original(), started=restarted, serving=restarted + 15)
+    assert verdict(runs=[original(ended=10.1, lost_power=True), replacement(stopping=28), restart]) == expected
 
 
 def test_original_and_replacement_may_not_both_stop():

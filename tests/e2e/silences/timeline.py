@@ -11,7 +11,16 @@ from steersman.document import Document
 from tests.e2e.silences.applications import SERVERS
 from tests.e2e.silences.verdict import Harm, Record
 
-ROUTINE_EVENTS: Final = ("Scheduled", "Pulling", "Pulled", "Created", "Started", "Completed")
+ROUTINE_EVENTS: Final = (
+    "Scheduled",
+    "Pulling",
+    "Pulled",
+    "Created",
+    "Started",
+    "Completed",
+    "NodeHasNo",
+    "NodeHasSufficient",
+)
 NOTABLE_WRITE_GAP_S: Final = 3.0
 
 Entry = tuple[float, str]
@@ -70,6 +79,6 @@ def _events(events: Iterable[Document]) -> Iterator[Entry]:
     for event in events:
         time = event.get("lastTimestamp") or event["metadata"]["creationTimestamp"]
         message = event.get("message", "")
-        if event["reason"] not in ROUTINE_EVENTS and not message.startswith("Startup probe failed"):
+        if not event["reason"].startswith(ROUTINE_EVENTS) and not message.startswith("Startup probe failed"):
             text = f"event {event['reason']} of {event['involvedObject']['name']}: {message}"
             yield datetime.fromisoformat(time).timestamp(), text

@@ -4,6 +4,7 @@ These are harms:
 
 - A request to a Service failed.
 - A serving container was stopped before a replacement served, and too few others served.
+- A starting container was stopped, although it would have served much sooner than the one that was kept.
 - A Job was stopped, failed or ran twice.
 - A `Recreate` Deployment or a StatefulSet ran twice at once.
 - The API accepted no write for NOTICE_S.
@@ -12,7 +13,8 @@ These are all the excuses:
 
 1. A request may fail while a fault keeps the client from one of the Service's pods. If another pod answers a direct
    request, this lasts only for NOTICE_S, unless the fault is a partial loss or a member has a fault too.
-2. After a Service's pod lost power, requests may fail until NOTICE_S after the faults have ended and a pod serves.
+2. After a Service's pod lost power, requests may fail until the faults have ended, and then for BOOT_S and the time
+   that the application needs to start.
 3. A container that lost power was not stopped by the cluster. Its Job may run again, or fail if it allows no retry.
 4. Writes may fail in a trial with faults on two members, or in which a member loses a part of its packets.
 """
@@ -29,6 +31,8 @@ from tests.e2e.silences.applications import SERVERS
 from tests.e2e.silences.plan import Fault, Kind
 
 NOTICE_S: Final = 20.0  # the time that a cluster gets to notice a change and act on it, on a busy machine
+BOOT_S: Final = 30.0  # the time that a node gets to start its agent and its containers, on a busy machine
+HEAD_START_S: Final = 5.0  # of two containers that start closer together, either may be kept
 ARP_S: Final = 2.0  # after a cut, the kernel needs a moment to find its neighbour again
 
 
@@ -115,6 +119,7 @@ def harms(record: Record) -> list[Harm]:
     for server in SERVERS.values():
         runs = record.runs_of(server.name)
         added += _early_stops(runs, len(server.nodes), record.began)
+        added += _wasted_starts(runs, len(server.nodes))
         if not server.may_run_twice:
             added += _overlaps(runs)
     for job in record.jobs:
@@ -137,13 +142,12 @@ def _was_blocked(record: Record, request: FailedRequest) -> bool:
 
 def _follows_power_loss(record: Record, request: FailedRequest) -> bool:
     runs = record.runs_of(request.app)
-    losses = [run.ended for run in runs if run.lost_power and run.ended <= request.ended]
-    if not losses:
+    if not any(run.lost_power and run.ended <= request.ended for run in runs):
         return False
     healed = max(injection.ended for injection in record.injections)
-    served = min((run.serving for run in runs if run.ended > healed), default=inf)
+    deadline = healed + BOOT_S + SERVERS[request.app].start_s
     booted = min(injection.ended for injection in record.injections if injection.fault.kind is Kind.REBOOT)
-    return booted <= request.began <= max(healed, served) + NOTICE_S  # the first excuse covers the time until the boot
+    return booted <= request.began <= deadline  # the first excuse covers the time until the boot
 
 
 def _early_stops(runs: list[Run], replicas: int, began: float) -> Iterator[Harm]:
@@ -158,6 +162,14 @@ def _early_stops(runs: list[Run], replicas: int, began: float) -> Iterator[Harm]
             used_replacements.add(min(unused, key=first_starts.__getitem__))
         elif sum(other.serves_at(run.stopped) for other in runs) < replicas:
             yield Harm(run.stopped, "stopped before its replacement was ready", run.pod)
+
+
+def _wasted_starts(runs: list[Run], replicas: int) -> Iterator[Harm]:
+    for run in runs:
+        if run.stopped < run.serving:
+            kept = [other for other in runs if min(other.stopping, other.ended) > run.stopped]
+            if sum(other.started <= run.started + HEAD_START_S for other in kept) < replicas:
+                yield Harm(run.stopped, "stopped for a pod that started later", run.pod)
 
 
 def _overlaps(runs: list[Run]) -> Iterator[Harm]:
