@@ -202,9 +202,10 @@ class Coordinator:
         follower = self._follower_for(node)
         stays = follower is not None
         self._refer(node, endpoint.follower, follower or endpoint.follower)
-        if self._take_certificate is not None:
-            await self._take_certificate(node, endpoint.certificate)
-        pod_cidrs, since = await self._admit(endpoint.hello)
+        with self._heartbeats.waiting(node):
+            if self._take_certificate is not None:
+                await self._take_certificate(node, endpoint.certificate)
+            pod_cidrs, since = await self._admit(endpoint.hello)
         if self._ipv6 is not None and len(pod_cidrs) == 1:
             raise ApiError("ServiceUnavailable", "the cluster has just become dual stack")
         self._end(node, ApiError("Conflict", f'node "{node}" opened a new session'))

@@ -19,7 +19,9 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import Awaitable, Callable
+from collections import Counter
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Final
 
@@ -61,6 +63,7 @@ class Heartbeats:
         self._tick: float | None = None  # the time of the last tick; None while `watch` is not running
         self._relays: dict[str, _Relay] = {}  # by the follower's name
         self._followers: dict[str, str] = {}  # by node: the follower that relayed its last heartbeat
+        self._waiting: Counter[str] = Counter()  # by node: the sessions that wait for their Welcome
 
     def relayed(self, follower: str, patience_s: float) -> None:
         """Record a message from a follower that serves sessions."""
@@ -85,6 +88,19 @@ class Heartbeats:
         self._followers[node] = follower
         return now - before if before is not None else 0.0
 
+    @contextmanager
+    def waiting(self, node: str) -> Iterator[None]:
+        """Count a node as alive after a `beat`, while its Welcome waits for a write. It sends no heartbeat until then."""
+        self._waiting[node] += 1
+        try:
+            yield
+        finally:
+            self._waiting[node] -= 1
+            if not self._waiting[node]:
+                del self._waiting[node]
+            if node in self._last:
+                self._last[node] = self._clock.monotonic()
+
     def last(self, node_name: str) -> float | None:
         """Return the time from which a node's silence counts, or None if it has never sent a heartbeat."""
         now = self._clock.monotonic()
@@ -94,6 +110,8 @@ class Heartbeats:
         last_heartbeat = self._last.get(node_name)
         if last_heartbeat is None:
             return None
+        if node_name in self._waiting:
+            return now
         relay = self._relays.get(self._followers[node_name])
         return max(last_heartbeat, self._listening_since, relay.listening_since(now) if relay else -math.inf)
 

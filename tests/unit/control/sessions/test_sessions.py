@@ -15,7 +15,7 @@ from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1 import node_pb2
-from tests.unit.control.sessions.plane import Plane, coordinator, running_plane, sessions
+from tests.unit.control.sessions.plane import Agent, Plane, coordinator, running_plane, sessions
 
 
 @pytest.fixture
@@ -197,3 +197,25 @@ async def test_taints_apply_to_a_new_node_only_and_a_provider_id_is_set_once(pla
     await plane.client.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "existing"}})
     assert await connect("existing", "cloud://2") == (set(), "cloud://2")
     assert await connect("existing", "cloud://3") == (set(), "cloud://2")
+
+
+async def test_a_node_is_not_silent_while_its_welcome_waits_for_a_stalled_store(
+    plane: Plane, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    resumed = asyncio.Event()
+    commit = plane.store.commit
+
+    async def stalled_commit(txns: Any) -> Any:
+        await resumed.wait()
+        return await commit(txns)
+
+    monkeypatch.setattr(plane.store, "commit", stalled_commit)
+    agent = Agent(plane, sessions(plane, coordinator(plane, plane.heartbeats)), "node-1")
+    await plane.caught_up()
+    plane.clock.advance(14)
+    welcomed_at = plane.clock.monotonic()
+    assert plane.heartbeats.last("node-1") == welcomed_at
+    resumed.set()
+    await agent.receive("welcome")
+    plane.clock.advance(14)
+    assert plane.heartbeats.last("node-1") == welcomed_at
