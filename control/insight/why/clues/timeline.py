@@ -1,4 +1,4 @@
-"""Reads from the history what changed, who changed it, when the trouble began, and when a node rebooted."""
+"""Reads from the history what changed, who changed it, when the trouble began, and when a node failed."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from control.store.history import PastWrite
 from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman.document import Document
+from steersman.types import Node
 from steersman_common.changes import Change
 
 WORKED_S: Final = 60  # a pod without probes is ready for a moment, even if it then crashes
@@ -138,6 +139,32 @@ def _is_healthy(document: Document) -> bool | None:
         return bool(document.get("status", {}).get("readyReplicas", 0) >= document["spec"]["replicas"])
     statuses = {str(entry.get("type")): entry.get("status") for entry in conditions_of(document.get("status"))}
     return next((statuses[name] == "True" for name in ("Ready", "Available", "PodScheduled") if name in statuses), None)
+
+
+class Unreadiness(NamedTuple):
+    """A time in which a node's agent reported that it cannot run pods."""
+
+    began: dt.datetime
+    ended: dt.datetime
+    message: str
+
+
+@per_view
+def unready_periods(view: View, node: str) -> list[Unreadiness]:
+    """Return the times in which a node that had been ready reported a problem, and then recovered without a silence."""
+    periods = []
+    began: dt.datetime | None = None
+    previous = message = ""
+    for write in reversed(_newest(view.current_writes(*graph.key(view, "Node", "", node)))):
+        ready = Node.decode(write.kv.value).condition("Ready")
+        if ready is None or ready.status == previous:
+            continue
+        if ready.status == "True" and began is not None:
+            periods.append(Unreadiness(began, write.time, message))
+        began = write.time if (previous, ready.status) == ("True", "False") else None
+        previous = ready.status
+        message = ready.message
+    return periods
 
 
 @per_view

@@ -20,7 +20,7 @@ from control.insight.health.containers import (
     probe_kill,
 )
 from control.insight.why.cause import Cause, quoted
-from control.insight.why.clues import errors, mentions, timeline
+from control.insight.why.clues import errors, mentions
 from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import (
     NOT_STARTED,
@@ -35,7 +35,7 @@ from control.insight.why.explanation import (
     wrong,
 )
 from control.insight.why.fixes import Fix, advise_check, advise_log, reworded
-from control.insight.why.observe.nodes import devices
+from control.insight.why.observe.nodes import devices, outages
 from control.insight.why.observe.objects import missing
 from control.insight.why.observe.pods import listeners, probefixes, probes, pulls
 from control.insight.why.observe.pods.exited import RUN_AGAIN
@@ -159,7 +159,7 @@ class _Container:
         """Return the reboot that ended a run, if one did."""
         node = self.pod.spec.node_name
         is_lost = ended.reason == "ContainerStatusUnknown"
-        boot = timeline.last_reboot(self.view, node) if is_lost or ended.exit_code in (0, 255, *STOP_CODES) else None
+        boot = outages.last_reboot(self.view, self.pod) if is_lost or ended.exit_code in (0, 255, *STOP_CODES) else None
         if boot and ended.started_at and ended.finished_at and ended.reason != "OOMKilled":
             gap_s = (boot - parse_time(ended.finished_at)).total_seconds()
             if parse_time(ended.started_at) < boot and -STABLE_AFTER_S < gap_s < REBOOT_S:

@@ -127,7 +127,7 @@ def _past_deadline(view: View, job: Job) -> Explanation:
                 obstacle = next(examine(past, earlier))
                 if obstacle.cause.code == "node-silent" and obstacle.pod is not None:
                     outage = outages.at(view, obstacle.pod, ending.time)
-                    if outage.silence is not None:
+                    if outage is not None:
                         obstacle = wrong("", outage.cause, "recreate the Job")
                 if obstacle.grade is Grade.WRONG or obstacle.cause.code == "sidecar-keeps-pod":
                     return replace(obstacle, grade=Grade.WRONG, details=(*obstacle.details, context(cause)))

@@ -161,6 +161,20 @@ def test_old_silence_of_a_node_is_only_evidence() -> None:
     assert REBOOTED in texts(answer)
 
 
+def test_problem_that_the_agent_reported_is_quoted_afterwards() -> None:
+    scene = running("Job")
+    scene.forbidden.clear()
+    stalled = {"type": "Ready", "status": "False", "message": "the disk hangs"}
+    scene.change("Node", "node-1", "node:node-1", status={"conditions": [stalled]})
+    scene.delete("Pod", "web-0", "node-controller")
+    scene.later(30)
+    scene.put(node(), "node:node-1")
+    fail_job(scene)
+    cause = "node node-1 was not ready for 30s: the disk hangs"
+    assert scene.why("Node", "node-1").cause == cause
+    assert scene.why("Job", "web").cause == f"pod web-0 was evicted when {cause}"
+
+
 def test_doctor_reports_only_repeated_recent_unplanned_silences() -> None:
     reboot = Silence(START, 40, silences.REBOOT)
     records = {
