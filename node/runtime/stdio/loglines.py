@@ -15,8 +15,15 @@ from node.runtime.stdio.logs import timestamp
 MAX_JOINED_PARTS = 64  # a longer line is split, which limits the memory for it; each part has up to 16 KiB
 STREAMS = (b"stdout", b"stderr")
 
-RECORD = re.compile(rb"^([^ \n]*) (stdout|stderr) ([FP]) (.*\n)", re.MULTILINE)
-HEADER = re.compile(rb"^([^ \n]* std(?:out|err) [FP]) .*\n", re.MULTILINE)  # a record without its text
+# The lines of one write have the same header, and handling them together is several times faster.
+RECORDS = re.compile(
+    rb"""
+    ^(?P<header> (?P<time>[^ \n]*) [ ] (?P<stream>stdout|stderr) [ ] (?: (?P<ends_line>F) | P ) [ ] )
+    (?P<text> .*\n )
+    (?P<more> (?(ends_line) (?: (?P=header) .*\n ){0,255} ) )  # further whole lines; the limit saves memory
+    """,
+    re.MULTILINE | re.VERBOSE,
+)
 
 
 @dataclass(slots=True)
@@ -41,33 +48,39 @@ class Lines:
 
     def feed(self, block: bytes) -> bytes:
         """Return the output for the lines that end in a block."""
-        lines = []
-        for time, stream, tag, text in RECORD.findall(block):
-            if tag == b"F" and stream not in self._unfinished:
-                lines.append((time, stream, text))
-                continue
-            line = self._unfinished.setdefault(stream, _UnfinishedLine(time))
-            line.parts.append(text if tag == b"F" else text[:-1])
-            if tag == b"F" or len(line.parts) >= MAX_JOINED_PARTS:
-                lines.append(self._finish(stream))
-        skipped = min(self.to_skip, len(lines))
-        self.to_skip -= skipped
-        return self._format(lines[skipped:])
+        output = bytearray()
+        for records in RECORDS.finditer(block):
+            header, time, stream, ends_line, text, more = records.groups()
+            if ends_line and stream not in self._unfinished:
+                output += self._format(time, stream, text)
+            else:
+                line = self._unfinished.setdefault(stream, _UnfinishedLine(time))
+                line.parts.append(text if ends_line else text[:-1])
+                if ends_line or len(line.parts) >= MAX_JOINED_PARTS:
+                    output += self._finish(stream)
+            while more and self.to_skip:
+                more = more.partition(b"\n")[2]
+                self.to_skip -= 1
+            if more:
+                separator = b"\n%s " % time if self._timestamps else b"\n"
+                output += self._format(time, stream, more.removeprefix(header).replace(b"\n" + header, separator))
+        return bytes(output)
 
     def flush(self) -> bytes:
         """Return the output for the unfinished lines at the end of the log."""
-        return self._format([self._finish(stream) for stream in list(self._unfinished)])
+        return b"".join(self._finish(stream) for stream in list(self._unfinished))
 
-    def _finish(self, stream: bytes) -> tuple[bytes, bytes, bytes]:
+    def _finish(self, stream: bytes) -> bytes:
         line = self._unfinished.pop(stream)
-        return line.time, stream, b"".join(line.parts)
+        return self._format(line.time, stream, b"".join(line.parts))
 
-    def _format(self, lines: list[tuple[bytes, bytes, bytes]]) -> bytes:
-        output = bytearray()
-        for time, stream, text in lines:
-            if time >= self.since and stream in self._streams:
-                output += time + b" " + text if self._timestamps else text
-        return bytes(output)
+    def _format(self, time: bytes, stream: bytes, text: bytes) -> bytes:
+        if self.to_skip:
+            self.to_skip -= 1
+            return b""
+        if time < self.since or stream not in self._streams:
+            return b""
+        return time + b" " + text if self._timestamps else text
 
 
 class LineCount:
@@ -78,9 +91,10 @@ class LineCount:
         self.unfinished: dict[bytes, int] = {}  # the number of parts, by stream
 
     def feed(self, block: bytes) -> None:
-        for _, stream, tag, _ in RECORD.findall(block):
+        for records in RECORDS.finditer(block):
+            stream = records["stream"]
             parts = self.unfinished.pop(stream, 0) + 1
-            if tag == b"F" or parts >= MAX_JOINED_PARTS:
-                self.finished += 1
+            if records["ends_line"] or parts >= MAX_JOINED_PARTS:
+                self.finished += 1 + records["more"].count(b"\n")
             else:
                 self.unfinished[stream] = parts

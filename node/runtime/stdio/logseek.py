@@ -15,10 +15,10 @@ from typing import NamedTuple
 
 from node.runtime.stdio import logfiles
 from node.runtime.stdio.logfiles import Cursor
-from node.runtime.stdio.loglines import HEADER, MAX_JOINED_PARTS, STREAMS, LineCount, Lines
+from node.runtime.stdio.loglines import MAX_JOINED_PARTS, RECORDS, STREAMS, LineCount, Lines
 
 INDEXED_FILES = 64  # the most recently read; a full file's index has about 7 kB
-IDENTITY_BYTES = 64  # a file begins with a time, which tells it from an earlier file with the same inode
+IDENTITY_BYTES = 256  # the times of its first records tell a file from an earlier one with the same inode
 MIN_RECORD_BYTES = len("2026-01-02T03:04:05.678901000Z stdout F \n")
 LINE_END = re.compile(rb"^[^ \n]* std(?:out|err) F .*\n", re.MULTILINE)
 
@@ -86,15 +86,13 @@ class TimeIndex:
 
 
 def _summarize(data: bytes, offset: int) -> _Block:
-    headers = HEADER.findall(data)
-    newest = max(headers, default=b"").partition(b" ")[0]
-    joined = b"\n".join(headers)
-    return _Block(offset + len(data), newest, _last_tags(joined, b"stdout"), _last_tags(joined, b"stderr"))
-
-
-def _last_tags(headers: bytes, stream: bytes) -> bytes:
-    _, line_end, rest = headers.rpartition(b" %s F" % stream)
-    return line_end[-1:] + b"P" * (rest.count(b" %s P" % stream) % MAX_JOINED_PARTS)
+    newest = b""
+    tags = dict.fromkeys(STREAMS, b"")
+    for records in RECORDS.finditer(data):
+        time, stream, ends_line = records.group("time", "stream", "ends_line")
+        newest = max(newest, time)
+        tags[stream] = ends_line or (tags[stream] + b"P").removesuffix(b"P" * MAX_JOINED_PARTS)
+    return _Block(offset + len(data), newest, *tags.values())
 
 
 def seek_tail(cursor: Cursor, lines: Lines, count: int) -> Iterator[None]:

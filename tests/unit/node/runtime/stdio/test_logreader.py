@@ -93,7 +93,7 @@ def read_naively(log, since, tail_lines, stream, timestamps):
     return output.encode()
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", range(10, 18))
 async def test_generated_logs_with_clock_jumps_parts_and_rotations_match_a_naive_reader(reader, log, seed):
     rng = random.Random(seed)
     line_ends = rng.choice([0.1, 0.6, 0.95])
@@ -102,7 +102,9 @@ async def test_generated_logs_with_clock_jumps_parts_and_rotations_match_a_naive
     for _ in range(12):
         for number in range(rng.randrange(60)):
             second += rng.randint(-80, 80) if rng.random() < 0.03 else rng.randint(0, 2)
-            text = rng.choice([b"", b"%d" % number, b"9999 stderr F x"]) + b"\n" * (rng.random() < line_ends)
+            text = rng.choice([b"", b"%d" % number, b"9999 stderr F x", b"a\n\nb\nc"]) + b"\n" * (
+                rng.random() < line_ends
+            )
             log.write(frame(text, "stderr" if rng.random() < errors else "stdout", timestamp(at(second))))
             if rng.random() < 0.02:
                 log.write(b"torn\n")
@@ -122,7 +124,7 @@ async def test_a_repeated_request_for_the_end_reads_only_the_end(reader, log, re
     await read(reader, log, **options)
     reads.clear()
     assert await read(reader, log, **options) == b"149\n"
-    assert sum(length for _, length in reads) < 3 * BLOCK_BYTES
+    assert sum(length for _, length in reads) <= 2 * BLOCK_BYTES + MAX_FILES * logseek.IDENTITY_BYTES
 
 
 async def test_all_clients_share_one_thread_that_reads_only_while_the_loop_runs(reader, log, reads):
@@ -133,7 +135,7 @@ async def test_all_clients_share_one_thread_that_reads_only_while_the_loop_runs(
         before = len(reads)
         await asyncio.sleep(0)
         reader._thread.submit(int).result()
-        assert sum(length for _, length in reads[before:]) <= 2 * BLOCK_BYTES
+        assert sum(length for _, length in reads[before:]) <= 2 * BLOCK_BYTES + MAX_FILES * logseek.IDENTITY_BYTES
     (thread,) = {thread for thread, _ in reads}
     assert thread is not threading.current_thread()
 
