@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final, NamedTuple
 
-COMPOSE_PROJECT: Final = "compose.steersman.io/project"  # a label
+from steersman_common.labels import COMPOSE_PROJECT
 
 
 class Manager(NamedTuple):
