@@ -9,8 +9,8 @@ from __future__ import annotations
 import asyncio
 import base64
 import binascii
+import socket
 from collections.abc import Callable
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 from urllib.parse import parse_qs, urlencode
@@ -74,10 +74,8 @@ class BasicAuthServer:
         self._http: web.Server | None = None
 
     async def start(self, folder: Path) -> None:
-        socket = folder / SOCKET
-        await in_thread(partial(socket.unlink, missing_ok=True))
-        self._listener = await asyncio.get_running_loop().create_unix_server(self._new_connection, str(socket))
-        await in_thread(sandbox.grant, socket)
+        listener = await in_thread(_bind, folder / SOCKET)
+        self._listener = await asyncio.get_running_loop().create_unix_server(self._new_connection, sock=listener)
 
     async def stop(self) -> None:
         if self._listener is not None:
@@ -119,3 +117,16 @@ class BasicAuthServer:
             self._verified = self._verified if len(self._verified) < CACHE_SIZE else set()
             self._verified.add((password, password_hash))
         return valid
+
+
+def _bind(path: Path) -> socket.socket:
+    """Return a Unix socket that Envoy may connect to. Raises OSError."""
+    path.unlink(missing_ok=True)
+    listener = socket.socket(socket.AF_UNIX)
+    try:
+        listener.bind(str(path))
+        sandbox.grant(path)
+    except OSError:
+        listener.close()
+        raise
+    return listener

@@ -225,6 +225,7 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     "tests/kubectl/scenarios/": ("kubectl/test_scenarios.py", "kubectl/test_transcripts.py", _STEER),
     "tests/differential/streams/": ("e2e/clients/test_stream_closing.py",),
     "tests/world/": ("integration/world",),
+    "tests/e2e/cluster/loopaudit/": ("e2e/cluster/test_agent_loop.py",),
     "tests/e2e/cluster/ageing/": ("e2e/cluster/test_ageing.py",),
     "tests/e2e/datahistories/": ("e2e/volumes/test_data_histories.py",),
 }

@@ -137,14 +137,15 @@ class Location:
             is_due = poll % READ_EVERY_POLLS == 0
             with suppress(OSError):  # a full disk is reported elsewhere
                 if is_due and not changed_polls:
-                    latest.save()
+                    await asyncio.to_thread(latest.save)
                 if is_due or changed_polls or troubled_polls or (self._record and not is_own_address(self.address)):
-                    latest = latest._read_again(note_aliases=is_due and not troubled_polls)
+                    latest = await asyncio.to_thread(latest._read_again, note_aliases=is_due and not troubled_polls)
             reason = self._difference(latest)
             changed_polls = changed_polls + 1 if reason else 0
             if changed_polls >= SETTLE_POLLS:
                 break
-            if (hints := _hints(self._data_dir)) not in ((), self.hints):
+            hints = await asyncio.to_thread(_hints, self._data_dir)
+            if hints not in ((), self.hints):
                 reason = f"the control hosts are now at {', '.join(hints)}"
                 break
             troubled_polls = troubled_polls + 1 if latest.is_lost or not is_connected() else 0

@@ -198,7 +198,7 @@ class _Pull:
         try:
             while not writing.done():
                 await asyncio.wait([writing], timeout=CHECK_SPACE_S)
-                self._check_space(0)
+                await in_thread(self._check_space, 0)
             writing.result()
         finally:
             await cancel_all(writing)
@@ -306,7 +306,7 @@ class _Pull:
 
         try:
             offset = await send(content_pb2.STAT, total=size, expected=digest)
-            self._check_space(size - offset)
+            await in_thread(self._check_space, size - offset)
             async for chunk in chunks(offset):
                 offset = await send(content_pb2.WRITE, offset=offset, data=chunk)
             await send(content_pb2.COMMIT, total=size, expected=digest, offset=offset, labels=self._reuse.labels)

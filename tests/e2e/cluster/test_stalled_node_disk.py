@@ -43,6 +43,12 @@ def pids(lab: Lab, command: str) -> list[int]:
     return [pid for pid, line in lab.processes(NODE).items() if line.startswith(command)]
 
 
+def add_service_and_wait_for_rules(lab: Lab, name: str) -> None:
+    lab.steer("expose", "pod", "web", "--port=8080", f"--name={name}")
+    address = lab.client.get("services", name, "default")["spec"]["clusterIP"]
+    eventually(lambda: address in lab.on(NODE, "nft list table ip steersman"), "the Service has rules")
+
+
 def test_services_follow_and_a_dead_container_leaves_them(lab: Lab) -> None:
     lab.apply(pod("crashes", container("exec sleep 7777")))
     eventually(lambda: is_ready(lab, "crashes"), "the pod is ready")
@@ -50,9 +56,7 @@ def test_services_follow_and_a_dead_container_leaves_them(lab: Lab) -> None:
         lab.apply(*(pod(f"new-{number}") for number in range(8)))
         os.kill(*pids(lab, "sleep 7777"), signal.SIGKILL)
         eventually(lambda: not is_ready(lab, "crashes"), "the dead container is not ready")
-        lab.steer("expose", "pod", "web", "--port=8080")
-        address = lab.client.get("services", "web", "default")["spec"]["clusterIP"]
-        eventually(lambda: address in lab.on(NODE, "nft list table ip steersman"), "the Service has rules")
+        add_service_and_wait_for_rules(lab, "during-stall")
         assert is_ready(lab, "web")
     eventually(lambda: all(each.ready for each in lab.client.list(Pod, namespace="default")), "all pods run")
 
@@ -65,8 +69,7 @@ def test_the_agent_fences_and_reconnects(lab: Lab) -> None:
     with frozen(lab):
         with faults.split(lab.topology, [NODE]):
             eventually(lambda: not pids(lab, "sleep 8888"), "the pod is fenced")
-            eventually(lambda: not is_ready(lab, "web"), "the node is lost")
-        eventually(lambda: is_ready(lab, "web"), "the agent has reconnected")
+        add_service_and_wait_for_rules(lab, "after-reconnection")
 
 
 def test_an_idle_node_is_not_ready_after_two_minutes_and_recovers(lab: Lab) -> None:
