@@ -75,6 +75,8 @@ class Silence(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
     def description(self) -> str:
         """The cause as a clause about the node, with any other stall that the agent measured."""
         text = DESCRIPTIONS.get(self.cause, self.cause)
+        if self.cause == DISK and self.paused_seconds >= self.disk_seconds - 1:  # a pause lengthens both alike
+            return f"{text}, or was paused during that wait"
         if self.cause in (PAUSE, DISK):
             return text
         if self.disk_seconds > self.paused_seconds:

@@ -22,7 +22,7 @@ from steersman.types import (
     StatefulSet,
 )
 from steersman.types.meta import Condition
-from steersman_common.pods import exits
+from steersman_common.pods import exits, failover
 
 Replicated = Deployment | ReplicaSet | ReplicationController | StatefulSet
 PodOwner = Replicated | DaemonSet | Job
@@ -137,7 +137,8 @@ def _active_pods(workload: PodOwner, owners: Sequence[PodOwner], cluster: Cluste
     pods = []
     for pod in cluster.objects.list(Pod, workload.namespace, _selector(workload)):
         is_own = pod.metadata.controller is not None and pod.metadata.controller.uid in uids
-        if is_own and not pod.finished and (waits_for_termination or not pod.deleting):
+        is_leaving = pod.deleting or failover.is_superseded(pod)
+        if is_own and not pod.finished and (waits_for_termination or not is_leaving):
             pods.append(pod)
     return pods
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from control.insight.why.cluster.view import View
 from control.insight.why.fixes import Advice
+from control.views.kinds import NODE_NOT_READY
 from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolume
 from steersman_common.nodes.recovery import recover_command
@@ -20,6 +21,12 @@ def is_silent(node: Node) -> bool:
     """Whether a node sends no heartbeats. A node that only reports a problem cannot be recovered."""
     ready = node.condition("Ready")
     return ready is None or ready.status == "Unknown"
+
+
+def is_on_silent_node(pod: Pod) -> bool:
+    """Whether the node lifecycle controller has marked a pod as unready. This needs no access to Nodes."""
+    ready = pod.condition("Ready")
+    return ready is not None and ready.reason == NODE_NOT_READY
 
 
 def for_volume(view: View, volume: PersistentVolume) -> Advice | None:

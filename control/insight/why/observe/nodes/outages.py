@@ -12,10 +12,11 @@ from typing import Final, NamedTuple
 
 from control.controllers.nodes import nodelifecycle
 from control.insight.why.cause import Cause
-from control.insight.why.clues import graph, pastpods, timeline
+from control.insight.why.clues import graph, pastpods, story, timeline
 from control.insight.why.clues.pastpods import PastPod
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Grade, context, label
+from control.insight.why.observe.nodes import deadnodes
 from control.views.kinds import NODE_NOT_READY
 from steersman.answers import Finding
 from steersman.clock import rfc3339
@@ -24,11 +25,13 @@ from steersman.types import Node, Pod
 from steersman.types.meta import PartialObject
 from steersman_common.nodes import silences
 from steersman_common.nodes.silences import Silence
+from steersman_common.pods import failover
 from steersman_common.text.durations import human_duration
 
 RECENT_S: Final = 3600  # an older outage is only listed in the evidence
 MAX_LISTED: Final = 10
 EVICTED: Final = "evicted"
+REPLACED: Final = "replaced"
 POD_EVENTS: Final = (NODE_NOT_READY, silences.NODE_RETURNED, "TaintManagerEviction")  # reasons
 
 
@@ -121,10 +124,16 @@ def _of_member(view: View, past: PastPod) -> Iterator[Outage]:
 def eviction(view: View, past: PastPod) -> Outage | None:
     """Return the outage for which the cluster deleted a pod, if it did."""
     pod, deletion = past
-    if deletion is None or deletion.cause.actor != nodelifecycle.NAME:
+    if deletion is None or story.is_person(deletion.cause.actor):
+        return None
+    if deletion.cause.actor == nodelifecycle.NAME:
+        state = EVICTED
+    elif failover.is_superseded(pod):
+        state = REPLACED
+    else:
         return None
     outage = at(view, pod, deletion.time)
-    return outage._replace(time=deletion.time, pod=pod.name, state=EVICTED) if outage else None
+    return outage._replace(time=deletion.time, pod=pod.name, state=state) if outage else None
 
 
 def at(view: View, pod: Pod, time: dt.datetime) -> Outage | None:
@@ -136,8 +145,7 @@ def at(view: View, pod: Pod, time: dt.datetime) -> Outage | None:
     for period in timeline.unready_periods(view, node):
         if period.began <= time <= period.ended:
             return _unready(node, period)
-    ready = pod.condition("Ready")
-    if ready is None or ready.reason != NODE_NOT_READY:
+    if not deadnodes.is_on_silent_node(pod):
         return None
     cause = Cause("node-was-silent", "node {node} had stopped sending heartbeats", node=node)
     return Outage(node, time, cause, f"check node {node}")
@@ -160,7 +168,7 @@ def added_to(view: View, explanation: Explanation, outages: list[Outage], within
     recent = [outage for outage in outages if (view.now - outage.time).total_seconds() <= within_s]
     if not recent or any(explanation.cause.includes(outage.cause) for outage in recent):
         return explanation
-    last = next((outage for outage in recent if outage.state == EVICTED), recent[0])
+    last = next((outage for outage in recent if outage.state in (EVICTED, REPLACED)), recent[0])
     age = view.age(last.time)
     if explanation.grade >= Grade.PAST and not explanation.cause:
         state = f"{explanation.state}, but {last.effect} {age} ago"

@@ -16,6 +16,7 @@ from control.insight.why.explanation import (
     Field,
     Grade,
     as_clause,
+    context,
     finding_of,
     label,
     listed,
@@ -40,6 +41,7 @@ from steersman.types import KubeObject, Node, Pod
 from steersman.types.meta import LabelSelector, OwnerReference
 from steersman_common.annotations import JOB_FAILED
 from steersman_common.backups.savedobjects import controller_of
+from steersman_common.pods import failover
 from steersman_common.pods.references import claim_names
 
 MAX_EXAMINED_PODS: Final = 10  # further failing pods usually have the same problem
@@ -195,7 +197,12 @@ def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
         else ""
     )
     cause = Cause("node-silent", "its node {node} has sent no heartbeat{since}", node=name, since=since)
-    return wrong("is marked as not ready", cause, deadnodes.recover(name))
+    silent = wrong("is marked as not ready", cause, deadnodes.recover(name))
+    # The controller has written into the status what happens to the pod, and why.
+    decision = pod.status.message if failover.is_superseded(pod) else ready.message
+    if pod.deleting or not decision:
+        return silent
+    return replace(silent, details=(context(f"pod {pod.name}: {as_clause(decision)}"),))
 
 
 def _waits_for_setup(view: View, pod: Pod) -> bool:

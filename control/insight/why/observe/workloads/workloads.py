@@ -24,7 +24,7 @@ from control.insight.why.explanation import (
 )
 from control.insight.why.fixes import Fix, fix_spec, scale_up
 from control.insight.why.observe.access import refusals
-from control.insight.why.observe.nodes import podnetwork
+from control.insight.why.observe.nodes import deadnodes, podnetwork
 from control.insight.why.observe.pods import exited, pods, prerequisites
 from control.insight.why.observe.scheduling import placement
 from control.insight.why.observe.workloads import decisions
@@ -79,6 +79,8 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
         yield absent.behind(state if ready < desired else "is stuck in a rollout")
     owners = _pod_owners(view, workload)
     workload_pods = [pod for pod in _pods(view, workload) if any(controlled_by(pod, owner) for owner in owners)]
+    if ready >= desired:  # a replaced pod stays until its node returns, and does no harm
+        workload_pods = [pod for pod in workload_pods if not (pod.deleting and deadnodes.is_on_silent_node(pod))]
     if codes := exited.unreplaced(owners, workload_pods):
         yield exited.explain(codes, state)
         if ready + len(codes) >= desired:

@@ -6,11 +6,15 @@ import datetime as dt
 
 import pytest
 
+from control.insight.health import State
+from control.insight.health.workloads import of_replicated
+from control.insight.why.cluster.view import cluster_of
 from steersman.clock import rfc3339
-from steersman.types import Node
+from steersman.types import Node, ReplicaSet
 from steersman_common.checks.health import judge_silences
 from steersman_common.nodes import silences
 from steersman_common.nodes.silences import Silence
+from steersman_common.pods import failover
 from tests.unit.control.insight.why.world import START, Scene, node, pod, texts
 
 REBOOTED = "node node-1 was silent for 40s: it rebooted"
@@ -173,6 +177,37 @@ def test_problem_that_the_agent_reported_is_quoted_afterwards() -> None:
     cause = "node node-1 was not ready for 30s: the disk hangs"
     assert scene.why("Node", "node-1").cause == cause
     assert scene.why("Job", "web").cause == f"pod web-0 was evicted when {cause}"
+
+
+def supersede(scene: Scene) -> None:
+    status = {"phase": "Running", "conditions": [SILENT], "reason": failover.SUPERSEDED, "message": "It is replaced."}
+    scene.change("Pod", "web-0", "node-controller", status=status)
+    scene.event("Pod", "web-0", "NodeNotReady", "any wording")
+
+
+def test_controllers_reason_to_wait_is_quoted_during_a_silence() -> None:
+    scene = running("Job")
+    scene.change("Pod", "web-0", status={"phase": "Running", "conditions": [SILENT | {"message": "It waits."}]})
+    assert "it waits" in scene.why("Job", "web").answer
+
+
+def test_superseded_pod_is_explained_but_does_not_count_for_health() -> None:
+    scene = running("ReplicaSet")
+    supersede(scene)
+    scene.change("ReplicaSet", "web", status={})
+    assert "it is replaced" in scene.why("ReplicaSet", "web").answer
+    view = scene.view()
+    assert of_replicated(view.get(ReplicaSet, "default", "web"), cluster_of(view)).state is State.WAITING
+
+
+def test_workload_is_fine_once_the_pod_on_a_silent_node_is_replaced() -> None:
+    scene = running("ReplicaSet")
+    supersede(scene)
+    add_pod(scene, "web-1", "ReplicaSet")
+    scene.change("Pod", "web-0", "replicaset-controller", metadata={"deletionTimestamp": rfc3339(scene.now)})
+    answer = scene.why("ReplicaSet", "web")
+    assert (answer.state, answer.cause) == ("fine", "node node-1 had stopped sending heartbeats")
+    assert "pod web-0 was replaced" in answer.problem
 
 
 def test_doctor_reports_only_repeated_recent_unplanned_silences() -> None:
