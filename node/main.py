@@ -298,11 +298,13 @@ def run(
     os.umask(0o022)
     memory.configure_malloc(memory.M_ARENA_MAX, memory.ARENAS)
     try:
+        began = SystemClock().monotonic()
         data_dir.mkdir(parents=True, exist_ok=True, mode=0o711)
         try:
             standby.lock(data_dir)
         except BlockingIOError:  # two agents would fight over the same pods
             raise click.ClickException(f"another agent is already running with --data-dir {data_dir}") from None
+        lock_wait_s = SystemClock().monotonic() - began  # on a stalled disk, the start waits here
         standby.start(data_dir)
         _prepare_csi(kubelet_dir)
         podlogs.bind_mount(config.logs_dir)
@@ -322,6 +324,7 @@ def run(
                     pulls,
                     credential_providers=providers,
                     location=location,
+                    lock_wait_s=lock_wait_s,
                     manage_firewall=manage_firewall,
                 )
             )
@@ -355,6 +358,7 @@ async def _run(
     *,
     credential_providers: tuple[CredentialProvider, ...],
     location: Location,
+    lock_wait_s: float,
     manage_firewall: bool,
 ) -> int:
     clock, entropy = SystemClock(), SystemEntropy()
@@ -403,6 +407,7 @@ async def _run(
         entropy,
         save_members=enrolment.save_members,
         credential_providers=credential_providers,
+        lock_wait_s=lock_wait_s,
     )
     parts = agent.parts
     runtime.use_cluster_images(

@@ -76,6 +76,7 @@ class Agent:
         *,
         save_members: Callable[[Sequence[str]], None],
         credential_providers: tuple[CredentialProvider, ...] = (),
+        lock_wait_s: float = 0.0,
         sleep: Sleep = asyncio.sleep,
     ) -> None:
         metrics = NodeMetrics()
@@ -84,7 +85,7 @@ class Agent:
         )
         self.parts = Parts(config, runtime, make_network, control, metrics, clock, sleep, credential_providers)
         self._home = HomeCluster(config.data_dir)
-        self._absence = Absence(clock, self.parts.stalls)
+        self._absence = Absence(clock, self.parts.stalls, lock_wait_s)
         self._early_exits: AsyncIterator[RuntimeEvent] | None = None
 
     # --- startup and shutdown ---

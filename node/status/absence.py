@@ -11,9 +11,10 @@ from steersman.v1 import node_pb2
 
 
 class Absence:
-    """The time since the last acknowledged heartbeat."""
+    """The time since the last acknowledged heartbeat. `lock_wait_s` is how long the first write to the disk took."""
 
-    def __init__(self, clock: Clock, stalls: Stalls) -> None:
+    def __init__(self, clock: Clock, stalls: Stalls, lock_wait_s: float = 0.0) -> None:
+        self._lock_wait_s = lock_wait_s
         self._clock = clock
         self._stalls = stalls
         self._started = self._searching_since = clock.monotonic()
@@ -26,6 +27,7 @@ class Absence:
     def heard(self, sent: float) -> None:
         """Note when an acknowledged heartbeat was sent. Its answer may have waited in a buffer during a pause."""
         self._heard = sent
+        self._lock_wait_s = 0.0
 
     def report(self) -> node_pb2.Absence:
         away_since = self._searching_since if self._heard is None else self._heard
@@ -34,5 +36,5 @@ class Absence:
             seconds=self._clock.monotonic() - away_since,
             restarted=self._heard is None,
             paused_seconds=self._stalls.longest_loop_stall_s(stalls_since),
-            disk_seconds=self._stalls.longest_disk_wait_s(stalls_since),
+            disk_seconds=max(self._lock_wait_s, self._stalls.longest_disk_wait_s(stalls_since)),
         )

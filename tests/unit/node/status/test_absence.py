@@ -9,7 +9,8 @@ from steersman.v1 import node_pb2
 def test_only_the_first_report_includes_stalls_during_the_start() -> None:
     clock = ManualClock()
     stalls = Stalls(clock, lambda _: None)
-    absence = Absence(clock, stalls)
+    absence = Absence(clock, stalls, lock_wait_s=9)
+    assert absence.report().disk_seconds == 9
     with stalls.waiting_for_disk():
         clock.advance(30)
     absence.begin_search()
