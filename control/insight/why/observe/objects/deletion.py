@@ -21,12 +21,13 @@ from control.insight.why.observe.nodes import deadnodes, outages
 from control.registry import Resource
 from control.store.history import PastWrite
 from steersman.answers import Finding
-from steersman.clock import rfc3339
+from steersman.clock import parse_time, rfc3339
 from steersman.document import Document
 from steersman.types import Node, Pod
 from steersman.types.meta import PartialObject
 from steersman_common.backups.savedobjects import controller_of
 from steersman_common.managers import git_manager_of
+from steersman_common.pods import failover
 from steersman_common.pods.references import claim_names
 
 # The cause of a pod's termination, by the reason of its DisruptionTarget condition.
@@ -60,16 +61,20 @@ def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequ
     disruption = next((entry for entry in conditions if entry.get("type") == "DisruptionTarget"), None)
     if disruption is not None and disruption.get("reason") in DISRUPTIONS:
         cause = _preemption(view, write, namespace) or DISRUPTIONS[disruption["reason"]]
+    missed_since = write.time
     if resource.qualified == "pods":
         past = pastpods.find(view, namespace, name, last_version["metadata"].get("uid", ""))
         if past is not None and (outage := outages.eviction(view, past)):
             cause = outage.cause
+            ready = past.pod.condition("Ready")
+            if failover.is_superseded(past.pod) and ready is not None and ready.last_transition_time:
+                missed_since = parse_time(ready.last_transition_time)  # the replacement is older than the deletion
     root_cause = root(finding) if finding is not None else None
     state = f"was deleted {age} ago by {writer(write.cause.actor)}"
     if not cause and root_cause is not None and root_cause is not finding:
         cause = quoted("deleted-after-change", root_cause.text)
     remedy: Remedy = ""
-    if successor := _successor(view, resource, namespace, last_version, write.time):
+    if successor := _successor(view, resource, namespace, last_version, missed_since):
         remedy = f"use {successor}, which replaced it"
     elif is_person(write.cause.actor) and not controller_of(last_version):
         remedy = restore_in_git(writes) or advise("restore it", "steer undo {}", write.kv.mod_revision)

@@ -296,7 +296,9 @@ def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
 def worst_of_unready(view: View, pods: Sequence[Pod]) -> Explanation | None:
     """Return the most severe explanation among unready pods, noting how many share its cause."""
     unready = [pod for pod in pods if not pod.ready and pod.status.phase != "Succeeded"]
-    return _most_severe(view, sorted(unready, key=lambda pod: (pod.deleting, pod.finished)), Grade.NOTE)
+    # A superseded pod comes first: without its silent node, no replacement would be needed.
+    unready.sort(key=lambda pod: (pod.deleting, pod.finished, not failover.is_superseded(pod)))
+    return _most_severe(view, unready, Grade.NOTE)
 
 
 def worst_of_ready(view: View, pods: Sequence[Pod], state: str) -> Explanation | None:

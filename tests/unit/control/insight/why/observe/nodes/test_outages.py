@@ -18,7 +18,7 @@ from steersman_common.pods import failover
 from tests.unit.control.insight.why.world import START, Scene, node, pod, texts
 
 REBOOTED = "node node-1 was silent for 40s: it rebooted"
-SILENT = {"type": "Ready", "status": "False", "reason": "NodeNotReady"}
+SILENT = {"type": "Ready", "status": "False", "reason": "NodeNotReady", "lastTransitionTime": rfc3339(START)}
 
 
 def owned_by(kind: str) -> dict:
@@ -204,10 +204,25 @@ def test_workload_is_fine_once_the_pod_on_a_silent_node_is_replaced() -> None:
     scene = running("ReplicaSet")
     supersede(scene)
     add_pod(scene, "web-1", "ReplicaSet")
+    scene.later(20)
     scene.change("Pod", "web-0", "replicaset-controller", metadata={"deletionTimestamp": rfc3339(scene.now)})
     answer = scene.why("ReplicaSet", "web")
     assert (answer.state, answer.cause) == ("fine", "node node-1 had stopped sending heartbeats")
     assert "pod web-0 was replaced" in answer.problem
+    scene.delete("Pod", "web-0", "node:node-1")
+    assert scene.why("Pod", "web-0").fix == "use Pod web-1, which replaced it"
+
+
+def test_silent_node_outranks_a_replacement_that_fits_nowhere_else() -> None:
+    scene = running("ReplicaSet")
+    supersede(scene)
+    unschedulable = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no node fits"}
+    replacement = pod("a", on="", labels={"app": "web"}, status={"conditions": [unschedulable]})
+    replacement["metadata"] |= owned_by("ReplicaSet")
+    scene.put(replacement, "replicaset-controller")
+    answer = scene.why("ReplicaSet", "web")
+    assert answer.code == "node-silent"
+    assert "no node fits" in answer.answer
 
 
 def test_doctor_reports_only_repeated_recent_unplanned_silences() -> None:
