@@ -82,8 +82,13 @@ class Terminated(View, frozen=True):
     reason: str = ""
 
 
+class Running(View, frozen=True):
+    """Only its presence is read."""
+
+
 class ContainerState(View, frozen=True):
     terminated: Terminated | None = None
+    running: Running | None = None
 
 
 class ContainerStatus(View, frozen=True):

@@ -111,7 +111,10 @@ def deletion_rank(pod: Pod, pods_by_node: Mapping[str, int]) -> tuple[Any, ...]:
     """Return a sort key that puts the best pod to delete first.
 
     In order of precedence, it prefers pods that are unscheduled, pending, unready, on a silent node, lower in deletion
-    cost, on a crowded node, ready for less time, restarted more often, and younger.
+    cost, without a running container, on a crowded node, ready for less time, restarted more often, and younger.
+
+    Kubernetes does not look for a running container. Here a rebooted node's pod competes with its own replacement,
+    which is closer to being ready.
     """
     try:
         cost = int(pod.metadata.annotations.get(DELETION_COST, "0"))
@@ -124,6 +127,7 @@ def deletion_rank(pod: Pod, pods_by_node: Mapping[str, int]) -> tuple[Any, ...]:
         pod.ready,
         pod.silent,
         cost,
+        pod.ready or any(status.state.running is not None for status in pod.status.container_statuses),
         -pods_by_node.get(pod.spec.node_name, 0),
         _Newest(pod.ready_since),
         -restarts,

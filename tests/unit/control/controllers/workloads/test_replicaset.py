@@ -108,6 +108,13 @@ def test_deletion_order_is_kubernetes_order(pod: Any) -> None:
     assert [one.name for one in ordered] == [one.name for one in ranked]
 
 
+def test_a_starting_replacement_is_kept_instead_of_a_pod_that_a_reboot_ended(pod: Any) -> None:
+    original = pod("original", node="n1", ready=False, status={"containerStatuses": [{"state": {"terminated": {}}}]})
+    replacement = pod("new", node="n2", ready=False, status={"containerStatuses": [{"state": {"running": {}}}]})
+    pods_by_node = {"n1": 1, "n2": 2}
+    assert deletion_rank(original, pods_by_node) < deletion_rank(replacement, pods_by_node)
+
+
 def test_available_only_after_min_ready_seconds(replica_set: Any, pod: Any, now: Any) -> None:
     rs = replica_set(replicas=2, spec={"minReadySeconds": 60})
     old, young = pod("old", owner=rs), pod("young", owner=rs, since="2026-01-01T11:59:30Z")
