@@ -404,6 +404,8 @@ class ContainerWorker:
         # An init container is ready when it succeeded.
         local.ready = self.init and local.done and terminated.exit_code == 0
         local.started = False
+        if terminated.reason == "ContainerStatusUnknown":
+            local.crashes = 0  # lost with its host, which is no crash; the kubelet's back-off ends with a reboot too
         # A container that is done has no back-off when a restart of all containers runs it again.
         local.crashes = 0 if replaced or local.done else backoff.crashes_after(local.crashes, ran_s)
         kind = "ephemeral_container" if self._ephemeral else "init_container" if self.init else "container"

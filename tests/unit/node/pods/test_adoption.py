@@ -33,6 +33,13 @@ async def test_a_pod_without_its_volume_is_not_ready_after_a_reboot(node: Any, m
     assert worker.status()["containerStatuses"][0]["restartCount"] == 1
 
 
+async def test_reboots_do_not_add_up_to_a_crash_loop(node: Any) -> None:
+    await node.start(make_pod())
+    for _ in range(3):
+        worker = await reboot(node)
+        assert "running" in worker.status()["containerStatuses"][0]["state"]
+
+
 async def test_a_pod_without_its_network_is_not_ready_after_a_reboot(node: Any) -> None:
     await node.start(make_pod())
     node.network.problem = OSError("no bridge")
