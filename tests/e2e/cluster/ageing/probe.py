@@ -77,8 +77,8 @@ class Probe:
         with redirect_stdout(io.StringIO()) as output:
             steer.run(["doctor", "--only", "cluster", "-o", "json"])
         findings = [found for found in json.loads(output.getvalue())["findings"] if found["fix"]]
-        # The history's own reboots and suspends cause silences.
-        findings = [finding for finding in findings if finding["check"] != "silences"]
+        # The history's own reboots and suspends cause silences and elections.
+        findings = [finding for finding in findings if finding["check"] not in ("silences", "elections")]
         assert not findings, f"steer doctor: {findings}"
         return True
 
