@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final, NamedTuple
 
-from steersman_common.labels import COMPOSE_PROJECT
+from steersman_common.pods.compose import COMPOSE_PROJECT
 
 
 class Manager(NamedTuple):

@@ -13,7 +13,7 @@ from control.admission.agentversions import pod_spec
 from control.admission.chain import CREATE, UPDATE, Request, View
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
-from steersman_common.labels import COMPOSE_PROJECT
+from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.volumes.local import PROVISIONED_BY
 from steersman_common.volumes.mountpoints import normalized
 

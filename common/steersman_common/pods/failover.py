@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from steersman.types import Deployment, KubeObject, Pod
-from steersman_common.labels import COMPOSE_PROJECT
+from steersman_common.pods.compose import COMPOSE_PROJECT
 
 # On the namespace kube-system, "true": pods that may not run twice are evicted after WAIT_S, and not at once.
 WAIT: Final = "steersman.io/wait-for-lost-nodes"
