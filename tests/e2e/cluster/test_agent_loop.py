@@ -11,31 +11,19 @@ import signal
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from steersman.types import Pod
+from tests.e2e.cluster.servingpods import NODE, PASSES, container, pod
 from tests.e2e.labs import assert_no_traceback, raised
-from tests.e2e.raised import BUSYBOX, Document, Lab, eventually
+from tests.e2e.raised import Document, Lab, eventually
 
 pytestmark = pytest.mark.slow
 
-NODE = "node-1"
 GATE = "example.com/gate"
-SERVE = "echo ok | tee /tmp/index.html; exec httpd -f -p 8080 -h /tmp"
-PASSES = {"httpGet": {"port": 8080}, "periodSeconds": 2, "timeoutSeconds": 30}
 FAILS = {"tcpSocket": {"port": 1}, "periodSeconds": 2, "failureThreshold": 10_000}
 TRUE = {"exec": {"command": ["true"]}}
-
-
-def container(script: str = SERVE, name: str = "main", **fields: Any) -> Document:
-    return {"name": name, "image": BUSYBOX, "command": ["sh", "-c", script], **fields}
-
-
-def pod(name: str, main: Document | None = None, **spec: Any) -> Document:
-    spec = {"nodeName": NODE, "terminationGracePeriodSeconds": 1, "containers": [main or container()], **spec}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {"app": name}}, "spec": spec}
 
 
 # Each pod with a pattern that its status matches once it has settled.

@@ -12,7 +12,7 @@ import pytest
 from lab import faults
 from node.host.diskwatch import STALLED_S
 from steersman.types import Node, Pod
-from tests.e2e.cluster.test_agent_loop import NODE, PASSES, container, pod
+from tests.e2e.cluster.servingpods import NODE, PASSES, container, pod
 from tests.e2e.labs import assert_no_traceback, raised
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.silences import injection

@@ -163,13 +163,16 @@ async def test_deleting_a_node_revokes_a_certificate_from_the_future(plane, host
 
 
 @pytest.mark.parametrize(("issued", "booted"), [(-1000, 0), (0, 20_000)])
-async def test_a_wrong_clock_leaves_a_member_with_a_valid_certificate(tmp_path: Path, issued: int, booted: int) -> None:
+async def test_a_wrong_clock_leaves_a_member_with_a_valid_certificate(
+    tmp_path: Path, until, issued: int, booted: int
+) -> None:
     files.create_ca(tmp_path, SystemClock())
     files.create_member(tmp_path, tmp_path, "one", [], days_ago(issued))
     pki, clock = files.PkiFolder(tmp_path), HostClock(SystemClock())
     clock.ahead_s = -booted * 86400
-    keeping = asyncio.create_task(ServingCertificate(pki, "one", clock, CollectorRegistry()).keep(lambda: None))
-    await asyncio.sleep(0)
+    registry = CollectorRegistry()
+    keeping = asyncio.create_task(ServingCertificate(pki, "one", clock, registry).keep(lambda: None))
+    await until(lambda: any(metric.samples for metric in registry.collect()), "the first check has ended")
     assert keeping.cancel()
     assert credentials.life(pki.read(pki.certificate)).includes(SystemClock().now())
 
