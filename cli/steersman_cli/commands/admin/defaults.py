@@ -284,12 +284,18 @@ async def _forecast_lost_nodes(client: AsyncClient) -> list[str]:
             continue
         replica_set = replica_sets.get(owner.uid)
         parent = replica_set.metadata.controller if replica_set else None
-        if reason := failover.reason_to_wait(pod, replica_set, deployments.get(parent.uid) if parent else None):
-            effects.append(
-                f"pod/{pod.name} -n {pod.namespace} would stay on a dead node for at least {failover.WAIT_S} s, "
-                f"because {reason}"
+        reason = failover.reason_to_wait(pod, replica_set, deployments.get(parent.uid) if parent else None)
+        if not reason:
+            continue
+        if failover.DEFAULT_TOLERATION in pod.metadata.annotations:
+            effect = f"would stay on a dead node for at least {failover.WAIT_S} s, because {reason}"
+        else:
+            effect = (
+                "would keep its toleration of a dead node. Unless you chose that toleration, its successor would "
+                f"stay for at least {failover.WAIT_S} s, because {reason}"
             )
-    return [*effects, "A pod keeps its time if it has its own toleration, or if version 0.7.0 or older created it."]
+        effects.append(f"pod/{pod.name} -n {pod.namespace} {effect}")
+    return effects
 
 
 # For each default, the function that lists its effects on existing objects.

@@ -192,7 +192,7 @@ def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
     node = view.get(Node, "", name)
     node_ready = node.condition("Ready") if node is not None else None
     since = (
-        f" for {view.age(node_ready.last_transition_time)}"
+        f" for more than {view.age(node_ready.last_transition_time)}"
         if node_ready is not None and node_ready.status != "True"
         else ""
     )

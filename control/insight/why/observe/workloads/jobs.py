@@ -32,7 +32,7 @@ from control.insight.why.explanation import (
 )
 from control.insight.why.fixes import advise, advise_check, fix_spec
 from control.insight.why.observe.access import refusals
-from control.insight.why.observe.nodes import outages
+from control.insight.why.observe.nodes import deadnodes, outages
 from control.insight.why.observe.objects import deletion
 from control.insight.why.observe.pods import pods
 from control.insight.why.observe.workloads import workloads
@@ -57,7 +57,7 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
         yield Explanation(grade=Grade.FINE, state=f"completed {view.age(status.completion_time)} ago")
         return
     job_pods = view.list(Pod, job.namespace, from_label_selector(job.spec.selector))
-    problem = pods.worst_of_unready(view, [pod for pod in job_pods if not _is_partly_done(pod)])
+    problem = pods.worst_of_unready(view, _suspects(job_pods))
     failed = next(
         (condition for condition in status.conditions if condition.type == "Failed" and condition.status == "True"),
         None,
@@ -84,10 +84,26 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
     if refused is not None and (refused.grade is Grade.WRONG or problem is None):
         yield refused
     elif problem is not None:
-        is_retried = problem.pod is not None and problem.pod.finished and any(pod.ready for pod in job_pods)
+        is_over = problem.pod is not None and (problem.pod.finished or _was_evicted(problem.pod))
+        is_retried = is_over and any(pod.ready for pod in job_pods)
         yield replace(problem, state=state, grade=Grade.WAITING if is_retried else problem.grade)
     else:
         yield _still_running(view, job, job_pods).behind(state)
+
+
+def _suspects(job_pods: Sequence[Pod]) -> list[Pod]:
+    """Return the pods that can explain a Job's state. An eviction from a silent node outdates earlier attempts."""
+    last_lost = max((pod.metadata.creation_timestamp or "" for pod in job_pods if _was_evicted(pod)), default="")
+    suspects = []
+    for pod in job_pods:
+        is_outdated = pod.finished and (pod.metadata.creation_timestamp or "") < last_lost
+        if not is_outdated and not _is_partly_done(pod):
+            suspects.append(pod)
+    return suspects
+
+
+def _was_evicted(pod: Pod) -> bool:
+    return pod.deleting and deadnodes.is_on_silent_node(pod)
 
 
 def _lost_pod(view: View, job: Job, failed_at: str) -> Explanation | None:

@@ -160,5 +160,9 @@ async def test_the_lost_nodes_forecast_names_the_pods_that_would_wait():
         owner = {"apiVersion": "v1", "kind": kind, "name": "web", "uid": uid, "controller": True}
         document["metadata"]["ownerReferences"] = [owner]
         await client.create(document)
+    chosen = pod("own-toleration", tolerations=[{"operator": "Exists"}])
+    chosen["metadata"]["ownerReferences"] = [owner]
+    await client.create(chosen)
     (row,) = [row for row in (await review(client))["defaults"] if row["name"] == "wait-for-lost-nodes"]
-    assert [effect.split()[0] for effect in row["forecast"][:-1]] == ["pod/job"]
+    assert [effect.split()[0] for effect in row["forecast"]] == ["pod/job", "pod/own-toleration"]
+    assert ["would keep its toleration" in effect for effect in row["forecast"]] == [False, True]

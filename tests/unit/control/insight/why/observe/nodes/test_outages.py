@@ -239,3 +239,12 @@ def test_doctor_reports_only_repeated_recent_unplanned_silences() -> None:
     ]
     (finding,) = judge_silences(nodes, START)
     assert finding.message == "a, b: silent 2 times in the last 24 hours, for up to 40s: it rebooted (2x)"
+
+
+def test_job_names_its_silent_node_and_not_an_earlier_attempt() -> None:
+    scene = running("Job")
+    scene.change("Pod", "web-0", "node:node-1", status={"phase": "Failed", "reason": "Evicted", "conditions": []})
+    add_pod(scene, "web-1", "Job")
+    scene.change("Pod", "web-1", "node-controller", status={"phase": "Running", "conditions": [SILENT]})
+    scene.change("Pod", "web-1", "node-controller", metadata={"deletionTimestamp": rfc3339(scene.now)})
+    assert "has sent no heartbeat" in scene.why("Job", "web").cause

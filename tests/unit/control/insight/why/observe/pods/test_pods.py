@@ -158,7 +158,7 @@ def test_a_pod_on_a_silent_node_is_not_blamed_itself() -> None:
     gone = {"type": "Ready", "status": "False", "reason": "NodeNotReady", "message": "Node node-1 is not heard from."}
     world.put(pod(state={"state": {"running": {}}}, status={"conditions": [gone]}))
     world.later(60)
-    assert "its node node-1 has sent no heartbeat for 60s" in world.why("Pod", "web").cause
+    assert "its node node-1 has sent no heartbeat for more than 60s" in world.why("Pod", "web").cause
 
 
 def test_a_healthy_pod_says_so_and_lists_its_restarts() -> None:
