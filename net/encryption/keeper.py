@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Mapping
+from concurrent import futures
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
@@ -29,6 +30,7 @@ KEY_FILE: Final = "wireguard-keys.json"
 # The delay between the last handshake and replacing the older key. Peers have moved their routes by then.
 SETTLE_S: Final = 30.0
 BLOCKED_S: Final = 120.0  # after waiting this long for a peer, the condition reports a blocked rotation
+SAVE_WAIT_S: Final = 0.5  # Service rules wait meanwhile, so a slower save is left to a later update
 MAX_NAMES: Final = 3  # the most node names in the condition's message
 
 
@@ -62,6 +64,7 @@ class Encryption:
         self._file = Path(host.state_dir, KEY_FILE)
         self._clock = clock
         self._keys: tuple[keys.PrivateKeys, PublicKeys] | None = None
+        self._saving: tuple[keys.PrivateKeys, futures.Future[None]] | None = None
         self._handshakes: set[rotation.Handshake] = set()
         self._lagging: list[str] | None = None
         self._since = 0.0  # when `_lagging` last became empty or stopped being empty
@@ -84,7 +87,9 @@ class Encryption:
         if not protection.encrypt:
             if self.own_keys is not None:
                 log.warning("the control plane has turned off the encryption of pod traffic")
-            self.status = self.own_keys = self._keys = None
+            if self._saving is not None:  # or it would bring the file back
+                futures.wait([self._saving[1]])
+            self.status = self.own_keys = self._keys = self._saving = None
             if self._file.exists():  # deleting even a missing file waits for a frozen file system
                 self._file.unlink()
             return
@@ -132,6 +137,8 @@ class Encryption:
                 for number, link in enumerate(WIREGUARD_LINKS)
                 for key in wireguard.handshakes(link, public_keys.keys[number])
             }
+        if self._saving is not None:
+            return self._use_if_saved(*self._saving)
         lagging = rotation.lagging(public_keys.generation, peers, self._handshakes)
         if self._lagging is None or bool(lagging) != bool(self._lagging):
             self._since = self._clock.monotonic()
@@ -152,8 +159,20 @@ class Encryption:
         return ""
 
     def _store(self, private: keys.PrivateKeys) -> str:
+        """Save new keys in another thread. The current keys stay in use until that is done."""
+        thread = futures.ThreadPoolExecutor(thread_name_prefix="net-keys")
+        saved = thread.submit(keys.save, self._file, private)
+        thread.shutdown(wait=False)
+        self._saving = private, saved
+        futures.wait([saved], SAVE_WAIT_S)
+        return self._use_if_saved(private, saved)
+
+    def _use_if_saved(self, private: keys.PrivateKeys, saved: futures.Future[None]) -> str:
+        if not saved.done():
+            return ""
+        self._saving = None
         try:
-            keys.save(self._file, private)
+            saved.result()
         except OSError as error:
             return f"cannot store a new key in {self._file}: {error.strerror}"
         self._use(private)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import threading
 from itertools import permutations
 from pathlib import Path
 
@@ -19,6 +20,7 @@ from steersman_common.checks.findings import Status
 from steersman_common.checks.health import judge_encryption
 from steersman_common.network import podencryption
 from steersman_common.network.podencryption import PublicKeys, published_keys
+from tests.support.patience import PATIENCE_S
 
 ON = Protection(encrypt=True, key_rotation_s=60)
 
@@ -38,6 +40,7 @@ class KeyExchange:
         self.nodes: dict[str, Encryption] = {}
         self.views: dict[str, dict[str, Peer]] = {name: {} for name in "abc"}
         self.closed_links: set[str] = set()
+        monkeypatch.setattr(keeper, "SAVE_WAIT_S", PATIENCE_S)
         monkeypatch.setattr(wireguard, "is_available", lambda: True)
         monkeypatch.setattr(wireguard, "handshakes", self._handshakes)
         for name in self.views:
@@ -88,6 +91,26 @@ def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> KeyExchange:
 def test_rotation_never_breaks_a_path_however_late_nodes_learn_of_new_keys(cluster, learning_chance):
     cluster.run(150, learning_chance)
     assert all(3 <= cluster.keys(name).generation <= 150 * 5 / 60 for name in cluster.nodes)
+
+
+def test_a_stalled_disk_delays_the_new_keys_but_no_update(cluster, monkeypatch):
+    responds = threading.Event()
+    savers = []
+
+    def save(_path, _keys):
+        assert threading.current_thread() is not threading.main_thread()
+        savers.append(threading.current_thread())
+        responds.wait(PATIENCE_S)
+
+    monkeypatch.setattr(keys, "save", save)
+    monkeypatch.setattr(keeper, "SAVE_WAIT_S", 0)
+    cluster.run(30)
+    assert cluster.keys("a").generation == 0
+    responds.set()
+    for saver in savers:
+        saver.join()
+    cluster.run(1)
+    assert cluster.keys("a").generation == 1
 
 
 def test_a_closed_port_blocks_the_rotation_and_is_reported(cluster):
