@@ -81,7 +81,7 @@ async def serve(kubelet_dir: Path, registry: DeviceRegistry, allocator: DeviceAl
 
 @asynccontextmanager
 async def _listening(server: grpc.aio.Server, path: Path) -> AsyncIterator[None]:
-    server.add_insecure_port(f"unix:{path}")
+    await in_thread(server.add_insecure_port, f"unix:{path}")
     try:
         await server.start()
         yield

@@ -11,6 +11,8 @@ import base64
 import binascii
 import socket
 from collections.abc import Callable
+from contextlib import closing
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 from urllib.parse import parse_qs, urlencode
@@ -70,25 +72,38 @@ class BasicAuthServer:
         self._secret = secret
         self._verified: set[tuple[str, str]] = set()  # (password, hash) pairs that matched
         self._hash_lock = asyncio.Lock()  # libcrypt has a single result buffer
-        self._listener: asyncio.Server | None = None
+        self._serving: asyncio.Task[None] | None = None
         self._http: web.Server | None = None
 
     async def start(self, folder: Path) -> None:
         listener = await in_thread(_bind, folder / SOCKET)
-        self._listener = await asyncio.get_running_loop().create_unix_server(self._new_connection, sock=listener)
+        listener.listen(socket.SOMAXCONN)
+        self._serving = asyncio.create_task(self._serve(listener), name="envoy-passwords")
+        self._serving.add_done_callback(lambda _: listener.close())
 
     async def stop(self) -> None:
-        if self._listener is not None:
-            self._listener.close()
+        if self._serving is not None:
+            self._serving.cancel()
+            await asyncio.wait([self._serving])
         if self._http is not None:
             self._http.pre_shutdown()  # closes idle connections
             await self._http.shutdown(STOP_TIMEOUT_S)
 
-    def _new_connection(self) -> asyncio.Protocol:
+    async def _serve(self, listener: socket.socket) -> None:
+        """Load aiohttp when the first connection arrives, and then serve until cancelled."""
+        loop = asyncio.get_running_loop()
+        has_client = asyncio.Event()
+        loop.add_reader(listener, has_client.set)
+        try:
+            await has_client.wait()
+        finally:
+            loop.remove_reader(listener)
+        await in_thread(import_module, "aiohttp.web")
         from aiohttp import web  # noqa: PLC0415 - 8 MB that only routes with passwords need
 
-        self._http = self._http or web.Server(self._answer, access_log=None)
-        return self._http()
+        self._http = web.Server(self._answer, access_log=None)
+        with closing(await loop.create_unix_server(self._http, sock=listener)):
+            await asyncio.Future()
 
     async def _answer(self, request: web.BaseRequest) -> web.Response:
         from aiohttp import web  # noqa: PLC0415

@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
 from importlib import import_module
@@ -167,10 +167,12 @@ class EnvoyManager:
             await serving.start()
             tasks.append(asyncio.create_task(self._supervise(), name="envoy"))
             tasks.append(asyncio.create_task(self._follow_listeners(), name="envoy-ports"))
-            tasks.append(asyncio.create_task(self._keep_up_to_date(replacer), name="envoy-replacement"))
+            tasks.append(
+                asyncio.create_task(self._keep_up_to_date(replacer, serving.publish), name="envoy-replacement")
+            )
             while (proxy_ports := self.ports()) is None or proxy_ports.ports or self.member() is not None:
                 self._outdated.clear()
-                serving.publish()
+                await serving.publish()
                 self._published.set()
                 await self._outdated.wait()
                 await self._sleep(BATCH_WINDOW_S)
@@ -223,7 +225,7 @@ class EnvoyManager:
         program = self._program or bundled_envoy()
         return program, self.process.fingerprint(program)
 
-    async def _keep_up_to_date(self, replacer: Replacer) -> None:
+    async def _keep_up_to_date(self, replacer: Replacer, publish: Callable[[], Awaitable[None]]) -> None:
         """Replace an adopted Envoy that differs from the one that this agent would start, and drain the leftovers."""
         adopted, retry_at = self.process.current, self._clock.monotonic()
         while True:
@@ -234,6 +236,7 @@ class EnvoyManager:
                 try:
                     program, fingerprint = await in_thread(self._find_program)
                     if fingerprint != adopted.fingerprint:
+                        await publish()  # the first snapshot after the sync may not be built yet
                         await replacer.replace(program, fingerprint)
                     adopted = None
                 except OSError as error:

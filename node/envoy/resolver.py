@@ -55,14 +55,14 @@ class Resolver:
         self._answered = asyncio.Event()
 
     def addresses(self, namespace: str, host: str) -> tuple[str, ...] | None:
-        """Return a host's addresses, or None until the first DNS response. The first call starts resolving the host."""
+        """Return a host's addresses, or None until the first DNS response. A thread may call this between updates."""
         self._asked.add((namespace, host))
-        if (namespace, host) not in self._tasks:
-            self._tasks[namespace, host] = asyncio.create_task(self._follow(namespace, host), name="envoy-resolver")
         return self._addresses.get(host)
 
-    def forget(self) -> None:
-        """Stop resolving the names that were not asked for since the last call."""
+    def update(self) -> None:
+        """Resolve the names that were asked for since the last call, and stop resolving all others."""
+        for key in self._asked - self._tasks.keys():
+            self._tasks[key] = asyncio.create_task(self._follow(*key), name="envoy-resolver")
         for key in self._tasks.keys() - self._asked:
             self._tasks.pop(key).cancel()
         self._addresses = {host: self._addresses[host] for _, host in self._asked if host in self._addresses}
@@ -79,8 +79,8 @@ class Resolver:
                     await self._answered.wait()
 
     def close(self) -> None:
-        self._asked = set()
-        self.forget()
+        while self._tasks:
+            self._tasks.popitem()[1].cancel()
 
     async def _follow(self, namespace: str, host: str) -> None:
         while True:

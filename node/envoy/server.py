@@ -44,7 +44,7 @@ class DiscoveryServer(discovery_pb2_grpc.AggregatedDiscoveryServiceServicer):
         self._server = grpc.aio.server(options=UNBOUNDED)
         discovery_pb2_grpc.add_AggregatedDiscoveryServiceServicer_to_server(self, self._server)
         external_processor_pb2_grpc.add_ExternalProcessorServicer_to_server(ConnectionCounter(), self._server)
-        self._server.add_insecure_port(f"unix:{socket}")
+        await in_thread(self._server.add_insecure_port, f"unix:{socket}")
         await in_thread(sandbox.grant, socket)
         await self._server.start()
 

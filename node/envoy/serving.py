@@ -22,6 +22,7 @@ from node.envoy.resources import CLUSTERS, LISTENERS, ROUTES, Snapshot
 from node.envoy.routes import backends_of
 from node.envoy.secrets import Pair, self_signed
 from node.envoy.server import DiscoveryServer
+from node.host.isolation import in_thread
 from node.state.assignments import Assignments
 from steersman._files import write_atomically
 from steersman.clock import Clock
@@ -36,6 +37,9 @@ IPV6: Final = Path("/proc/net/if_inet6")
 
 class ConfigurationServer:
     """The servers that Envoy calls, and the configuration that it is sent.
+
+    Snapshots are built in a thread, because thousands of routes or dozens of RSA keys take seconds. The thread gets a
+    copy of the objects, and has the `Configuration` to itself: rejections and answers about routes wait until it ends.
 
     Args:
         ports: returns the ports and hosts that this node serves.
@@ -77,23 +81,28 @@ class ConfigurationServer:
         self._rejected_clusters: dict[str, str] = {}
         self._slices = EndpointSliceCache()
         listen = "::" if IPV6.exists() and IPV6.read_text() else "0.0.0.0"
-        self._configuration = Configuration(_default_certificate(folder, clock), folder, self._rule_rejected, listen)
+        self._publishing = asyncio.Lock()
+        self._deferred: list[Callable[[], None]] | None = None  # a list while a snapshot is being built
+        self._configuration = Configuration(
+            _default_certificate(folder, clock), folder, partial(self._after_build, self._rule_rejected), listen
+        )
 
     async def start(self) -> None:
         """Start the servers. Raises OSError, RuntimeError."""
         await self._passwords.start(self._folder)
-        self._snapshot()  # starts resolving the names
+        await self._snapshot()  # starts resolving the names
         await self._resolver.wait(RESOLVE_TIMEOUT_S)
-        await self.server.start(self._folder / SOCKET, self._snapshot())
+        await self.server.start(self._folder / SOCKET, await self._snapshot())
 
     async def stop(self) -> None:
         self._resolver.close()
         await self.server.stop()
         await self._passwords.stop()
 
-    def publish(self) -> None:
+    async def publish(self) -> None:
         """Send Envoy the current configuration."""
-        self.server.publish(self._snapshot())
+        async with self._publishing:
+            self.server.publish(await self._snapshot())
 
     def rejection(self, route: Route) -> str:
         """Why Envoy rejected this version of a route, or one of its backends. Empty if it did not."""
@@ -140,10 +149,7 @@ class ConfigurationServer:
     def _answered(self, kind: str, sent: Mapping[str, str], reason: str) -> None:
         """Handle Envoy's ACK, or its NACK with a `reason`."""
         if kind == ROUTES:
-            trials = self._configuration.trials
-            needs_offer = [trials.answer(table, version, reason) for table, version in sent.items()]
-            if any(needs_offer):
-                self._outdated()
+            self._after_build(self._routes_answered, sent, reason)
             return
         if kind == CLUSTERS:
             for name in sent:
@@ -159,8 +165,30 @@ class ConfigurationServer:
         if reason and kind == LISTENERS:
             asyncio.get_running_loop().call_later(REJECTED_RETRY_S, self.server.offer_again, kind, tuple(sent))
 
-    def _snapshot(self) -> Snapshot:
-        objects = self._assignments.objects
+    def _routes_answered(self, sent: Mapping[str, str], reason: str) -> None:
+        trials = self._configuration.trials
+        needs_offer = [trials.answer(table, version, reason) for table, version in sent.items()]
+        if any(needs_offer):
+            self._outdated()
+
+    def _after_build(self, function: Callable[..., None], *args: object) -> None:
+        """Call a function on the event loop, as soon as no snapshot is being built."""
+        if self._deferred is None:
+            function(*args)
+        else:
+            self._deferred.append(partial(function, *args))
+
+    async def _build(self, inputs: Inputs) -> Snapshot:
+        """Build a snapshot. After a cancellation, calls stay deferred, because the thread may still be running."""
+        self._deferred = []
+        snapshot = await in_thread(self._configuration.snapshot, inputs)
+        deferred, self._deferred = self._deferred, None
+        for call in deferred:
+            call()
+        return snapshot
+
+    async def _snapshot(self) -> Snapshot:
+        objects = {kind: dict(by_key) for kind, by_key in self._assignments.objects.items()}
         self._slices.update(NetworkView(services=objects["Service"], endpoint_slices=objects["EndpointSlice"]))
         member = self._member()
         if member is None and self._listening:
@@ -168,7 +196,7 @@ class ConfigurationServer:
             self._joined(False)
         self._forget_changed_rules()
         reported, self._forbidden = self._forbidden, set()
-        snapshot = self._configuration.snapshot(
+        snapshot = await self._build(
             Inputs(
                 ports=self._ports() or ProxyPorts(),
                 hosts=objects[ProxyHost.KIND],
@@ -181,7 +209,7 @@ class ConfigurationServer:
                 resolve=partial(self._allowed_addresses, Destinations(objects)),
             )
         )
-        self._resolver.forget()
+        self._resolver.update()
         for message in sorted(self._forbidden - reported):
             self._report("BackendRefused", message)
         return snapshot

@@ -24,7 +24,7 @@ from steersman.clock import Clock
 
 PERIOD_S: Final = 2.0  # a stall is underestimated by at most this
 WRITE_PERIOD_S: Final = 300.0  # each write is one block and a commit of the file system's journal
-STALLED_S: Final = 120.0  # running pods may not need the disk, and NotReady takes them out of their Services
+STALLED_S: Final = 120.0  # running pods may not need the disk, and a NotReady node's taint evicts them
 
 
 class DiskWatch:

@@ -15,7 +15,9 @@ from steersman_common.newdefaults import KUBELET_RULES
 from steersman_common.pods import podfeatures
 
 
-def obstacle(host: PodHost, pod: Pod, step: Step, spec: Mapping[str, Any] | None = None) -> Obstacle | None:
+def obstacle(
+    host: PodHost, pod: Pod, step: Step, spec: Mapping[str, Any] | None = None, *, apparmor_problem: str = ""
+) -> Obstacle | None:
     """Return a pod's obstacle in a step before its volumes. `Step.FEATURES` needs the document of its `spec`."""
     objects = host.assignments.objects
     # An agent that starts without the control plane may not know the cluster's defaults yet.
@@ -26,7 +28,7 @@ def obstacle(host: PodHost, pod: Pod, step: Step, spec: Mapping[str, Any] | None
         allocatable=host.node.allocatable,
         labels=labelled.metadata.labels if labelled is not None else None,
         allowed_unsafe_sysctls=host.node.allowed_unsafe_sysctls,
-        apparmor_problem=host.node.apparmor_problem() if step is Step.ADMISSION and needs_apparmor(pod) else "",
+        apparmor_problem=apparmor_problem,
         shutting_down=host.shutting_down,
         pressure=host.pressure,
         used_ports=host.ports.of_others(pod),
@@ -37,13 +39,16 @@ def obstacle(host: PodHost, pod: Pod, step: Step, spec: Mapping[str, Any] | None
     return find_obstacle(pod, spec or {}, node, Sources(kubelet_rules=host.has_default(KUBELET_RULES)), (step,))
 
 
-def rejection(host: PodHost, pod: Pod, *, adopted: bool, started: bool) -> tuple[str, str] | None:
+async def rejection(host: PodHost, pod: Pod, *, adopted: bool, started: bool) -> tuple[str, str] | None:
     """Reason and message, if the pod must not start.
 
     A pod that has `started` is never rejected. One that an earlier agent admitted (`adopted`) keeps its ports and
     resources, but not a sysctl that the node no longer allows.
     """
-    found = None if started else obstacle(host, pod, Step.ADMISSION)
+    if started:
+        return None
+    apparmor_problem = await host.in_thread(host.node.apparmor_problem) if needs_apparmor(pod) else ""
+    found = obstacle(host, pod, Step.ADMISSION, apparmor_problem=apparmor_problem)
     if found is None or (adopted and found.reason != SYSCTL_FORBIDDEN):
         return None
     return found.reason, found.message

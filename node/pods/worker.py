@@ -308,7 +308,7 @@ class PodWorker:
         If its controller's pods keep being rejected, first back off and retry admission (see `rejections`).
         """
         host, now = self.host, self.host.clock.monotonic
-        rejection = admission.rejection(host, self.pod, adopted=self._adopted, started=self.local.sandbox_ready)
+        rejection = await admission.rejection(host, self.pod, adopted=self._adopted, started=self.local.sandbox_ready)
         if rejection and (delay_s := host.rejections.count(self.pod, rejection[0], now())):
             message = back_off_message(delay_s, rejection[1])
             host.events.pod(self.pod, "BackOff", message, warning=True, annotations={EVENT_CAUSE: rejection[1]})
@@ -316,7 +316,7 @@ class PodWorker:
             with suppress(Stopping):
                 while rejection and now() < deadline:
                     await self.pause(READMISSION_S)
-                    rejection = admission.rejection(
+                    rejection = await admission.rejection(
                         host, self.pod, adopted=self._adopted, started=self.local.sandbox_ready
                     )
         return rejection

@@ -23,6 +23,7 @@ pytestmark = pytest.mark.slow
 
 GATE = "example.com/gate"
 FAILS = {"tcpSocket": {"port": 1}, "periodSeconds": 2, "failureThreshold": 10_000}
+BASIC_AUTH = {"nginx.ingress.kubernetes.io/auth-type": "basic", "nginx.ingress.kubernetes.io/auth-secret": "users"}
 TRUE = {"exec": {"command": ["true"]}}
 
 
@@ -65,6 +66,7 @@ PODS = (
     (pod("rejected", container(resources={"requests": {"cpu": "999"}})), "OutOfcpu"),
 )
 OTHER_OBJECTS = (
+    {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "users"}, "stringData": {"auth": "user:{PLAIN}right"}},
     {
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
@@ -80,7 +82,7 @@ OTHER_OBJECTS = (
     {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "Ingress",
-        "metadata": {"name": "web"},
+        "metadata": {"name": "web", "annotations": BASIC_AUTH},
         "spec": {"defaultBackend": {"service": {"name": "web", "port": {"number": 8080}}}},
     },
 )
@@ -140,6 +142,8 @@ def test_an_agents_restart_changes_no_pods_status(lab: Lab, number: signal.Signa
 
 
 def test_the_event_loop_does_not_touch_the_disk(lab: Lab) -> None:
+    login = "curl --silent --include --noproxy '*' --user user:wrong http://127.0.0.1/"
+    eventually(lambda: " 401 " in lab.on(NODE, login), "the agent checks a password")
     lab.steer("logs", "web", "--since=1h")
     lab.steer("exec", "-i", "web", "--", "cat", stdin="input")
     for page in ("metrics", "metrics/cadvisor", "stats/summary", "configz", "pods"):

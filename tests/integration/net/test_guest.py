@@ -34,6 +34,7 @@ def no_waiting(monkeypatch: pytest.MonkeyPatch) -> None:
     """`step` gives every node its turn, which is what `SETTLE_S` waits for."""
     monkeypatch.setattr(keeper, "SETTLE_S", 0)
     monkeypatch.setattr(keeper, "BLOCKED_S", 0)
+    monkeypatch.setattr(keeper, "SAVE_WAIT_S", None)  # a step waits for its keys, however slow the guest is
 
 
 async def step(world: Any, protection: Protection, hosts: Any = None, *, publish: bool = True) -> list[Any]:

@@ -93,6 +93,7 @@ async def test_a_name_is_followed_and_keeps_its_addresses_while_dns_fails(monkey
     seen = []
     names = resolver.Resolver(lambda: seen.append(names.addresses("a", "db.example")))
     assert names.addresses("a", "db.example") is None
+    names.update()
     await names.wait(PATIENCE_S)
     await until(lambda: len(seen) == 2, "the second address has arrived")
     names.close()
