@@ -33,7 +33,7 @@ def running_pods(service: Service) -> list[Pod]:
     return [
         container.pod
         for container in service.containers
-        if container.status.state.running is not None and not container.is_leaving
+        if container.status.state.running is not None and not container.pod.deleting
     ]
 
 
