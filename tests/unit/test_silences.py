@@ -133,3 +133,9 @@ def test_job_may_fail_only_if_a_power_loss_used_its_last_attempt(lost_power, lim
 def test_writes_must_continue_while_a_majority_is_healthy(members, expected):
     faults = [Fault(Kind.DISK_STALL, member, 40) for member in members]
     assert verdict(*faults, writes=[9, *range(50, 100)]) == expected
+
+
+@pytest.mark.parametrize(("time", "is_harm"), [(40.1, False), (42, True)])
+def test_requests_move_to_a_replacement_once_its_probe_has_had_a_turn(time, is_harm):
+    runs = [original(), replacement(serving=40)]
+    assert bool(verdict(PAUSE, runs=runs, failed_requests=failure(time, "replacement"))) == is_harm

@@ -12,7 +12,8 @@ These are harms:
 These are all the excuses:
 
 1. A request may fail while a fault keeps the client from one of the Service's pods. If another pod answers a direct
-   request, this lasts only for NOTICE_S, unless the fault is a partial loss or a member has a fault too.
+   request, this lasts only for NOTICE_S, unless the fault is a partial loss or a member has a fault too. A pod that
+   began to serve less than PROBE_S ago does not count, because no probe may have seen that yet.
 2. After a Service's pod lost power, requests may fail until the faults have ended, and then for BOOT_S and the time
    that the application needs to start.
 3. A container that lost power was not stopped by the cluster. Its Job may run again, or fail if it allows no retry.
@@ -33,6 +34,7 @@ from tests.e2e.silences.plan import Fault, Kind
 NOTICE_S: Final = 20.0  # the time that a cluster gets to notice a change and act on it, on a busy machine
 BOOT_S: Final = 30.0  # the time that a node gets to start its agent and its containers, on a busy machine
 HEAD_START_S: Final = 5.0  # of two containers that start closer together, either may be kept
+PROBE_S: Final = 2.0  # the period of the applications' startup probes, and a second for the result to reach the client
 ARP_S: Final = 2.0  # after a cut, the kernel needs a moment to find its neighbour again
 
 
@@ -128,10 +130,12 @@ def harms(record: Record) -> list[Harm]:
 
 
 def _was_blocked(record: Record, request: FailedRequest) -> bool:
+    unprobed = {run.pod for run in record.runs_of(request.app) if abs(request.began - run.serving) < PROBE_S}
+    alternatives = set(request.reachable) - unprobed
     for fault, began, ended in record.injections:
         if not fault.blocks_requests or request.ended < began or request.began > ended + ARP_S:
             continue
-        can_be_avoided = request.reachable and fault.kind is not Kind.LOSS and not record.member_faults
+        can_be_avoided = alternatives and fault.kind is not Kind.LOSS and not record.member_faults
         if can_be_avoided and began + NOTICE_S < request.began and request.ended < ended:
             continue
         for run in record.runs_of(request.app):
