@@ -80,7 +80,7 @@ def supersede(pod: Pod, taints: Iterable[Taint], now: dt.datetime, plan: Plan) -
         return
     message = (
         f"Node {pod.spec.node_name} is not reporting, so this pod gets a replacement. It is deleted when that is ready, "
-        f"or after {failover.WAIT_S} seconds. It stays if the node returns first, and it is still ready."
+        f"or after {failover.WAIT_S} seconds. If the node returns first and the pod is still ready, it stays."
     )
     status = {"reason": failover.SUPERSEDED, "message": message}
     event = RecordEvent(reference(pod), WARNING, failover.SUPERSEDED, message)
