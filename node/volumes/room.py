@@ -23,8 +23,9 @@ from steersman.clock import Clock
 from steersman_common.volumes.room import DiskFloor, NoRoomError, Space, disk_id, is_on_disk, mebibytes, shortage
 from steersman_common.volumes.trash import TRASHED, TrashedVolume
 
-# With less than this margin free, a disk is about to be full. It has to last from one check of the trash to the next.
-MARGIN_SHARE: Final = 0.05
+# With less than this margin free, pods' writes are about to fail, and trash is erased. It has to last for the seconds
+# that an erasure takes. It is below all default eviction thresholds, of which the lowest is 5% of the inodes.
+MARGIN_SHARE: Final = 0.03
 MARGIN_MAX: Final = Space(size=1 << 30, inodes=50_000)
 SLACK_SHARE: Final = 0.25  # of the margin: left free in addition, so that a pod's next write costs nothing
 FREEING_S: Final = 2.0  # some file systems free blocks in the background
@@ -160,7 +161,7 @@ class Room:
 
     def explain(self, error: ExhaustedError, namespace: str | None) -> NoRoomError:
         """Add advice to an error. With a namespace, it names only that namespace's trash. Blocks, and raises OSError."""
-        return NoRoomError(f"{error}. {_advice(self._trash_on(error.directory), namespace)}")
+        return NoRoomError(f"{error}. {_advice(self.trash_on(error.directory), namespace)}")
 
     @contextmanager
     def writing(self, directories: Sequence[Path], *, namespace: str | None = None) -> Iterator[Allowance]:
@@ -176,7 +177,7 @@ class Room:
         """Return what another program on this host must leave free on a disk (`disk_id`), or {} if it has no trash."""
         for directory in self._trash_directories():
             with suppress(OSError):
-                if is_on_disk(directory, disk) and (trash := self._trash_on(directory)):
+                if is_on_disk(directory, disk) and (trash := self.trash_on(directory)):
                     floor = self.levels(directory).floor
                     return {"bytes": floor.size, "inodes": floor.inodes, "advice": _advice(trash, None)}
         return {}
@@ -184,7 +185,7 @@ class Room:
     def _trash_directories(self) -> set[Path]:
         return {Path(trashed.path).parent for trashed in list(self._trash.values()) if not trashed.is_shared}
 
-    def _trash_on(self, directory: Path) -> list[TrashedVolume]:
+    def trash_on(self, directory: Path) -> list[TrashedVolume]:
         """The trashed volumes on a directory's disk, oldest first. Other shared directories may hang, and are skipped."""
         device, trash = directory.stat().st_dev, []
         for trashed in list(self._trash.values()):

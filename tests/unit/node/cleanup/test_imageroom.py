@@ -14,7 +14,7 @@ MIB = 1 << 20
 
 
 class Disk:
-    """1000 MiB with an eviction threshold of 150, and so with a floor of 162.5."""
+    """1000 MiB with an eviction threshold of 150, and so with a floor of 157.5."""
 
     def __init__(self, directory, monkeypatch, free_mib, unused_mib):
         self.free_mib, self.unused_mib = free_mib, unused_mib
@@ -36,7 +36,7 @@ async def store_100_mib(check):
     return "stored"
 
 
-@pytest.mark.parametrize(("free_mib", "unused_mib", "left_mib"), [(263, 50, 50), (262, 1, 0), (155, 108, 0)])
+@pytest.mark.parametrize(("free_mib", "unused_mib", "left_mib"), [(258, 50, 50), (257, 1, 0), (150, 108, 0)])
 async def test_unused_images_are_removed_only_if_a_pull_needs_their_space(
     tmp_path, monkeypatch, free_mib, unused_mib, left_mib
 ):
@@ -46,8 +46,8 @@ async def test_unused_images_are_removed_only_if_a_pull_needs_their_space(
 
 
 async def test_a_pull_that_does_not_fit_fails(tmp_path, monkeypatch):
-    with pytest.raises(NoRoomError, match="163 MiB must stay free"):
-        await Disk(tmp_path, monkeypatch, 261, 1).images.within_free_space(store_100_mib, "shop")
+    with pytest.raises(NoRoomError, match="158 MiB must stay free"):
+        await Disk(tmp_path, monkeypatch, 256, 1).images.within_free_space(store_100_mib, "shop")
 
 
 async def test_attempts_on_a_low_disk_do_not_delay_evictions(tmp_path, monkeypatch):

@@ -30,7 +30,7 @@ ABOUT = "Volume pvc-1 of the deleted claim shop/db"
 
 
 class Host:
-    """A disk of 1000 MiB and 1000 inodes, with an eviction threshold of 100 and a margin of 50 for each."""
+    """A disk of 1000 MiB and 1000 inodes, with an eviction threshold of 100 and a margin of 30 for each."""
 
     def __init__(self, directory, monkeypatch):
         self.parent, self.notes = directory / "volumes", directory / "notes"
@@ -200,7 +200,7 @@ async def test_a_failure_is_reported_once_and_retried_after_a_pause(host, monkey
 
 
 @pytest.mark.parametrize("resource", ["free_mib", "free_inodes"])
-@pytest.mark.parametrize(("free", "left"), [(100, "123"), (50, "123"), (49, "23"), (0, "23")])
+@pytest.mark.parametrize(("free", "left"), [(100, "123"), (50, "123"), (29, "23"), (0, "23")])
 async def test_the_namespaces_share_counts_as_free_until_the_disk_is_nearly_full(host, resource, free, left):
     for name in ("pvc-3", "pvc-1", "pvc-2"):
         host.delete(name)
@@ -387,7 +387,7 @@ async def test_data_that_a_pod_has_taken_over_is_passed_over_on_a_full_disk(host
 async def test_a_volume_that_needs_the_control_plane_does_not_shield_the_others(host):
     host.delete("pvc-1", size=101, uid="")
     host.delete("pvc-2", size=101)
-    host.free_mib = 40
+    host.free_mib = 20
     for _ in range(4):
         await host.tick()
     assert host.names() == ["pvc-1"]
@@ -412,7 +412,7 @@ async def test_trash_whose_blocks_a_btrfs_snapshot_holds_is_kept(host, monkeypat
     monkeypatch.setattr(extents, "can_share", lambda _: True)
     monkeypatch.setattr(extents, "shared_extents", shared_extents)
     monkeypatch.setattr(extents, "shared_below", lambda *_: [])  # the snapshot is another subvolume
-    host.free_mib = 40
+    host.free_mib = 20
     for _ in range(2 * len(names)):  # an erasure takes two ticks
         await host.tick()
     assert host.names() == names
