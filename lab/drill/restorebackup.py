@@ -17,7 +17,7 @@ from lab.topology import LabError, Topology
 from steersman import Client, streams
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Pod
-from steersman_cli.backup import catalog
+from steersman_cli.backup import catalog, verification
 from steersman_cli.backup.claims import VolumeRestorer
 from steersman_cli.backup.create import Creator
 from steersman_cli.backup.restic import BackupError, Restic
@@ -99,7 +99,7 @@ def _drill(
         progress(fault)
         began = CLOCK.monotonic()
         backup = catalog.open_backup(restic, manifest.id)
-        failures = [*manifest.failed, *catalog.verify(backup, steps)]
+        failures = [*manifest.failed, *verification.verify(restic, manifest.id, steps).problems]
         failures += client.call(
             lambda api: Restorer(VolumeRestorer(api, backup, steps), registry).namespace(namespace, "")
         ).failed

@@ -1,7 +1,9 @@
 """The implementation of `steer backup`. restic runs on the user's machine, and all data reaches it through the API.
 
 restic.py       runs restic
-catalog.py      what a backup consists of, and finding and verifying backups
+catalog.py      what a backup consists of, and finding and reading backups
+verification.py reads backups back, and records their damaged archives
+damage.py       finds evidence of damage in restic's messages
 history.py      which copies of which data the backups have
 listing.py      the rows and the data of `steer backup list`
 choice.py       decides which copy of a claim is restored

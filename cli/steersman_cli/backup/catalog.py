@@ -1,4 +1,4 @@
-"""Defines the format of backups, and lists and verifies them.
+"""Defines the format of backups, and lists and reads them.
 
 A backup is a set of restic snapshots with the tag `backup=ID`. Each holds one tar archive:
 
@@ -9,7 +9,8 @@ A backup is a set of restic snapshots with the tag `backup=ID`. Each holds one t
 `cluster.tar` is stored last and atomically, and its manifest has the checksums of the other archives. A backup that was
 interrupted has no `cluster.tar`, so it is never listed or restored. A backup is damaged if its snapshots hold fewer
 bytes than its tag `size` says: an archive was deleted with restic, or an earlier version was killed while it stored
-`cluster.tar`.
+`cluster.tar`. It is also damaged if a read has shown that: `verification` then sets the tag `status`, which earlier versions
+read, and names each damaged archive in a tag `damaged`.
 
 Backups are sorted by their tag `order`: the time in seconds, but always more than that of the backups before. So a backup
 with a wrong date neither stays the latest, nor is pruned as the oldest.
@@ -23,24 +24,21 @@ from __future__ import annotations
 import hashlib
 import io
 import tarfile
-import tempfile
 from collections import Counter
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import takewhile
-from pathlib import Path, PureWindowsPath
+from pathlib import PureWindowsPath
 from typing import Any, Final
 
 import msgspec
 
 from steersman.clock import parse_time
 from steersman.document import Document
-from steersman_cli.backup.restic import BackupError, Restic, Upload
+from steersman_cli.backup.restic import BackupError, LostDataError, Restic, Upload
 from steersman_cli.volumes.transfer import CHUNK, Progress
-from steersman_common.backups import snapshots
-from steersman_common.process.scratch import scratch_directory
 
 FORMAT: Final = 1  # raise it when the meaning of the archives changes, and keep reading the older ones
 TAG: Final = "steersman"
@@ -48,17 +46,21 @@ CLUSTER_FILE: Final = "cluster.tar"
 MANIFEST, STATE, OBJECTS, PKI = "backup.json", "state.snapshot", "objects.json", "pki"
 COMPLETE, PARTIAL, DAMAGED = "Complete", "Partial", "Damaged"
 LACKS_ONLY_VOLUMES: Final = "lacks=volumes"  # tag of a partial backup that has all objects and images
+DAMAGED_TAG: Final = "damaged"
 LIVE_TAG: Final = "live"
 MAX_LIVE_TAGS: Final = 200  # more might not fit into a command line, so such a backup gets none and has to be opened
 LIVE, SHARED, ACCEPTED = "live", "shared", "accepted"  # the kinds of live copies
 LATEST: Final = "latest"
-# The subject under which `verify` reports damage that may not affect the verified backup.
-REPOSITORY: Final = "the repository"
 ID_TIME: Final = "%Y%m%d-%H%M%S"  # an ID begins with the time in UTC
 
 
 class DamagedError(BackupError):
-    """The `cluster.tar` of a backup is truncated or invalid."""
+    """An archive of a backup is missing, truncated or corrupt. A repository that does not answer is another error."""
+
+    def __init__(self, backup_id: str, file: str, reason: str) -> None:
+        super().__init__(f"{file} of backup {backup_id} is damaged ({reason})")
+        self.backup_id = backup_id
+        self.file = file
 
 
 class Part(msgspec.Struct, frozen=True, rename="camel"):
@@ -177,14 +179,19 @@ class Backup:
         return next(d for d in self.objects if (d["apiVersion"], d["kind"], d["metadata"]["name"]) == wanted)
 
     def read(self, part: Part) -> Generator[bytes, None, None]:
-        """Yield an archive's bytes. Raises BackupError at the end if their checksum does not match."""
+        """Yield an archive's bytes. Raises DamagedError, at the latest after the last byte, or another BackupError."""
+        if self.snapshots and part.file not in self.snapshots:
+            raise DamagedError(self.manifest.id, part.file, "it was deleted from the repository")
         digest = hashlib.sha256()
-        with self.restic.download(self.snapshots.get(part.file, part.snapshot), part.file) as stream:
-            while chunk := stream.read(CHUNK):
-                digest.update(chunk)
-                yield chunk
+        try:
+            with self.restic.download(self.snapshots.get(part.file, part.snapshot), part.file) as stream:
+                while chunk := stream.read(CHUNK):
+                    digest.update(chunk)
+                    yield chunk
+        except LostDataError as error:
+            raise DamagedError(self.manifest.id, part.file, str(error)) from None
         if digest.hexdigest() != part.sha256:
-            raise BackupError(f"{part.file} of backup {self.manifest.id} is damaged: restore another backup")
+            raise DamagedError(self.manifest.id, part.file, "its checksum does not match")
 
     def older(self, file: str) -> Iterator[Backup]:
         """The same cluster's older backups that have this archive, newest first. Raises BackupError."""
@@ -247,7 +254,7 @@ def finish(
             tar.addfile(entry, io.BytesIO(content))
     size = sum(part.size for part in manifest.parts) + archive.tell()
     tags = [f"time={manifest.time}", f"status={manifest.status}", f"volumes={len(manifest.volumes)}", f"size={size}"]
-    stored = replace(restic, scope="").snapshots(TAG)
+    stored = restic.unscoped.snapshots(TAG)
     earlier = (_order(s) + 1 for s in stored if s["hostname"] == manifest.cluster and "status" in tags_of(s))
     tags += [f"order={max([int(parse_time(manifest.time).timestamp()), *earlier])}"]
     tags += [LACKS_ONLY_VOLUMES] if lacks_only_volumes else []
@@ -273,6 +280,17 @@ def archives_of(restic_snapshots: Sequence[Document], backup_id: str) -> dict[st
     """The snapshot IDs of a backup's archives, by file name. The backup may have been made on Windows."""
     backup_snapshots = (snapshot for snapshot in restic_snapshots if tags_of(snapshot).get("backup") == backup_id)
     return {PureWindowsPath(snapshot["paths"][0]).name: snapshot["id"] for snapshot in backup_snapshots}
+
+
+def damaged_archives(restic_snapshots: Sequence[Document], summary: Summary) -> set[str]:
+    """The names of a backup's damaged archives. That is all of them if the backup cannot be opened, or none is named."""
+    if summary.status != DAMAGED:
+        return set()
+    tags = next(snapshot["tags"] for snapshot in restic_snapshots if snapshot["id"] == summary.snapshot)
+    named = {tag.partition("=")[2] for tag in tags if tag.startswith(f"{DAMAGED_TAG}=")}
+    if named and CLUSTER_FILE not in named:
+        return named
+    return named | set(archives_of(restic_snapshots, summary.id))
 
 
 def summaries(restic_snapshots: Sequence[Document]) -> list[Summary]:
@@ -323,9 +341,9 @@ def select(backups: Sequence[Summary], name: str) -> Summary:
     return backups[-1]
 
 
-def open_backup(restic: Restic, name: str, *, skip_damaged: bool = True) -> Backup:
+def open_backup(restic: Restic, name: str) -> Backup:
     """Read the manifest and the small files of the backup with this ID, or of the latest. Raises BackupError."""
-    if name != LATEST or not skip_damaged:
+    if name != LATEST:
         restic_snapshots = restic.snapshots(TAG)
         return open_listed(restic, select(summaries(restic_snapshots), name), restic_snapshots)
     restic_snapshots, backups = inventory(restic)
@@ -365,9 +383,9 @@ def cluster_uid(objects: Sequence[Document]) -> str:
 
 
 def open_listed(restic: Restic, summary: Summary, restic_snapshots: Sequence[Document]) -> Backup:
-    with restic.download(summary.snapshot, CLUSTER_FILE) as stream:
-        content = stream.read()
     try:
+        with restic.download(summary.snapshot, CLUSTER_FILE) as stream:
+            content = stream.read()
         with tarfile.open(fileobj=io.BytesIO(content)) as tar:
             files = {entry.name: file.read() for entry in tar if (file := tar.extractfile(entry))}
         if msgspec.json.decode(files[MANIFEST])["format"] > FORMAT:
@@ -376,30 +394,5 @@ def open_listed(restic: Restic, summary: Summary, restic_snapshots: Sequence[Doc
         if not content.endswith(bytes(2 * tarfile.BLOCKSIZE)):  # tarfile accepts an archive that ends between two files
             raise tarfile.ReadError("unexpected end of data")
         return Backup(restic, manifest, files, snapshots=archives_of(restic_snapshots, summary.id))
-    except (tarfile.TarError, KeyError, msgspec.MsgspecError) as error:
-        raise DamagedError(f"backup {summary.id} is damaged ({error!r}): restore another backup") from None
-
-
-def verify(backup: Backup, progress: Progress) -> list[Omission]:
-    """Check the repository's structure, and read every archive of a backup. Returns what is damaged."""
-    damaged = []
-    progress.begin("checking the repository")
-    try:
-        backup.restic.run("check", "--no-lock")  # an exclusive lock would make a running backup fail
-    except BackupError as error:
-        damaged.append(Omission(REPOSITORY, str(error)))
-    for part in backup.manifest.parts:
-        progress.begin(f"reading {part.file}", part.size)
-        try:
-            for chunk in backup.read(part):
-                progress.advance(len(chunk))
-        except BackupError as error:
-            damaged.append(Omission(part.file, str(error)))
-    if STATE in backup.files:
-        with tempfile.TemporaryDirectory(dir=scratch_directory()) as directory:
-            (path := Path(directory, STATE)).write_bytes(backup.files[STATE])
-            try:
-                snapshots.verify(path)
-            except snapshots.SnapshotFileError as error:
-                damaged.append(Omission(STATE, str(error)))
-    return damaged
+    except (LostDataError, tarfile.TarError, KeyError, msgspec.MsgspecError) as error:
+        raise DamagedError(summary.id, CLUSTER_FILE, str(error)) from None

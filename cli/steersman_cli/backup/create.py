@@ -23,7 +23,7 @@ from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2
 from steersman.version import VERSION
-from steersman_cli.backup import catalog, images, room
+from steersman_cli.backup import catalog, images, room, verification
 from steersman_cli.backup.catalog import Manifest, Omission, SavedVolume
 from steersman_cli.backup.consistency import Reading, Users, live_reasons
 from steersman_cli.backup.holders import read_trash
@@ -115,6 +115,7 @@ class Creator:
             self.progress,
             lacks_only_volumes=has_all_else and bool(manifest.failed),
         )
+        await asyncio.to_thread(verification.check_new_backup, self.restic, manifest.id, self.progress)
         for volume in manifest.volumes:
             if volume.name in claims and bool(volume.live_reason) != bool(marks[volume.name]):
                 await self._mark_claim(claims[volume.name], volume.live_reason[:MAX_REASON])

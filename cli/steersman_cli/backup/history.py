@@ -107,22 +107,21 @@ def _entry(restic: Restic, summary: Summary, snapshots: Sequence[Document]) -> E
             claim = own_tags.get("claim", "")
             copies.append(SavedCopy(summary.id, summary.time, path.stem, claim, own_tags.get("data", path.stem)))
     is_tagged = len(copies) == summary.volumes and (catalog.LIVE_TAG in tags or not copies)
-    if summary.cluster_uid and summary.status == DAMAGED:
-        quality = Quality.DAMAGED
-    elif summary.cluster_uid and is_tagged:
-        return Entry(summary, [_with_liveness(c, tags.get(f"{catalog.LIVE_TAG}.{c.volume}", "")) for c in copies])
-    else:
+    damaged = catalog.damaged_archives(snapshots, summary)
+    if summary.cluster_uid and is_tagged:
+        copies = [_with_liveness(copy, tags.get(f"{catalog.LIVE_TAG}.{copy.volume}", "")) for copy in copies]
+    elif not summary.cluster_uid or catalog.CLUSTER_FILE not in damaged:
         try:
             backup = catalog.open_listed(restic, summary, snapshots)
         except DamagedError:
-            summary, quality = msgspec.structs.replace(summary, status=DAMAGED), Quality.DAMAGED
+            summary = msgspec.structs.replace(summary, status=DAMAGED)
+            damaged = set(catalog.archives_of(snapshots, summary.id))
         except BackupError as error:
             restic.warn(f"backup {summary.id} cannot be read, so none of its copies counts as consistent: {error}")
-            quality = Quality.UNKNOWN
+            copies = [copy._replace(quality=Quality.UNKNOWN) for copy in copies]
         else:
             uid = summary.cluster_uid or catalog.cluster_uid(backup.objects)
             summary = msgspec.structs.replace(summary, cluster_uid=uid)
-            if summary.status != DAMAGED:
-                return Entry(summary, copies_in(backup))
-            quality = Quality.DAMAGED
-    return Entry(summary, [copy._replace(quality=quality) for copy in copies])
+            copies = copies_in(backup)
+            damaged |= {part.file for part in backup.manifest.parts if part.file not in backup.snapshots}
+    return Entry(summary, [c._replace(quality=Quality.DAMAGED) if f"{c.volume}.tar" in damaged else c for c in copies])

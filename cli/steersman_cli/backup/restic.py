@@ -22,11 +22,11 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import IO, Any, Final
 
-from steersman_cli.backup import ownership
+from steersman_cli.backup import damage, ownership
 from steersman_common.volumes.mountpoints import FSTAB, unmounted_in_fstab
 
 PASSWORD_VARIABLES: Final = ("RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND")
@@ -53,7 +53,11 @@ NO_SFTP: Final = "unable to start the sftp session"
 SSH_MESSAGE: Final = "subprocess ssh:"
 STACK_FRAME: Final = re.compile(r"(github\.com/|golang\.org/|runtime\.|main\.)\S+$|\S+\.(go|s):\d+$")
 STOP_S: Final = 10.0  # how long an interrupted restic may take to remove its lock
-ERROR_LINES: Final = 12
+ERROR_LINES: Final = 12  # how many of restic's last messages an error quotes
+KEPT_LINES: Final = 100_000  # `restic check` prints a line for each lost piece of data
+# restic 0.14 tries for a minute to load a file that does not exist. Newer versions give up at once.
+RETRIES_MISSING_FILE: Final = re.compile(r"Load\(<(data|lock)/.{0,200} retrying .{0,1000}(no such file|does not exist)")
+REPAIR_COMMAND_SINCE: Final = (0, 16)
 
 
 class BackupError(Exception):
@@ -61,7 +65,13 @@ class BackupError(Exception):
 
 
 class ResticError(BackupError):
-    """restic failed."""
+    """restic failed. `messages` are the lines of its error output."""
+
+    messages: Sequence[str] = ()
+
+
+class LostDataError(ResticError):
+    """The repository answers, but the data of a file is missing or corrupt."""
 
 
 class LockedError(ResticError):
@@ -119,6 +129,10 @@ class Restic:
     def directory(self) -> Path | None:
         """The repository's directory, or None if it is on a server."""
         return None if REMOTE.match(self.repository) else Path(self.repository.removeprefix("local:")).absolute()
+
+    @property
+    def unscoped(self) -> Restic:
+        return replace(self, scope="")
 
     def ensure_repository(self) -> bool:
         """Create the repository if it does not exist. Returns whether it was created."""
@@ -233,9 +247,39 @@ class Restic:
 
     @contextmanager
     def download(self, snapshot: str, file: str) -> Iterator[IO[bytes]]:
-        """A stored file, to be read to its end."""
-        with self._process(("dump", "--no-lock", snapshot, f"/{file}")) as (_, output):
-            yield output
+        """A stored file, to be read to its end. Raises LostDataError if it is damaged, and otherwise ResticError."""
+        try:
+            with self._process(("dump", "--no-lock", snapshot, f"/{file}")) as (_, output):
+                yield output
+        except ResticError as error:
+            if self._is_lost_data(error):
+                raise LostDataError(str(error)) from None
+            raise
+
+    def _is_lost_data(self, error: ResticError) -> bool:
+        """A pack file that could not be loaded is lost only if a later check finds it in the index and not in storage."""
+        if damage.shows_lost_data(error.messages):
+            return True
+        with suppress(ResticError):
+            if packs := damage.unread_packs(error.messages):
+                return not packs.isdisjoint(self.check().packs)
+        return False
+
+    def check(self) -> damage.Findings:
+        """Check the repository's structure. Raises ResticError if that fails without evidence of damage."""
+        try:
+            self.run("check", "--no-lock")  # an exclusive lock would make a running backup fail
+        except ResticError as error:
+            if (found := damage.findings(error.messages)).is_damaged:
+                return found
+            raise
+        return damage.Findings()
+
+    def index_repair_command(self) -> list[str]:
+        """The name that the installed restic has for the command that rebuilds the index."""
+        version = re.search(rb"restic (\d+)\.(\d+)", self._output(("version", "--no-lock")))
+        is_old = version is not None and (int(version[1]), int(version[2])) < REPAIR_COMMAND_SINCE
+        return ["rebuild-index"] if is_old else ["repair", "index"]
 
     @contextmanager
     def _process(
@@ -254,8 +298,8 @@ class Restic:
         stdin = source or process.stdin
         assert stdin is not None
         assert process.stdout is not None
-        messages: deque[str] = deque(maxlen=ERROR_LINES)
-        reader = threading.Thread(target=self._read_messages, args=(process.stderr, messages), daemon=True)
+        messages: deque[str] = deque(maxlen=KEPT_LINES)
+        reader = threading.Thread(target=self._read_messages, args=(process, arguments[0], messages), daemon=True)
         reader.start()
 
         def give_up() -> None:
@@ -283,8 +327,10 @@ class Restic:
             if "--no-lock" not in arguments:
                 self._return_files_to_owner()
         if process.returncode:
-            reason = " ".join(map(_plain, messages)) or f"exit code {process.returncode}"
-            raise self._error(arguments[0], reason)
+            lines = list(map(_plain, messages))
+            error = self._error(arguments[0], " ".join(lines[-ERROR_LINES:]) or f"exit code {process.returncode}")
+            error.messages = lines
+            raise error
 
     def _return_files_to_owner(self) -> None:
         try:
@@ -321,11 +367,15 @@ class Restic:
             failure += ". Check that the server is reachable, that its host key is known, and that it accepts your key"
         return ResticError(failure)
 
-    def _read_messages(self, stream: IO[bytes], messages: deque[str]) -> None:
-        with stream:
+    def _read_messages(self, process: subprocess.Popen[bytes], command: str, messages: deque[str]) -> None:
+        assert process.stderr is not None
+        with process.stderr as stream:
             for raw_line in stream:
                 line = raw_line.decode(errors="replace").strip()
-                if "retrying" in line:
+                if command in ("cat", "check", "dump") and RETRIES_MISSING_FILE.match(line):
+                    messages.append(re.sub(r", retrying after \S+", ":", line))
+                    _interrupt(process)
+                elif "retrying" in line:
                     self.warn(f"restic: {line}")
                 elif line and not STACK_FRAME.match(line):
                     messages.append(line)

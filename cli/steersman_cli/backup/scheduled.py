@@ -6,7 +6,7 @@ It checks the repository, or makes a backup, verifies it and prunes older backup
 It has the member's user and restrictions, and calls the API as `steer backup create` does. Only setting a schedule
 creates a repository, so a disk that is not mounted is an error and never gets replaced by an empty directory.
 
-A backup that cannot be read back is marked as damaged, and does not count. Pruning deletes only this cluster's
+A backup that cannot be read back has failed, and nothing is pruned then. Pruning deletes only this cluster's
 scheduled backups. If pruning fails, the backup still counts, and the next one prunes.
 """
 
@@ -35,7 +35,7 @@ from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.backup import catalog, ownership, pruning, room
+from steersman_cli.backup import catalog, ownership, pruning, room, verification
 from steersman_cli.backup.create import Creator
 from steersman_cli.backup.noderecovery.job import StepReporter, recover
 from steersman_cli.backup.restic import BackupError, Restic
@@ -209,7 +209,9 @@ def _back_up(
         for volume in manifest.volumes
         if volume.live_reason and not volume.live_accepted
     ]
-    _verify(restic, manifest.id, reporter, manifest.status)
+    verified = verification.verify(restic, manifest.id, reporter)
+    if verified.problems:
+        raise BackupError(f"backup {manifest.id} failed its verification: {verification.describe(verified)}")
     reporter.begin("pruning old backups")
     try:
         pruning.prune(
@@ -222,25 +224,6 @@ def _back_up(
             f"backup {manifest.id} is partial: {_format_omissions(manifest.failed)}. "
             f"To leave out a claim, annotate it with {OPT_OUT}=false"
         )
-
-
-def _verify(restic: Restic, backup_id: str, reporter: Reporter, status: str = catalog.COMPLETE) -> None:
-    """Read a backup back, and mark it as damaged if that fails. Raises BackupError.
-
-    A damaged backup is neither restored by default nor counted when pruning.
-    """
-    try:
-        damaged = catalog.verify(catalog.open_backup(restic, backup_id), reporter)
-    except BackupError as error:
-        damaged = [catalog.Omission(catalog.CLUSTER_FILE, str(error))]
-    if any(entry.what != catalog.REPOSITORY for entry in damaged):
-        tag = f"status={status}"
-        try:
-            restic.run("tag", f"--tag=backup={backup_id},{tag}", f"--remove={tag}", f"--add=status={catalog.DAMAGED}")
-        except BackupError as error:
-            reporter.warn(f"backup {backup_id} could not be marked as damaged: {error}")
-    if damaged:
-        raise BackupError(f"backup {backup_id} failed its verification: {_format_omissions(damaged)}")
 
 
 def _cluster(request: Request, name: str) -> ClusterConfig:

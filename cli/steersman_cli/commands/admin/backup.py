@@ -19,7 +19,7 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman.config import ConfigError
 from steersman.errors import ApiError
-from steersman_cli.backup import catalog, listing, pruning, room
+from steersman_cli.backup import catalog, listing, pruning, room, verification
 from steersman_cli.backup import restore as restoring
 from steersman_cli.backup.claims import VolumeRestorer
 from steersman_cli.backup.create import Creator
@@ -240,23 +240,42 @@ def list_(output: str, **repository: Any) -> None:
 def verify(backup_id: str, output: str, **repository: Any) -> None:
     """Read a whole backup and check its checksums. This needs no cluster. BACKUP defaults to the latest.
 
-    Exit code 1: the backup is damaged or partial.
+    The result is recorded in the repository: a damaged backup is listed as Damaged until it passes again.
+
+    Exit code 1: the backup is damaged or partial, the repository is damaged, or something could not be read.
 
     \b
     Examples:
       steer backup verify
     """
     with open_repository(**repository) as (restic, progress):
-        opened = catalog.open_backup(restic, backup_id, skip_damaged=False)
-        damaged = catalog.verify(opened, progress)
-    manifest = opened.manifest
-    _warn_of_gaps(manifest)
-    text = f"backup/{manifest.id} {'is damaged' if damaged else 'is partial' if manifest.failed else 'verified'}"
-    if live := _live_copies(manifest):
-        text += f" (live copies: {live})"
-    print_outcome(output, {**_manifest_data(manifest), "damaged": msgspec.to_builtins(damaged)}, text)
-    _fail_with(damaged, "failed the check")
-    _fail_with(manifest.failed, "failed when the backup was made")
+        result = verification.verify(restic, backup_id, progress)
+    manifest = result.manifest
+    data: dict[str, Any] = {"id": result.backup_id}
+    text = f"backup/{result.backup_id} {_verdict(result)}"
+    if manifest is not None:
+        _warn_of_gaps(manifest)
+        data = _manifest_data(manifest)
+        if live := _live_copies(manifest):
+            text += f" (live copies: {live})"
+    if result.damaged:
+        data["status"] = catalog.DAMAGED
+    data["damaged"] = msgspec.to_builtins([*result.repository, *result.damaged])
+    data["unread"] = msgspec.to_builtins(result.unread)
+    print_outcome(output, data, text)
+    print_warnings(filter(None, [verification.repair_advice(result)]))
+    _fail_with(result.problems, "failed the check")
+    _fail_with(manifest.failed if manifest else [], "failed when the backup was made")
+
+
+def _verdict(result: verification.Verification) -> str:
+    if result.damaged or result.manifest is None:
+        return "is damaged"
+    if result.unread:
+        return "could not be read"
+    if result.repository:
+        return "is readable, but the repository failed its check"
+    return "is partial" if result.manifest.failed else "verified"
 
 
 @backup.command()

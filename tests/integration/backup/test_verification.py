@@ -1,0 +1,169 @@
+"""Damage in a real restic repository: it is recorded for each archive, other failures are not, and the repair works."""
+
+from __future__ import annotations
+
+import os
+import random
+import re
+import subprocess
+from dataclasses import replace
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+from click.testing import CliRunner, Result
+
+from steersman_cli.backup import catalog, pruning, verification
+from steersman_cli.backup.catalog import DamagedError
+from steersman_cli.backup.history import History
+from steersman_cli.backup.restic import BackupError, Restic
+from steersman_cli.commands.admin.backup import backup as backup_command
+from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
+
+SIZES = {"orders": 300_000, "users": 100_000}
+
+
+def rows(volume: str, version: int = 0) -> bytes:
+    return random.Random(f"{volume}{version}").randbytes(SIZES[volume])
+
+
+def save(restic: Restic, number: int, version: int = 0) -> str:
+    manifest = manifest_of(number)
+    manifest.cluster_uid = "first"
+    for volume in SIZES:
+        with catalog.writing(restic, manifest, f"{volume}.tar", PROGRESS, f"claim=shop/{volume}") as writer:
+            writer.write(rows(volume, version))
+        manifest.volumes.append(catalog.SavedVolume(volume, f"shop/{volume}", "node-1", writer.part))
+    catalog.finish(restic, manifest, {catalog.OBJECTS: OBJECTS}, PROGRESS)
+    return manifest.id
+
+
+def read(restic: Restic, backup_id: str, volume: str) -> bytes:
+    backup = catalog.open_backup(restic, backup_id)
+    return b"".join(backup.read(backup.manifest.volume(volume).part))
+
+
+def pack_of_orders(restic: Restic) -> Path:
+    pack = max(Path(restic.repository).glob("data/*/*"), key=lambda path: path.stat().st_size)
+    pack.chmod(0o600)
+    return pack
+
+
+def corrupt(pack: Path) -> None:
+    with pack.open("r+b") as file:
+        os.pwrite(file.fileno(), b"bit rot", 100)
+
+
+def steer_backup(restic: Restic, *arguments: str) -> Result:
+    return CliRunner().invoke(backup_command, [*arguments, "--repo", restic.repository, "--restic-flag=--no-cache"])
+
+
+def state(restic: Restic) -> tuple[str, dict[str, str]]:
+    """The status of the latest backup, and the quality of each volume's copy."""
+    entry = History.read(restic).entries[-1]
+    return entry.summary.status, {copy.volume: copy.quality for copy in entry.copies}
+
+
+def run_suggested_command(message: str) -> None:
+    subprocess.run(f"{re.search('`(restic -r [^`]*)`', message)[1]} --no-cache", shell=True, check=True)
+
+
+def test_a_damaged_archive_is_remembered_until_it_passes_again(restic: Restic) -> None:
+    backup_id = save(restic, 1)
+    pack = pack_of_orders(restic)
+    intact = pack.read_bytes()
+    corrupt(pack)
+    result = steer_backup(restic, "verify")
+    assert (result.exit_code, result.stdout) == (1, f"backup/{backup_id} is damaged\n")
+    assert state(restic) == ("Damaged", {"orders": "Damaged", "users": "Consistent"})
+    assert read(restic, backup_id, "users") == rows("users")
+    pack.write_bytes(intact)
+    assert steer_backup(restic, "verify").exit_code == 0
+    assert state(restic) == ("Complete", {"orders": "Consistent", "users": "Consistent"})
+
+
+def test_recorded_damage_adds_up(restic: Restic) -> None:
+    backup_id = save(restic, 1)
+    verification.record_damage(restic, backup_id, ["orders.tar"])
+    verification.record_damage(restic, backup_id, ["users.tar"])
+    assert state(restic) == ("Damaged", {"orders": "Damaged", "users": "Damaged"})
+
+
+def test_an_earlier_versions_record_stands_for_all_archives_until_a_verification(restic: Restic) -> None:
+    backup_id = save(restic, 1)
+    restic.run("tag", "--tag=status=Complete", "--remove=status=Complete", "--add=status=Damaged")
+    verification.record_damage(restic, backup_id, ["orders.tar"])
+    assert state(restic) == ("Damaged", {"orders": "Damaged", "users": "Damaged"})
+    assert not verification.verify(restic, backup_id, PROGRESS).problems
+    assert state(restic)[0] == "Complete"
+
+
+def test_a_damaged_manifest_makes_every_copy_damaged(restic: Restic) -> None:
+    save(restic, 1)
+    packs = sorted(Path(restic.repository).glob("data/*/*"), key=lambda path: path.stat().st_mtime_ns)
+    corrupt(max(packs[-2:], key=lambda path: path.stat().st_size))
+    assert "is damaged" in steer_backup(restic, "verify").stdout
+    assert state(restic) == ("Damaged", {"orders": "Damaged", "users": "Damaged"})
+
+
+@pytest.mark.parametrize("was_damaged", [False, True])
+def test_a_network_failure_changes_no_record(
+    restic: Restic, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, was_damaged: bool
+) -> None:
+    backup_id = save(restic, 1)
+    verification.record_damage(restic, backup_id, ["orders.tar"] if was_damaged else [])
+    before = state(restic)
+    message = f"ReadFull(<data/{pack_of_orders(restic).name[:10]}>): unexpected EOF"
+    (tmp_path / "restic").write_text(
+        f'#!/bin/sh\ncase "$*" in *dump*orders.tar) echo "{message}" >&2; exit 1;; esac\n'
+        f'PATH="{os.environ["PATH"]}" exec restic "$@"\n'
+    )
+    (tmp_path / "restic").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    result = steer_backup(restic, "verify")
+    assert (result.exit_code, result.stdout) == (1, f"backup/{backup_id} could not be read\n")
+    assert state(restic) == before
+
+
+def test_damage_that_cannot_be_recorded_is_reported(restic: Restic, monkeypatch: pytest.MonkeyPatch) -> None:
+    backup_id = save(restic, 1)
+    monkeypatch.setattr("steersman_cli.backup.restic.LOCK_WAIT_S", 0)
+    restic = replace(restic, warn=Mock())
+    with restic.read_lock(catalog.open_backup(restic, backup_id).snapshots["orders.tar"], "orders.tar", 60):
+        verification.record_damage(restic, backup_id, ["orders.tar"])
+    assert "could not be marked as damaged" in restic.warn.call_args.args[0]
+
+
+def test_a_new_backup_that_inherits_a_deleted_pack_fails_until_the_index_is_repaired(restic: Restic) -> None:
+    first = save(restic, 1)
+    pack_of_orders(restic).unlink()
+    second = save(restic, 2)
+    with pytest.raises(BackupError, match="cannot be read back") as failure:
+        verification.check_new_backup(restic, second, PROGRESS)
+    assert state(restic) == ("Damaged", {"orders": "Damaged", "users": "Consistent"})
+    run_suggested_command(str(failure.value))
+    third = save(restic, 3)
+    verification.check_new_backup(restic, third, PROGRESS)
+    assert read(restic, third, "orders") == read(restic, first, "orders") == rows("orders")
+
+
+def test_pruning_works_again_after_the_archives_with_lost_data_are_deleted(restic: Restic) -> None:
+    first = save(restic, 1)
+    pack_of_orders(restic).unlink()
+    run_suggested_command(verification.repository_problem(restic))
+    second = save(restic, 2, version=1)
+    verification.check_new_backup(restic, second, PROGRESS)
+    run_suggested_command(verification.repository_problem(restic))
+    assert read(restic, first, "users") == rows("users")
+    with pytest.raises(DamagedError):
+        read(restic, first, "orders")
+    assert pruning.prune(restic, 1, NOW, dry_run=False, current={}, deleted_period_s=0) == [first]
+    assert read(restic, second, "orders") == rows("orders", 1)
+
+
+def test_a_new_backup_that_inherits_known_corrupt_data_fails(restic: Restic) -> None:
+    first = save(restic, 1)
+    corrupt(pack_of_orders(restic))
+    verification.verify(restic, first, PROGRESS)
+    with pytest.raises(BackupError, match=r"orders\.tar .* is damaged.*repair-backups\.md"):
+        verification.check_new_backup(restic, save(restic, 2), PROGRESS)
