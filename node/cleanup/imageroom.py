@@ -1,4 +1,7 @@
-"""Keeps image pulls within free disk space (`node.volumes.room`), and frees the space of unused images first."""
+"""Stops an image pull before it fills the disk (`node.volumes.room`), and frees the space of unused images first.
+
+As under the kubelet, a pull may pass the eviction threshold, and evictions do not wait for it.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +43,7 @@ class ImageRoom:
         has_retried = False
         while True:
             try:
-                allowance = await self._in_thread(self._room.allowance, [self._directory])
+                allowance = await self._in_thread(self._room.pull_allowance, self._directory)
                 with self._room.holding(allowance):
                     return await store(allowance.check)
             except ExhaustedError as error:

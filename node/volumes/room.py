@@ -1,17 +1,21 @@
-"""Limits Steersman's own writes to free disk space, so that they never cost the trash or a pod.
+"""Limits Steersman's own writes to free disk space, so that they never cost the trash.
 
-Each disk has one **floor**, a little above the levels at which pods are evicted and trash is erased. Restores, moves,
-clones, backups and image pulls hold an `Allowance` for as long as their temporary data exists. The allowance measures
-the disk's free bytes and inodes while the data is written, and once more at the end. It fails below the floor.
+Each disk has a **floor**, a little above the level at which pods are evicted. Copies of volumes and pushed images stay
+above it. Image pulls and a backup's small temporary files may go down to the **lower floor**, a little above the margin
+at which trash is erased. So a node under pressure can start its critical pods, and can be backed up.
 
-Pods may fill the disk meanwhile. The allowance then fails too, and the trash and evictions wait until the temporary
-data is deleted (`Room.is_writing`).
+Restores, moves, clones, backups and pulls hold an `Allowance` for as long as their temporary data exists. It measures
+the disk's free bytes and inodes while the data is written, and once more at the end. It fails below its floor.
+
+Pods may fill the disk meanwhile. The allowance then fails too, and the trash waits until the temporary data is deleted
+(`Room.is_writing`). Evictions wait only for copies of volumes (`Room.is_copying`).
 
 Members and `steer` write to the same disks. They read the floors from the Node (`steersman_common.volumes.room`).
 """
 
 from __future__ import annotations
 
+import math
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -43,10 +47,18 @@ class Levels(NamedTuple):
 
     @property
     def floor(self) -> Space:
-        """What Steersman's own writes leave free."""
+        """What copies of volumes and pushed images leave free."""
+        return self._above(self.threshold)
+
+    @property
+    def lower_floor(self) -> Space:
+        """What pulls and a backup's small temporary files leave free."""
+        return self._above(self.margin)
+
+    def _above(self, level: Space) -> Space:
         return Space(
-            max(self.threshold.size, self.margin.size) + int(SLACK_SHARE * self.margin.size),
-            max(self.threshold.inodes, self.margin.inodes) + int(SLACK_SHARE * self.margin.inodes),
+            max(level.size, self.margin.size) + int(SLACK_SHARE * self.margin.size),
+            max(level.inodes, self.margin.inodes) + int(SLACK_SHARE * self.margin.inodes),
         )
 
 
@@ -61,7 +73,8 @@ class ExhaustedError(OSError):
 class Allowance:
     """The permission to write to the disks of some directories. Its methods block, and raise OSError."""
 
-    def __init__(self, floors: Mapping[Path, Space], clock: Clock) -> None:
+    def __init__(self, floors: Mapping[Path, Space], clock: Clock, *, is_pull: bool = False) -> None:
+        self.is_pull = is_pull
         self._floors = floors
         self._clock = clock
         self.devices = {directory.stat().st_dev for directory in floors}
@@ -98,7 +111,7 @@ class Room:
         self._trash = trash
         self._clock = clock
         self._allowances: set[Allowance] = set()
-        self._ended_at: dict[int, float] = {}  # by device: when the last allowance ended
+        self._ended_at: dict[tuple[int, bool], float] = {}  # by device and `is_pull`: when the last allowance ended
 
     def levels(self, directory: Path) -> Levels:
         """Return the levels of a directory's disk. Raises OSError."""
@@ -126,7 +139,8 @@ class Room:
         floors = set()
         for directory in {*directories, *self._trash_directories()}:
             with suppress(OSError):
-                floors.add(DiskFloor(disk_id(directory), *self.levels(directory).floor))
+                levels = self.levels(directory)
+                floors.add(DiskFloor(disk_id(directory), *levels.floor, lower=levels.lower_floor))
         return tuple(sorted(floors))
 
     def for_restore(self, directory: str) -> dict[str, int]:
@@ -137,11 +151,18 @@ class Room:
 
     def is_writing(self, device: int) -> bool:
         """Whether a disk has temporary data that will give way to pods, or has just lost some."""
+        return self.is_copying(device) or self._is_held(device, is_pull=True)
+
+    def is_copying(self, device: int) -> bool:
+        """Like `is_writing`, but only for copies of volumes, which give way before a pod must be evicted."""
+        return self._is_held(device, is_pull=False)
+
+    def _is_held(self, device: int, *, is_pull: bool) -> bool:
         now = self._clock.monotonic()
         for allowance in list(self._allowances):
-            if device in allowance.devices and now - allowance.passed_at < STALLED_S:
+            if allowance.is_pull == is_pull and device in allowance.devices and now - allowance.passed_at < STALLED_S:
                 return True
-        return device in self._ended_at and now - self._ended_at[device] < FREEING_S
+        return now - self._ended_at.get((device, is_pull), -math.inf) < FREEING_S
 
     def allowance(self, directories: Sequence[Path]) -> Allowance:
         """Return an allowance for existing directories, to pass to `holding`. Raises ExhaustedError, OSError."""
@@ -149,14 +170,21 @@ class Room:
         allowance.check()  # before it is held, or repeated attempts on a full disk could hold up the trash forever
         return allowance
 
+    def pull_allowance(self, directory: Path) -> Allowance:
+        """Like `allowance`, for an image pull."""
+        allowance = Allowance({directory: self.levels(directory).lower_floor}, self._clock, is_pull=True)
+        allowance.check()
+        return allowance
+
     @contextmanager
     def holding(self, allowance: Allowance) -> Iterator[None]:
-        """Make the trash and evictions wait for a block, which deletes its temporary data if it fails."""
+        """Make the trash wait for a block, which deletes its temporary data if it fails."""
         self._allowances.add(allowance)
         try:
             yield
         finally:
-            self._ended_at |= dict.fromkeys(allowance.devices, self._clock.monotonic())
+            for device in allowance.devices:
+                self._ended_at[device, allowance.is_pull] = self._clock.monotonic()
             self._allowances.discard(allowance)
 
     def explain(self, error: ExhaustedError, namespace: str | None) -> NoRoomError:

@@ -122,7 +122,7 @@ class Trash:
 
     def can_free(self, device: int, inodes: bool, missing: int = 0) -> bool:
         """Return whether the trash may still free the `missing` bytes or `inodes` on a disk, so that eviction should wait."""
-        if self._is_freeing(device) or self._room.is_writing(device):
+        if self._is_freeing(device) or self._room.is_copying(device):
             return True
         if self._clock.monotonic() - self._worked_at >= STALLED_S:
             return False

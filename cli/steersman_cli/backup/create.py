@@ -141,10 +141,9 @@ class Creator:
             return {}
         with tempfile.TemporaryDirectory(dir=scratch_directory()) as directory:
             path = Path(directory, catalog.STATE)
+            floor = await room.floor_for(self.client, path.parent, lower=True)
             try:
-                await snapshots.save(
-                    self.client.snapshot_parts(), path, floor=await room.floor_for(self.client, path.parent)
-                )
+                await snapshots.save(self.client.snapshot_parts(), path, floor=floor)
             except snapshots.SnapshotFileError as error:
                 raise BackupError(str(error)) from None
             return {catalog.STATE: await asyncio.to_thread(path.read_bytes)}

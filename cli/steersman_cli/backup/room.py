@@ -1,7 +1,8 @@
 """Keeps restic's repository, temporary files and cache, and snapshots, above the floor of a node's disk.
 
 The node sets the floor, as it does for its own writes (`node.volumes.room`). An upload is stopped before it gets there,
-the cache is skipped, and pruning repacks only as much as fits.
+the cache is skipped, and pruning repacks only as much as fits. The temporary files are small, and have a lower floor,
+so that a disk under pressure can be backed up to another one.
 """
 
 from __future__ import annotations
@@ -35,12 +36,15 @@ CACHE_BYTES: Final = 256 << 20  # the space that restic's cache needs: the index
 NODE_TIMEOUT_S: Final = 15.0
 
 
-async def floor_for(client: AsyncClient, directory: Path) -> Floor | None:
-    """Return what must stay free on a directory's disk, or None if no node uses that disk. Raises OSError."""
+async def floor_for(client: AsyncClient, directory: Path, *, lower: bool = False) -> Floor | None:
+    """Return what must stay free on a directory's disk, or None if no node uses that disk. Raises OSError.
+
+    The `lower` floor is only for small temporary files.
+    """
     if sys.platform != "linux":  # nodes run only on Linux
         return None
     try:
-        return floor_of(nearest_existing(directory), await client.list(Node))
+        return floor_of(nearest_existing(directory), await client.list(Node), lower=lower)
     except ApiError:
         return floor_of_local_agent(directory)
 
@@ -57,7 +61,7 @@ async def guarded(client: AsyncClient, restic: Restic, *, uploads: bool = True) 
         remedy = "use a repository on another disk, or delete old backups with `steer backup prune --keep N`"
         limits.append((nearest_existing(restic.directory), floor, remedy))
         restic = replace(restic, spare_bytes=partial(floor.spare_bytes, nearest_existing(restic.directory)))
-    if uploads and (floor := await floor_for(client, temporary)):
+    if uploads and (floor := await floor_for(client, temporary, lower=True)):
         limits.append((temporary, floor, "set TMPDIR to another disk"))
 
     def check(file_bytes: int) -> None:

@@ -34,11 +34,16 @@ class Space(NamedTuple):
 
 
 class DiskFloor(msgspec.Struct, frozen=True, order=True):
-    """The bytes and inodes that must stay free on the disk with a `disk_id`."""
+    """The bytes and inodes that must stay free on the disk with a `disk_id`.
+
+    `lower` is the floor for a backup's small temporary files. Agents up to 0.7.0 report none. They erase trash at the
+    eviction threshold, so nothing may pass their floor.
+    """
 
     disk: str
     size: int
     inodes: int
+    lower: Space | None = None
 
 
 class DiskFloors(ConditionFields, frozen=True):
@@ -80,15 +85,16 @@ async def no_floor() -> Floor | None:
     return None
 
 
-def floor_of(directory: Path, nodes: Iterable[KubeObject]) -> Floor | None:
-    """Return the highest floor that a Node reports for a directory's disk, or None. Raises OSError."""
+def floor_of(directory: Path, nodes: Iterable[KubeObject], *, lower: bool = False) -> Floor | None:
+    """Return the highest floor, or `lower` floor, that a Node reports for a directory's disk, or None. Raises OSError."""
     disk, floors = disk_id(directory), []
     for node in nodes:
         with suppress(KeyError, TypeError, RecursionError, msgspec.MsgspecError):
             entry = msgspec.json.decode(node.metadata.annotations[ANNOTATION])[DiskFloors.TYPE]
             for floor in msgspec.convert(entry, DiskFloors).floors:
                 if floor.disk.startswith(disk):
-                    floors.append(Floor(node.name, Space(floor.size, floor.inodes)))
+                    space = floor.lower if lower and floor.lower else Space(floor.size, floor.inodes)
+                    floors.append(Floor(node.name, space))
     return max(floors, key=lambda floor: floor.space, default=None)
 
 

@@ -155,7 +155,7 @@ class Images:
         self._space_limit: SpaceLimit | None = None
 
     def limit_space(self, limit: SpaceLimit, keep_free: Callable[[Path], int]) -> None:
-        """Let pulls use only free disk space. `keep_free` returns the bytes that the cache leaves free on its disk."""
+        """Keep pulls from filling the disk. `keep_free` returns the bytes that the cache leaves free on its disk."""
         self._space_limit = limit
         if self._settings.cache is not None:
             self._settings.cache.keep_free = keep_free

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import random
 import shutil
 from pathlib import Path
@@ -15,17 +16,17 @@ from steersman_cli.backup import catalog, erasure, room
 from steersman_cli.backup.restic import BackupError, NoSpaceError, Restic
 from steersman_common.nodes import conditionfields
 from steersman_common.volumes import mountpoints
-from steersman_common.volumes.room import DiskFloor, DiskFloors, disk_id
+from steersman_common.volumes.room import DiskFloor, DiskFloors, Space, disk_id
 from tests.support.restic import create_repository
 
 MIB = 1 << 20
 LOTS = 2 << 30  # more than other processes write or delete during a test
 
 
-def cluster(*floors: tuple[Path, int]) -> Mock:
+def cluster(*floors: tuple[Path, int], lower: Space | None = None) -> Mock:
     """A client of a cluster whose one node reports these floors, each as a directory and its spare bytes."""
     fields = DiskFloors(
-        tuple(DiskFloor(disk_id(path), shutil.disk_usage(path).free - spare, 0) for path, spare in floors)
+        tuple(DiskFloor(disk_id(path), shutil.disk_usage(path).free - spare, 0, lower) for path, spare in floors)
     )
     annotations = {conditionfields.ANNOTATION: conditionfields.annotation({fields: ""})}
     return Mock(
@@ -69,7 +70,28 @@ async def test_a_backup_does_not_start_on_a_low_disk_without_trash(
 ) -> None:
     monkeypatch.setattr(room, "list_trash", AsyncMock(return_value=[]))
     with pytest.raises(NoSpaceError, match="for the pods and the trash of node-1"):
-        await room.guarded(cluster((tmp_path, -LOTS)), Restic(str(tmp_path / "repository")))
+        await room.guarded(cluster((tmp_path, -LOTS), lower=Space(0, 0)), Restic(str(tmp_path / "repository")))
+
+
+async def test_a_disk_under_pressure_can_be_backed_up_to_another_disk(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    restic = await room.guarded(cluster((tmp_path, -LOTS), lower=Space(MIB, 0)), Restic("sftp:host:/backups"))
+    restic.check_room(100 * LOTS)
+
+
+async def test_temporary_files_stop_before_trash_would_be_erased(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    client = cluster((tmp_path, -LOTS), lower=Space(20 * MIB, 0))
+    disk = Mock(f_bavail=30, f_frsize=MIB, f_files=0, f_fsid=os.statvfs(tmp_path).f_fsid)
+    monkeypatch.setattr("os.statvfs", lambda _: disk)
+    restic = await room.guarded(client, Restic("sftp:host:/backups"))
+    restic.check_room(10 * MIB)
+    with pytest.raises(NoSpaceError, match="set TMPDIR"):
+        restic.check_room(11 * MIB)
 
 
 @pytest.mark.parametrize(("spare", "is_low"), [(-LOTS, True), (LOTS, False)])

@@ -1,5 +1,8 @@
 """Programs find the floor of their disk in the Nodes."""
 
+import json
+
+import msgspec
 import pytest
 
 from steersman.types import Node
@@ -11,14 +14,32 @@ def node(name, annotation):
     return Node.from_dict({"metadata": {"name": name, "annotations": {conditionfields.ANNOTATION: annotation}}})
 
 
-def reporting(name, disk, size):
-    return node(name, conditionfields.annotation({DiskFloors((DiskFloor(disk, size, 1),)): ""}))
+def reporting(name, disk, size, lower=None):
+    return node(name, conditionfields.annotation({DiskFloors((DiskFloor(disk, size, 1, lower),)): ""}))
 
 
 def test_the_highest_floor_of_the_same_disk_applies(tmp_path):
     disk = disk_id(tmp_path)
     nodes = [reporting("low", disk, 1), reporting("high", disk, 2), reporting("elsewhere", "0-0-boot", 3)]
     assert floor_of(tmp_path, nodes) == Floor("high", Space(2, 1))
+
+
+def test_temporary_files_get_the_lower_floor(tmp_path):
+    nodes = [reporting("new", disk_id(tmp_path), 9, Space(2, 0))]
+    assert floor_of(tmp_path, nodes, lower=True) == Floor("new", Space(2, 0))
+    assert floor_of(tmp_path, nodes) == Floor("new", Space(9, 1))
+
+
+def test_temporary_files_keep_the_floor_of_an_agent_that_erases_trash_at_the_threshold(tmp_path):
+    disk = disk_id(tmp_path)
+    old = node("old", json.dumps({"DiskPressure": {"floors": [{"disk": disk, "size": 5, "inodes": 1}]}}))
+    assert floor_of(tmp_path, [old, reporting("new", disk, 9, Space(2, 0))], lower=True) == Floor("old", Space(5, 1))
+
+
+def test_released_clients_can_read_a_report_with_a_lower_floor():
+    released = msgspec.defstruct("DiskFloor", [("disk", str), ("size", int), ("inodes", int)])
+    report = msgspec.json.encode(DiskFloor("disk", 9, 1, Space(2, 0)))
+    assert msgspec.json.decode(report, type=released) == released("disk", 9, 1)
 
 
 @pytest.mark.parametrize("annotation", ["", "{}", "[]", '{"DiskPressure": {"floors": [1]}}'])

@@ -1,4 +1,4 @@
-"""A pull gets only free space, and that of unused images."""
+"""A pull may pass the eviction threshold, as under the kubelet, but stops before trash would be erased."""
 
 import os
 from unittest.mock import AsyncMock
@@ -14,7 +14,7 @@ MIB = 1 << 20
 
 
 class Disk:
-    """1000 MiB with an eviction threshold of 150, and so with a floor of 157.5."""
+    """300 MiB with an eviction threshold of 150 and a margin of 16, and so with a lower floor of 20."""
 
     def __init__(self, directory, monkeypatch, free_mib, unused_mib):
         self.free_mib, self.unused_mib = free_mib, unused_mib
@@ -23,7 +23,7 @@ class Disk:
         self.images = ImageRoom(self.room, directory, self._remove_unused, AsyncMock(side_effect=lambda f, *a: f(*a)))
 
     def _statvfs(self, _path):
-        return os.statvfs_result((MIB, MIB, 1000, self.free_mib, self.free_mib, 0, 0, 0, 0, 255))
+        return os.statvfs_result((MIB, MIB, 300, self.free_mib, self.free_mib, 0, 0, 0, 0, 255))
 
     async def _remove_unused(self):
         removed, self.unused_mib = self.unused_mib, 0
@@ -36,7 +36,7 @@ async def store_100_mib(check):
     return "stored"
 
 
-@pytest.mark.parametrize(("free_mib", "unused_mib", "left_mib"), [(258, 50, 50), (257, 1, 0), (150, 108, 0)])
+@pytest.mark.parametrize(("free_mib", "unused_mib", "left_mib"), [(120, 50, 50), (119, 1, 0), (12, 108, 0)])
 async def test_unused_images_are_removed_only_if_a_pull_needs_their_space(
     tmp_path, monkeypatch, free_mib, unused_mib, left_mib
 ):
@@ -46,12 +46,22 @@ async def test_unused_images_are_removed_only_if_a_pull_needs_their_space(
 
 
 async def test_a_pull_that_does_not_fit_fails(tmp_path, monkeypatch):
-    with pytest.raises(NoRoomError, match="158 MiB must stay free"):
-        await Disk(tmp_path, monkeypatch, 256, 1).images.within_free_space(store_100_mib, "shop")
+    with pytest.raises(NoRoomError, match=" 20 MiB must stay free"):
+        await Disk(tmp_path, monkeypatch, 118, 1).images.within_free_space(store_100_mib, "shop")
 
 
-async def test_attempts_on_a_low_disk_do_not_delay_evictions(tmp_path, monkeypatch):
-    disk = Disk(tmp_path, monkeypatch, 100, 0)
+async def test_the_trash_waits_for_a_pull_but_evictions_do_not(tmp_path, monkeypatch):
+    disk, device = Disk(tmp_path, monkeypatch, 100, 0), tmp_path.stat().st_dev
+
+    async def store(_check):
+        return disk.room.is_writing(device), disk.room.is_copying(device)
+
+    assert await disk.images.within_free_space(store, "shop") == (True, False)
+    assert not disk.room.is_copying(device)
+
+
+async def test_attempts_on_a_full_disk_do_not_delay_the_trash(tmp_path, monkeypatch):
+    disk = Disk(tmp_path, monkeypatch, 19, 0)
     with pytest.raises(NoRoomError):
         await disk.images.within_free_space(store_100_mib, "shop")
     assert not disk.room.is_writing(tmp_path.stat().st_dev)
