@@ -3,6 +3,8 @@
 A clone of a disk image is a point-in-time copy: its file system is frozen during the copy, which blocks its pods'
 writes. Plain directories and block volumes cannot be frozen, so stop their writers before cloning them.
 
+If the source or the clone is reserved, they share no blocks (`copies`).
+
 A clone has the layout of its own class. If the source's layout differs, its files are copied one by one.
 
 A clone gets only free space (`room`), and appears when it is complete and synced. If the agent is killed meanwhile,
@@ -13,7 +15,7 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -26,7 +28,7 @@ from node.volumes.interface import make_directory
 from node.volumes.room import Allowance, Room
 from steersman._files import sync_directory
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.volumes.local import COPY_OF, RESERVED, SIZE, WATCHED, is_local
+from steersman_common.volumes.local import COPY_OF, SIZE, WATCHED, is_local
 from steersman_common.volumes.room import NoRoomError
 
 
@@ -42,7 +44,8 @@ def create(volume: PersistentVolume, notes: Path, room: Room, volumes: Iterable[
         if provisioned.expected_layout(volume, notes):
             return  # it was already copied; if that copy is lost, the source's newer data must not replace it
         if not path.exists() and not provisioned.image_of(volume).exists():
-            _check_source(original, notes, volumes)
+            sources = [other for other in volumes if is_local(other) and provisioned.path_of(other) == original]
+            _check_source(original, notes, sources)
             provisioned.check_disk(volume, notes)
             make_directory(path.parent, Path(path.anchor))
             namespace = provisioned.namespace_of(volume)  # its users read the error
@@ -50,21 +53,13 @@ def create(volume: PersistentVolume, notes: Path, room: Room, volumes: Iterable[
                 room.writing([path.parent], namespace=namespace) as allowance,
                 staging.staged(path, "clone", notes) as temporary,
             ):
-                _copy(
-                    volume,
-                    original,
-                    temporary,
-                    notes,
-                    allowance,
-                    is_unlimited=_is_unlimited_like(volume, original, volumes),
-                )
+                _copy(volume, original, temporary, notes, allowance, sources)
         sync_directory(path.parent)
         provisioned.record_layout(volume, notes)
 
 
-def _check_source(original: Path, notes: Path, volumes: Iterable[PersistentVolume]) -> None:
+def _check_source(original: Path, notes: Path, sources: Sequence[PersistentVolume]) -> None:
     """Raise ConfigError unless the source's data is here. The empty mount point of a lost image does not count."""
-    sources = [volume for volume in volumes if is_local(volume) and provisioned.path_of(volume) == original]
     exists = staging.image_at(original).exists() or original.is_dir()
     if not exists or any(provisioned.is_missing(source, notes) for source in sources):
         disks.check(original.parent, notes)
@@ -73,25 +68,31 @@ def _check_source(original: Path, notes: Path, volumes: Iterable[PersistentVolum
         raise ConfigError(f'the clone source "{original}" no longer exists')
 
 
-def _is_unlimited_like(volume: PersistentVolume, original: Path, volumes: Iterable[PersistentVolume]) -> bool:
+def _is_unlimited_like(volume: PersistentVolume, original: Path, sources: Sequence[PersistentVolume]) -> bool:
     """Whether a clone stays in the class of a directory that predates size limits, and may exceed its capacity."""
     if staging.image_at(original).exists() or quota.project_of(original) or SIZE in volume.metadata.annotations:
         return False
-    sources = (source for source in volumes if is_local(source) and provisioned.path_of(source) == original)
     own_class = volume.spec.get("storageClassName")
     is_beside = original.parent == provisioned.path_of(volume).parent
     return is_beside and all(source.spec.get("storageClassName") == own_class for source in sources)
 
 
 def _copy(
-    volume: PersistentVolume, original: Path, temporary: Path, notes: Path, allowance: Allowance, *, is_unlimited: bool
+    volume: PersistentVolume,
+    original: Path,
+    temporary: Path,
+    notes: Path,
+    allowance: Allowance,
+    sources: Sequence[PersistentVolume],
 ) -> None:
     """Fill the temporary volume in the layout of the clone's class, and rename it into place."""
+    is_unlimited = _is_unlimited_like(volume, original, sources)
     is_plain = is_unlimited or shared.is_shared(volume) or volume.metadata.annotations.get(SIZE) == WATCHED
     image = staging.image_at(original)
     suits_image = not is_plain and image.exists() and diskimage.can_grow_unmounted(image, provisioned.size_of(volume))
     if provisioned.is_block(volume) or suits_image:
-        _clone_image(volume, original, staging.image_at(temporary), notes, allowance)
+        may_share = not any(map(provisioned.requires_reservation, (volume, *sources)))
+        _clone_image(volume, original, staging.image_at(temporary), notes, allowance, may_share=may_share)
         return
     with allowance.enforced():
         if is_plain:
@@ -106,17 +107,21 @@ def _empty_volume_at(volume: PersistentVolume, path: Path) -> PersistentVolume:
     return replace(volume, metadata=metadata, spec={**volume.spec, "local": {"path": str(path)}})
 
 
-def _clone_image(volume: PersistentVolume, original: Path, temporary: Path, notes: Path, allowance: Allowance) -> None:
+def _clone_image(
+    volume: PersistentVolume, original: Path, temporary: Path, notes: Path, allowance: Allowance, *, may_share: bool
+) -> None:
     image, formatted = staging.image_at(original), not provisioned.is_block(volume)
     size = provisioned.size_of(volume)
-    is_reserved = volume.metadata.annotations.get(SIZE) == RESERVED
+    is_reserved = provisioned.requires_reservation(volume)
     if is_reserved:
         allowance.check(image.stat().st_size)
     if formatted:
         diskimage.mount(image, original, 0)
     with allowance.enforced():
         with freezing.frozen([original], notes) if formatted else copies.flushed(diskimage.attach(image)):
-            copies.copy_image(image, temporary, allowance.check)
+            copies.copy_image(image, temporary, allowance.check, formatted=formatted)
+        if not may_share:
+            copies.separate(temporary, allowance.check, formatted=formatted)
         if is_reserved:
             allowance.check(diskimage.file_size(size, formatted=formatted) - temporary.stat().st_blocks * 512)
         _grow(temporary, size, formatted=formatted)
@@ -162,7 +167,7 @@ def _clone_files(volume: PersistentVolume, original: Path, temporary: Path, note
         return
     kernel.unmount(temporary)
     temporary.rmdir()
-    if volume.metadata.annotations.get(SIZE) == RESERVED:
+    if provisioned.requires_reservation(volume):
         allowance.reserve(image)
     run("sync", str(image))
     image.rename(provisioned.image_of(volume))

@@ -1,5 +1,8 @@
 """Copies disk images and directories on this host, for clones and backups. With reflinks (XFS, Btrfs) that is nearly instant.
 
+On XFS, a write to a shared block needs a new block, so a reserved image must share none. Its reflink keeps the freeze
+short, and is then replaced by a real copy (`separate`).
+
 A copy stops when its `check` raises, and when the agent dies. The caller deletes a partial copy. All functions block,
 and raise OSError.
 """
@@ -7,6 +10,7 @@ and raise OSError.
 from __future__ import annotations
 
 import errno
+import fcntl
 import os
 import shutil
 import subprocess
@@ -17,19 +21,40 @@ from pathlib import Path
 from typing import Final
 
 from node.host.commands import run
-from node.volumes import archives
+from node.volumes import archives, diskimage, imagedata
 from steersman_common.volumes.archives import environment
 
 COPY: Final = ("cp", "--archive", "--reflink=auto", "--sparse=always")
 ENDS_WITH_AGENT: Final = ("setpriv", "--pdeathsig", "KILL")
+FICLONE: Final = 0x40049409  # linux/fs.h
 CHECK_S: Final = 0.01  # a fast disk takes tens of megabytes in this time
 
 Check = Callable[[], None]
 
 
-def copy_image(original: Path, image: Path, check: Check) -> None:
-    """Copy a disk image. Blocks of zeros become holes."""
-    _copy(str(original), image, check)
+def copy_image(original: Path, image: Path, check: Check, *, formatted: bool) -> None:
+    """Copy a disk image. Without reflinks, the copy is sparse. The file system of a `formatted` image must be frozen."""
+    image.touch(mode=0o600, exist_ok=False)
+    try:
+        with original.open("rb") as source, image.open("r+b") as target:
+            fcntl.ioctl(target, FICLONE, source.fileno())
+    except OSError:
+        os.truncate(image, 0)
+        imagedata.copy(original, image, check, formatted=formatted)
+
+
+def separate(image: Path, check: Check, *, formatted: bool) -> None:
+    """Give a new, unused copy its own blocks. If that fails, the copy is incomplete."""
+    if not diskimage.shared_extents(image):
+        return
+    separated = image.with_name(f".{image.name}")  # `staging` deletes this name too
+    separated.unlink(missing_ok=True)
+    separated.touch(mode=0o600)
+    try:
+        imagedata.copy(image, separated, check, formatted=formatted)
+    finally:
+        os.truncate(image, 0)  # XFS would release the blocks of a deleted file only later
+        separated.rename(image)
 
 
 def copy_directory(original: Path, fresh: Path, check: Check) -> None:

@@ -2,6 +2,7 @@
 
 A sparse image uses disk space only for its data, and frees the space of deleted files. When the host's disk is full,
 writes fail and the image's file system may turn read-only. A reserved image is fully allocated and cannot fail that way.
+That holds only while it shares no block with a reflink copy, and not on file systems that never overwrite (Btrfs, ZFS).
 
 An image is accessed through a loop device. A mounted image's device is freed with its last mount, and a block volume's
 device stays until it is detached. An existing device (from a previous agent, or held by a container's mount) is always
@@ -31,6 +32,7 @@ from typing import BinaryIO, Final, NamedTuple
 
 from node.host import mounts as kernel
 from node.host.commands import run
+from node.volumes import extents
 
 CONTROL: Final = Path("/dev/loop-control")
 MEBIBYTE: Final = 1 << 20
@@ -175,6 +177,16 @@ def unallocated(image: Path) -> int:
     return max(0, status.st_size - status.st_blocks * 512)
 
 
+def sharing_ends_reservations(directory: Path) -> bool:
+    """Whether a directory's file system overwrites a file's blocks in place, unless another file shares them."""
+    return kernel.type_at(directory) == "xfs"
+
+
+def shared_extents(image: Path) -> list[extents.Extent]:
+    """Return the parts of an image where writes need disk space, because another file shares them. Raises OSError."""
+    return extents.shared_extents(image, image.stat().st_dev) if sharing_ends_reservations(image.parent) else []
+
+
 def unwritten(image: Path, mount_point: Path) -> int:
     """How many bytes of a mounted image's files are only in the cache, and have no disk space yet. Raises OSError."""
     return max(0, shutil.disk_usage(mount_point).used - image.stat().st_blocks * 512)
@@ -183,7 +195,8 @@ def unwritten(image: Path, mount_point: Path) -> int:
 def lacks_room(image: Path) -> bool:
     """Whether writes to an image may fail because the disk below it is full. Raises OSError."""
     disk = os.statvfs(image)
-    return disk.f_bfree * disk.f_frsize < min(MINIMUM_ROOM, unallocated(image))
+    free = disk.f_bfree * disk.f_frsize
+    return free < MINIMUM_ROOM and free < unallocated(image) + sum(extent.length for extent in shared_extents(image))
 
 
 def has_failed(image: Path) -> bool:
@@ -207,7 +220,8 @@ def mount(image: Path, mount_point: Path, size: int, *, discard: bool = True) ->
 
     A new file system is made world-writable.
 
-    `discard`: give the space of deleted files back to the disk. Raises GrowthError, InUseError, OSError.
+    `discard`: give the space of deleted files back to the disk, unless the image is reserved already.
+    Raises GrowthError, InUseError, OSError.
     """
     if has_failed(image):
         _release_failed(image, mount_point)
@@ -217,7 +231,7 @@ def mount(image: Path, mount_point: Path, size: int, *, discard: bool = True) ->
             return
         _unmount(mount_point)  # here, the file system can grow only while it is unmounted
     mount_point.mkdir(exist_ok=True)
-    options = "errors=remount-ro,discard" if discard else "errors=remount-ro"
+    options = "errors=remount-ro,discard" if discard and unallocated(image) else "errors=remount-ro"
     if _device(image):  # the device may be freed and reused at any moment; mount(8) handles that race
         run("mount", "-t", "ext4", "-o", f"loop,{options}", str(image), str(mount_point))
     else:
@@ -346,6 +360,12 @@ def _may_grow_mounted() -> bool:
 def is_formatted(image: Path) -> bool:
     """Whether an image holds an ext4 file system. Raises OSError."""
     return _superblock(image).ext4
+
+
+def is_clean(image: Path) -> bool:
+    """Whether an image's file system is frozen or cleanly unmounted, and has had no errors. Raises OSError."""
+    superblock = _superblock(image)
+    return superblock.ext4 and superblock.clean and not superblock.errors
 
 
 def _superblock(image: Path) -> _Superblock:

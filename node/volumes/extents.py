@@ -1,10 +1,13 @@
 """Finds the blocks that a file shares with a clone or a snapshot. Deleting the file does not free them.
 
+On XFS, it can also give a file its own copies of them.
+
 See FIEMAP in the kernel's Documentation/filesystems/fiemap.rst.
 """
 
 from __future__ import annotations
 
+import ctypes
 import fcntl
 import os
 import stat
@@ -25,7 +28,11 @@ EXTENTS_PER_CALL: Final = 128
 LAST: Final = 0x1
 SHARED: Final = 0x2000
 END_OF_FILE: Final = 2**63 - 1
+FALLOC_FL_UNSHARE_RANGE: Final = 0x40
+UNSHARE_BYTES: Final = 16 << 20  # per call; reads and writes of the file wait meanwhile
 OTHERS: Final = "(others)"  # as a holder of blocks: files that will not be deleted
+
+_libc = ctypes.CDLL(None, use_errno=True)
 
 
 class Extent(NamedTuple):
@@ -54,6 +61,17 @@ def shared_extents(file: str | Path, device: int) -> list[Extent]:
         handle = os.open(f"/proc/self/fd/{location}", os.O_RDONLY | os.O_NONBLOCK)
         stack.callback(os.close, handle)
         return [extent for extent in _extents(handle) if extent.flags & SHARED]
+
+
+def unshare(file: Path, extent: Extent) -> None:
+    """Give a file its own copy of an extent. The file may be in use. Raises OSError."""
+    stop = extent.start + extent.length
+    with file.open("r+b", buffering=0) as opened:
+        for start in range(extent.start, stop, UNSHARE_BYTES):
+            offset = ctypes.c_int64(start)
+            length = ctypes.c_int64(min(UNSHARE_BYTES, stop - start))
+            if _libc.fallocate(opened.fileno(), FALLOC_FL_UNSHARE_RANGE, offset, length):
+                raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), str(file))
 
 
 def shared_below(roots: Iterable[Path], device: int, skipped: Iterable[Path]) -> list[Extent]:

@@ -33,7 +33,7 @@ import msgspec
 
 from node.host import mounts as kernel
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, growth, quota, shared, staging
+from node.volumes import diskimage, disks, extents, growth, quota, shared, staging
 from node.volumes.interface import make_directory
 from node.volumes.locks import KeyedLocks
 from node.volumes.plugin import VolumeUsage, of_file_system
@@ -112,6 +112,11 @@ def namespace_of(volume: PersistentVolume) -> str:
     return str((volume.spec.get("claimRef") or {}).get("namespace", ""))
 
 
+def requires_reservation(volume: PersistentVolume) -> bool:
+    """Whether a volume's class has `size: reserved`."""
+    return volume.metadata.annotations.get(SIZE) == RESERVED
+
+
 def size_of(volume: PersistentVolume) -> int:
     """Return a volume's capacity in bytes."""
     return quantity.units(str(volume.spec["capacity"]["storage"]))
@@ -185,7 +190,7 @@ def prepare(volume: PersistentVolume, notes: Path, keep_free: KeepFree = keep_al
         elif image.exists():
             _mount(volume, keep_free)
         _grow(volume, keep_free)
-        if image.exists() and volume.metadata.annotations.get(SIZE) == RESERVED and not _has_outgrown_disk(volume):
+        if image.exists() and requires_reservation(volume) and not _has_outgrown_disk(volume):
             diskimage.reserve(image)
         elif image.exists():
             reserve(volume, keep_free)
@@ -222,22 +227,33 @@ def _drop_old_description(volume: PersistentVolume) -> None:
 
 
 def _is_reserved(volume: PersistentVolume) -> bool:
-    return volume.metadata.annotations.get(SIZE) == RESERVED or size_of(volume) <= RESERVED_UP_TO
+    return requires_reservation(volume) or size_of(volume) <= RESERVED_UP_TO
 
 
 def reserve(volume: PersistentVolume, keep_free: KeepFree) -> None:
     """Try to preallocate an image that is annotated as reserved, or that is small and on a disk with plenty of room.
 
-    This must be repeated, because resizing and fstrim make the image sparse again.
+    This must be repeated, because resizing and fstrim make the image sparse again, and a reflink copy shares its blocks.
     """
     image = image_of(volume)
     try:
-        if not _is_reserved(volume) or not (missing_bytes := diskimage.unallocated(image)):
+        if not _is_reserved(volume):
             return
-        disk = shutil.disk_usage(image)
-        has_plenty = disk.free - missing_bytes >= max(RESERVE_LEAVES * disk.total, keep_free(image.parent))
-        if has_plenty or volume.metadata.annotations.get(SIZE) == RESERVED:
+        is_required = requires_reservation(volume)
+
+        def fits(size: int) -> bool:
+            disk = shutil.disk_usage(image)
+            return disk.free - size >= max(0 if is_required else RESERVE_LEAVES * disk.total, keep_free(image.parent))
+
+        if (missing_bytes := diskimage.unallocated(image)) and (is_required or fits(missing_bytes)):
             diskimage.reserve(image)
+        shared_extents = diskimage.shared_extents(image)
+        shared_bytes = sum(extent.length for extent in shared_extents)
+        for extent in shared_extents:
+            if not fits(shared_bytes):
+                break
+            extents.unshare(image, extent)
+            shared_bytes -= extent.length
     except OSError as error:
         log.debug("cannot reserve disk space for volume %s: %s", volume.name, error)
 
@@ -323,7 +339,7 @@ def _growth_obstacle(volume: PersistentVolume, keep_free: KeepFree) -> str:
         return growth.disk_obstacle(image.parent, size) if has_to_grow else ""
     if has_grown(volume):
         return ""
-    floor = keep_free(image.parent) if annotations.get(SIZE) == RESERVED else None
+    floor = keep_free(image.parent) if requires_reservation(volume) else None
     return growth.image_obstacle(image, size, formatted=not is_block(volume), keep_free=floor)
 
 
@@ -333,7 +349,7 @@ def resize_problem(volume: PersistentVolume, keep_free: KeepFree) -> str:
     reason = _growth_obstacle(volume, keep_free)
     if image.exists() and not has_grown(volume):
         reason = reason or growth.last_error(image, size_of(volume))
-    elif image.exists() and volume.metadata.annotations.get(SIZE) == RESERVED and _has_outgrown_disk(volume):
+    elif image.exists() and requires_reservation(volume) and _has_outgrown_disk(volume):
         return (
             f"The volume was expanded to {capacity}, which is more than its disk has, so its space is not reserved. "
             "Move it to a larger disk, or copy its data to a smaller claim"

@@ -2,7 +2,8 @@
 
 A disk image's file system is frozen. A directory or a block volume has no file system of its own to freeze, so its pods
 are paused instead. All volumes of one export are frozen together, because a database may keep its log on a second volume.
-The copies are reflinks where the disk supports them, which takes no time and no space.
+The copies are reflinks where the disk supports them, which takes no time and no space. Otherwise a copy needs the space
+of the volume's data. So does the copy of a reserved volume, which must keep its blocks to itself (`copies`).
 
 Where no such copy is possible, the volumes themselves are read, and `Sources.live_reason` says why.
 That is the case on shared storage, and if the copy does not fit into the free space (`room`).
@@ -17,18 +18,14 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import copies, diskimage, freezing, provisioned, shared, staging
+from node.volumes import copies, diskimage, freezing, imagedata, provisioned, shared, staging
 from node.volumes.room import Allowance, Room
 from node.volumes.usage import tree_size
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.room import NoRoomError
-
-# The share of a disk that a copy leaves free for the pods' writes, even if the disk has no eviction threshold.
-KEEP_FREE: Final = 0.15
-KEEP_FREE_MAX: Final = 20 << 30  # bytes
 
 CgroupsOf = Callable[[PersistentVolume], Sequence[str]]  # returns the cgroups of the pods that have a volume now
 
@@ -99,7 +96,7 @@ def _copied(
     with room.writing([path.parent for path in originals]) as allowance, ExitStack() as cleanup:
         paths = [cleanup.enter_context(staging.staged(path, "backup", notes)) for path in originals]
         with allowance.enforced():
-            if reason := _lack_of_space(volumes, paths, room.keep_free):  # pods need not wait for a hopeless copy
+            if reason := _lack_of_space(volumes, paths, room):  # pods need not wait for a hopeless copy
                 raise NoRoomError(reason)
             live_reason = _copy_frozen(volumes, paths, pod_cgroups, notes, limit_s, allowance)
             opened = [_opened(volume, path) for volume, path in zip(volumes, paths, strict=True)]
@@ -127,7 +124,11 @@ def _copy_frozen(
             for volume, path in zip(volumes, paths, strict=True):
                 _copy(volume, path, allowance)
         # A pod that had mounted its volumes before the locks were taken may have had no cgroup yet.
-        return "a pod started during the copy" if set(_targets(cgroups)) - set(pods) else ""
+        live_reason = "a pod started during the copy" if set(_targets(cgroups)) - set(pods) else ""
+        for volume, path in zip(volumes, paths, strict=True):
+            if _needs_own_blocks(volume):
+                copies.separate(staging.image_at(path), allowance.check, formatted=_has_file_system(volume))
+        return live_reason
 
 
 def _targets(cgroups: Iterable[str]) -> list[Path]:
@@ -138,6 +139,15 @@ def _has_file_system(volume: PersistentVolume) -> bool:
     return provisioned.image_of(volume).exists() and not provisioned.is_block(volume)
 
 
+def _needs_own_blocks(volume: PersistentVolume) -> bool:
+    image = provisioned.image_of(volume)
+    return (
+        provisioned.requires_reservation(volume)
+        and image.exists()
+        and diskimage.sharing_ends_reservations(image.parent)
+    )
+
+
 def _copy(volume: PersistentVolume, path: Path, allowance: Allowance) -> None:
     image = provisioned.image_of(volume)
     if not image.exists():
@@ -145,7 +155,7 @@ def _copy(volume: PersistentVolume, path: Path, allowance: Allowance) -> None:
         copies.copy_directory(provisioned.path_of(volume), path, allowance.check)
         return
     with copies.flushed(diskimage.attach(image)):
-        copies.copy_image(image, staging.image_at(path), allowance.check)
+        copies.copy_image(image, staging.image_at(path), allowance.check, formatted=_has_file_system(volume))
 
 
 def _opened(volume: PersistentVolume, path: Path) -> Path:
@@ -157,19 +167,27 @@ def _opened(volume: PersistentVolume, path: Path) -> Path:
     return path
 
 
-def _lack_of_space(volumes: Sequence[PersistentVolume], paths: Sequence[Path], keep_free: Callable[[Path], int]) -> str:
+def _lack_of_space(volumes: Sequence[PersistentVolume], paths: Sequence[Path], room: Room) -> str:
     """Why the disks cannot take the copies; "" if they can."""
     needed: Counter[int] = Counter()  # bytes, by device
     for volume, path in zip(volumes, paths, strict=True):
-        if _supports_reflinks(path):
+        if not _needs_own_blocks(volume) and _supports_reflinks(path):
             continue
-        image, device = provisioned.image_of(volume), path.parent.stat().st_dev
-        needed[device] += image.stat().st_blocks * 512 if image.exists() else tree_size(provisioned.path_of(volume))[0]
-        disk = shutil.disk_usage(path.parent)
-        spare = disk.free - max(keep_free(path.parent), min(KEEP_FREE_MAX, int(KEEP_FREE * disk.total)))
+        device = path.parent.stat().st_dev
+        needed[device] += _data_bytes(volume)
+        spare = room.spare(path.parent).size
         if needed[device] > spare:
             return f"a copy needs {needed[device] >> 20} MiB, and the disk of {path.parent} can spare {max(0, spare) >> 20} MiB"
     return ""
+
+
+def _data_bytes(volume: PersistentVolume) -> int:
+    """Estimate the size of a copy. If the estimate is too low, the allowance stops the copy."""
+    path, image = provisioned.path_of(volume), provisioned.image_of(volume)
+    if not image.exists():
+        return tree_size(path)[0]
+    written = imagedata.written_bytes(image)
+    return written if provisioned.is_block(volume) else min(written, shutil.disk_usage(path).used)
 
 
 def _supports_reflinks(free_path: Path) -> bool:

@@ -283,7 +283,7 @@ def test_a_copy_ends_with_a_killed_agent(tmp_path: Path, monkeypatch: pytest.Mon
     monkeypatch.setattr(copies, "COPY", ("sh", "-c", 'echo $$ >"$1.new"; mv "$1.new" "$1"; exec sleep 60'))
     if (agent := os.fork()) == 0:
         try:
-            copies.copy_image(tmp_path, tmp_path / "pid", lambda: None)
+            copies.copy_directory(tmp_path, tmp_path / "pid", lambda: None)
         finally:
             os._exit(1)
     wait_until((tmp_path / "pid").exists)

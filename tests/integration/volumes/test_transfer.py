@@ -27,6 +27,7 @@ from steersman_cli.volumes.recovery import affinity
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.listing import compare
 from steersman_common.volumes.local import LAYOUT
+from steersman_common.volumes.room import Space
 from tests.integration.volumes.transfers import Frame, Peer, Start, TransferHost
 from tests.support.patience import wait_until
 
@@ -44,8 +45,7 @@ cat dir/file; tail -c4 sparse
 
 
 @pytest.fixture
-def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[TransferHost]:
-    monkeypatch.setattr(export, "KEEP_FREE", 0.0)
+def host(tmp_path: Path) -> Iterator[TransferHost]:
     yield TransferHost(tmp_path)
     for place in mounts.mounts_below(tmp_path):
         freezer.thaw(Path(place))
@@ -164,8 +164,7 @@ async def test_other_directories_of_the_host_are_not_served(host: TransferHost, 
 async def test_without_space_for_a_copy_the_volume_is_read_live_and_says_so(
     host: TransferHost, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(export, "KEEP_FREE", 1.0)
-    monkeypatch.setattr(export, "KEEP_FREE_MAX", 1 << 60)
+    monkeypatch.setattr(host.room, "spare", lambda _directory: Space(0, 0))
     monkeypatch.setattr(export, "_supports_reflinks", lambda _path: False)
     shell(host.mount(host.document(1)), "echo saved >rows")
     frames = await host.call(Start.EXPORT, host.document(1))
