@@ -66,6 +66,7 @@ from node.volumes.csi.manager import CSIManager
 from node.volumes.health import VolumeMonitor
 from node.volumes.inventory import unreadable_directories, volumes_on_disk
 from node.volumes.provisioner import ProvisionedVolumes
+from node.volumes.reservations import Reservations
 from node.volumes.room import Room
 from node.volumes.transfer.streams import VolumeStreams
 from node.volumes.trash import Trash
@@ -170,7 +171,14 @@ class Parts:
         self.signals = Signals(config.pressure, self.host_stats, config.cgroup_parent, config.data_dir)
         notes = config.pods_dir.parent / PROVISIONED_RECORDS
         self.room = Room(self.signals.disk_thresholds, assignments.objects["TrashedVolume"], self.clock)
-        self.volumes = Volumes(config.pods_dir, [self.csi.plugin], config.kubelet_dir, self.room.keep_free)
+        self.reservations = Reservations(self.room)
+        self.volumes = Volumes(
+            config.pods_dir,
+            [self.csi.plugin],
+            config.kubelet_dir,
+            self.room.keep_free,
+            self.reservations.trash_obstacle,
+        )
         self.local_volumes = ProvisionedVolumes(
             assignments.volumes,
             assignments.pods,
@@ -248,6 +256,7 @@ class Parts:
             self.sleep,
             self.room.keep_free,
             self.room.is_low,
+            self.reservations.trash_obstacle,
         )
 
     def _build_reclaiming(self) -> None:
@@ -278,7 +287,7 @@ class Parts:
             self.image_room.remove_unused,
         )
         self.storage_usage = StorageUsage(
-            signals.directories, self.assignments.objects["TrashedVolume"], in_thread, self.clock
+            signals.directories, self.assignments.objects["TrashedVolume"], in_thread, self.clock, self.trash.disk_usage
         )
         self.evictions = EvictionManager(
             config.pressure,
@@ -288,7 +297,7 @@ class Parts:
             PodUsage(self.pod_host, self.host_stats, signals),
             self.images.remove_unused,
             self.status_changed,
-            self.trash.can_free,
+            self.trash.freeable,
         )
 
     def _build_shutdown(self) -> None:

@@ -1,14 +1,14 @@
 """The metrics of the node's disks, and of the trashed volumes on them.
 
 A trashed volume's files may have to be counted. A scrape therefore only starts the measurement, and a later scrape
-gets the result. Nothing is measured without scrapes. Shared volumes are not on the node's disks, and are left out.
+gets the result. Nothing is measured without scrapes. Shared volumes are not on the node's disks, and are not measured.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -29,6 +29,12 @@ DISK_FAMILIES: Final = {
     "steersman_node_disk_available_bytes": ("gauge", "Bytes that pods can still use on a disk of the node."),
     "steersman_node_disk_capacity_bytes": ("gauge", "Size of a disk of the node in bytes."),
 }
+TRASH_DISK_FAMILIES: Final = {
+    "steersman_trash_disk_used_ratio": (
+        "gauge",
+        "How full a disk with trashed volumes is: the share of its bytes or of its inodes in use, whichever is higher.",
+    ),
+}
 TRASH_FAMILIES: Final = {
     "steersman_trashed_volume_bytes": ("gauge", "Disk space that erasing a trashed volume would free, in bytes."),
 }
@@ -43,12 +49,18 @@ class StorageUsage:
     """Renders the series. A disk is named after the first of `directories` that is on it."""
 
     def __init__(
-        self, directories: Sequence[Path], trash: Mapping[str, TrashedVolume], in_thread: InThread, clock: Clock
+        self,
+        directories: Sequence[Path],
+        trash: Mapping[str, TrashedVolume],
+        in_thread: InThread,
+        clock: Clock,
+        trash_disk_usage: Callable[[], Mapping[str, float]] = dict,
     ) -> None:
         self._directories = directories
         self._trash = trash
         self._in_thread = in_thread
         self._clock = clock
+        self._trash_disk_usage = trash_disk_usage
         self._measurements: dict[str, _Measured] = {}  # by UID
         self._measuring: asyncio.Task[None] | None = None
 
@@ -57,11 +69,13 @@ class StorageUsage:
         volumes = [trashed for trashed in self._trash.values() if not trashed.is_shared]
         if self._measuring is None or self._measuring.done():
             self._measuring = asyncio.create_task(self._measure(volumes))
-        page = Page(DISK_FAMILIES | TRASH_FAMILIES)
+        page = Page(DISK_FAMILIES | TRASH_DISK_FAMILIES | TRASH_FAMILIES)
         for directory, disk in await self._in_thread(self._disks):
             path = labels({"path": str(directory)})
             page.add("steersman_node_disk_available_bytes", path, disk.available)
             page.add("steersman_node_disk_capacity_bytes", path, disk.capacity)
+        for trash_directory, used in self._trash_disk_usage().items():
+            page.add("steersman_trash_disk_used_ratio", labels({"path": trash_directory}), used)
         for trashed in volumes:
             if (measured := self._measurements.get(trashed.uid)) is not None:
                 namespace, _, claim = trashed.claim.partition("/")

@@ -2,7 +2,7 @@
 
 Memory is reclaimed first. For containerd's disk, unused images are removed before any pod is evicted. After an
 eviction, the manager waits for the pod's cleanup and measures again, so that it evicts no more pods than necessary.
-A disk is not under pressure while its trashed volumes can still be erased (`node.volumes.trash`).
+The space of trashed volumes counts as available, although they are not erased for it (`node.volumes.trash`).
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 import math
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from node.pods.host import PodHost
@@ -61,7 +61,7 @@ class EvictionManager:
         usage: PodUsage,
         remove_images: Callable[[], Awaitable[bool]],
         on_change: Callable[[], None],
-        trash_can_free: Callable[[int, bool, int], bool] = lambda _device, _inodes, _missing: False,
+        freeable_trash: Callable[[int, bool], float] = lambda _device, _inodes: 0,
     ) -> None:
         self._settings = settings
         self._host = host
@@ -70,7 +70,7 @@ class EvictionManager:
         self._usage = usage
         self._remove_images = remove_images
         self._on_change = on_change
-        self._trash_can_free = trash_can_free
+        self._freeable_trash = freeable_trash
         self._shortages: dict[Key, Shortage] = {}
         self._last_pressure: dict[str, float] = {}  # when each condition last had a shortage
         self._retry_at: dict[Key, float] = {}
@@ -103,18 +103,21 @@ class EvictionManager:
                     continue
                 target = threshold + settings.minimum_reclaim.get(reading.signal, Threshold()).of(reading.capacity)
                 before = self._shortages.get(key)
-                if (missing := (target if before else threshold) - reading.available) > 0:
-                    if reading.device is not None and self._trash_can_free(
-                        reading.device, SIGNALS[reading.signal] == INODES, missing
-                    ):
-                        continue
-                    shortages[key] = Shortage(reading, threshold, target, hard, before.since if before else now)
+                missing = (target if before else threshold) - reading.available
+                if missing > 0 and (trash := self._trash_on_disk(reading)) < missing:
+                    with_trash = replace(reading, available=reading.available + int(trash))
+                    shortages[key] = Shortage(with_trash, threshold, target, hard, before.since if before else now)
                     self._last_pressure[CONDITIONS[shortages[key].resource]] = now
         self._shortages = shortages
         conditions = {name for name, last in self._last_pressure.items() if now - last <= settings.transition_s}
         if conditions != self._host.pressure:
             self._host.pressure = conditions
             self._on_change()
+
+    def _trash_on_disk(self, reading: Reading) -> float:
+        if reading.device is None:
+            return 0
+        return self._freeable_trash(reading.device, SIGNALS[reading.signal] == INODES)
 
     async def _reclaim(self, shortage: Shortage) -> bool:
         """Remove images or evict a pod. Returns whether anything was freed."""

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Sequence
-from dataclasses import replace
 from pathlib import Path
 
 from node.host import mounts
@@ -19,8 +18,9 @@ from steersman._files import sync_directory
 from steersman_common.gate import decide
 from steersman_common.gate.erasing import Erase, Format, PathUser
 from steersman_common.kubelet.sources import ConfigError
+from steersman_common.volumes.data import deletion_claim
 from steersman_common.volumes.local import ADOPTED, LAYOUT
-from steersman_common.volumes.trash import TrashedVolume
+from steersman_common.volumes.trash import RESTORED_FROM, TrashedVolume
 
 log = logging.getLogger(__name__)
 
@@ -32,7 +32,7 @@ def delete_volume(volume: PersistentVolume, notes: Path, users: Sequence[PathUse
         if erases or shared.is_shared(volume):
             provisioned.check_disk(volume, notes)
         (notes / volume.name).unlink(missing_ok=True)
-        if erases and (refusal := _erase(volume, _request(volume, users))):
+        if erases and (refusal := _erase(volume, _request(volume, users, _owners(volume), is_confirmed=True))):
             log.warning("the data of volume %s is not deleted, because %s", volume.name, refusal)
 
 
@@ -41,7 +41,7 @@ def erase_trashed(trashed: TrashedVolume, notes: Path, users: Sequence[PathUser]
     volume, path = trashfiles.volume_of(trashed), Path(trashed.path)
     with provisioned.volume_lock(volume):
         provisioned.check_disk(volume, notes)
-        request = _request_of_trashed(trashed, users)
+        request = _request_of_trashed(trashed, users, is_confirmed=True)
         had_data = LAYOUT in volume.metadata.annotations
         is_absent = request.last_user is None and had_data and not provisioned.has_data(volume, notes)
         if refusal := _erase(volume, request):
@@ -58,7 +58,7 @@ def erase_unconfirmed(trashed: TrashedVolume, users: Sequence[PathUser]) -> str:
     """
     path = Path(trashed.path)
     with provisioned.lock_at(path):
-        if refusal := decide(replace(_request_of_trashed(trashed, users), is_confirmed=False)):
+        if refusal := decide(_request_of_trashed(trashed, users, is_confirmed=False)):
             return refusal
         if path.exists():
             mounts.unmount(path)
@@ -71,7 +71,7 @@ def erase_unconfirmed(trashed: TrashedVolume, users: Sequence[PathUser]) -> str:
 
 def refusal_for(trashed: TrashedVolume) -> str:
     """Return why a trashed volume that nothing refers to would not be erased, or ""."""
-    return decide(_request_of_trashed(trashed, []))
+    return decide(_request_of_trashed(trashed, [], is_confirmed=True))
 
 
 def _erase(volume: PersistentVolume, request: Erase) -> str:
@@ -84,19 +84,37 @@ def _erase(volume: PersistentVolume, request: Erase) -> str:
     return ""
 
 
-def _request(volume: PersistentVolume, users: Sequence[PathUser]) -> Erase:
+def _request(
+    volume: PersistentVolume, users: Sequence[PathUser], owners: Sequence[str], *, is_confirmed: bool
+) -> Erase:
     path = provisioned.path_of(volume)
     return Erase(
-        str(path),
-        [_as_declared(user, path) for user in users],
+        path=str(path),
+        users=[_as_declared(user, path) for user in users],
         is_own_path=path.name == volume.metadata.annotations.get(ADOPTED, volume.name),
+        owners=owners,
+        last_user=trashfiles.last_user(path),
+        is_confirmed=is_confirmed,
         is_shared=shared.is_shared(volume),
     )
 
 
-def _request_of_trashed(trashed: TrashedVolume, users: Sequence[PathUser]) -> Erase:
-    request = _request(trashfiles.volume_of(trashed), users)
-    return replace(request, owners=trashed.volume_uids, last_user=trashfiles.last_user(trashed))
+def _request_of_trashed(trashed: TrashedVolume, users: Sequence[PathUser], *, is_confirmed: bool) -> Erase:
+    return _request(trashfiles.volume_of(trashed), users, trashed.volume_uids, is_confirmed=is_confirmed)
+
+
+def _owners(volume: PersistentVolume) -> list[str]:
+    """Return the users whose data a volume has. One that was created for an orphan has that of the orphan's last user.
+
+    The node records the new volume as the last user when it first sees it, unless the disk is too full for that. An
+    orphan must be deletable even then.
+    """
+    annotations, path = volume.metadata.annotations, provisioned.path_of(volume)
+    owners = [*annotations.get(RESTORED_FROM, "").split(), volume.uid]
+    is_for_deletion = (volume.spec.get("claimRef") or {}).get("name") == deletion_claim(path.name)
+    if ADOPTED in annotations and (is_for_deletion or LAYOUT not in annotations):
+        owners.append(trashfiles.last_user(path) or "")
+    return owners
 
 
 def _as_declared(user: PathUser, path: Path) -> PathUser:

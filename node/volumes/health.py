@@ -48,7 +48,10 @@ def recorded(volume: PersistentVolume) -> VolumeState:
 
 
 def observe(
-    volume: PersistentVolume, notes: Path, keep_free: provisioned.KeepFree = provisioned.keep_all
+    volume: PersistentVolume,
+    notes: Path,
+    keep_free: provisioned.KeepFree = provisioned.keep_all,
+    trash_obstacle: provisioned.TrashObstacle = provisioned.no_trash,
 ) -> VolumeState | None:
     """The state of a volume on this host. None: there is nothing to report, as before its first use. Raises OSError."""
     path, image = provisioned.path_of(volume), provisioned.image_of(volume)
@@ -76,7 +79,7 @@ def observe(
             return VolumeState(
                 local.DIRECTORY, recorded(volume).capacity if message else requested, "", message, reason
             )
-        provisioned.reserve(volume, keep_free)
+        provisioned.reserve(volume, keep_free, trash_obstacle)
         capacity = requested if provisioned.has_grown(volume) else _smaller_capacity(volume)
         state = VolumeState(local.IMAGE, capacity, "", message, reason)
         if diskimage.lacks_room(image):
@@ -127,6 +130,7 @@ class VolumeMonitor:
         sleep: Sleep,
         keep_free: provisioned.KeepFree = provisioned.keep_all,
         is_low: Callable[[Path], bool] = lambda _directory: False,
+        trash_obstacle: provisioned.TrashObstacle = provisioned.no_trash,
     ) -> None:
         self._node = node
         self._volumes = volumes
@@ -137,6 +141,7 @@ class VolumeMonitor:
         self._sleep = sleep
         self._keep_free = keep_free
         self._is_low = is_low
+        self._trash_obstacle = trash_obstacle
         self._changed = asyncio.Event()
         self._settled: dict[str, str] = {}  # by uid: the resource version that showed the volume's state
         self._repair_errors: dict[str, str] = {}  # by uid
@@ -180,7 +185,9 @@ class VolumeMonitor:
         try:
             if local.node_of(volume) == self._node and shared.is_new(volume):
                 await self._in_thread(shared.create_if_mounted, volume, provisioned.path_of(volume))
-            state: VolumeState | None = await self._in_thread(observe, volume, self._notes, self._keep_free)
+            state: VolumeState | None = await self._in_thread(
+                observe, volume, self._notes, self._keep_free, self._trash_obstacle
+            )
             directory = provisioned.path_of(volume).parent
             if state and not (state.problem or state.reason) and await self._in_thread(self._is_low, directory):
                 state = replace(state, reason=local.LOW_ON_SPACE)
@@ -216,7 +223,7 @@ class VolumeMonitor:
         The file system can be checked only while it is unmounted. New containers wait for the check.
         """
         try:
-            await self._in_thread(provisioned.prepare, volume, self._notes, self._keep_free)
+            await self._in_thread(provisioned.prepare, volume, self._notes, self._keep_free, self._trash_obstacle)
         except diskimage.InUseError:
             self._restart_users(volume)
         except (ConfigError, OSError) as error:

@@ -31,8 +31,15 @@ class LocalPlugin(VolumePlugin):
 
     source = "local"
 
-    def __init__(self, notes: Path, mounts: Path, keep_free: provisioned.KeepFree = provisioned.keep_all) -> None:
+    def __init__(
+        self,
+        notes: Path,
+        mounts: Path,
+        keep_free: provisioned.KeepFree = provisioned.keep_all,
+        trash_obstacle: provisioned.TrashObstacle = provisioned.no_trash,
+    ) -> None:
         self._keep_free = keep_free
+        self._trash_obstacle = trash_obstacle
         self._notes = notes
         self._mounts = PodMounts(mounts)
         self._writers: dict[str, _Writers] = {}  # by volume
@@ -41,7 +48,7 @@ class LocalPlugin(VolumePlugin):
     def set_up(self, use: VolumeUse) -> Path:
         assert use.volume is not None
         if is_local(use.volume):
-            path = provisioned.prepare(use.volume, self._notes, self._keep_free)
+            path = provisioned.prepare(use.volume, self._notes, self._keep_free, self._trash_obstacle)
             lineage.before_write(use.volume)
         else:
             path = Path(use.source["path"])

@@ -67,6 +67,12 @@ RESERVE_LEAVES: Final = 0.2  # the fraction of the disk that optional reservatio
 _volume_locks = KeyedLocks()
 
 KeepFree = Callable[[Path], int]  # the bytes that an optional reservation leaves free on a directory's disk
+TrashObstacle = Callable[[PersistentVolume], str]  # how the trash keeps a volume from reserving its image, or ""
+
+
+def no_trash(_volume: PersistentVolume) -> str:
+    """The `TrashObstacle` of a disk without trash."""
+    return ""
 
 
 def keep_all(_directory: Path) -> int:
@@ -164,11 +170,13 @@ def check_disk(volume: PersistentVolume, notes: Path) -> None:
         raise ConfigError(reason)
 
 
-def prepare(volume: PersistentVolume, notes: Path, keep_free: KeepFree = keep_all) -> Path:
+def prepare(
+    volume: PersistentVolume, notes: Path, keep_free: KeepFree = keep_all, trash_obstacle: TrashObstacle = no_trash
+) -> Path:
     """Create and mount a volume if necessary, and return its directory or device.
 
     Raises:
-        ConfigError: its data is not where it was, or it can't be provided on this host.
+        ConfigError: its data is not where it was, it waits for the trash, or it can't be provided on this host.
         OSError
     """
     with volume_lock(volume):
@@ -191,9 +199,11 @@ def prepare(volume: PersistentVolume, notes: Path, keep_free: KeepFree = keep_al
             _mount(volume, keep_free)
         _grow(volume, keep_free)
         if image.exists() and requires_reservation(volume) and not _has_outgrown_disk(volume):
+            if obstacle := trash_obstacle(volume):
+                raise ConfigError(obstacle)
             diskimage.reserve(image)
         elif image.exists():
-            reserve(volume, keep_free)
+            reserve(volume, keep_free, trash_obstacle)
         return path
 
 
@@ -209,10 +219,16 @@ def _mount(volume: PersistentVolume, keep_free: KeepFree) -> None:
 
 def _has_outgrown_disk(volume: PersistentVolume) -> bool:
     """Whether an image with data can never be reserved. Versions up to 0.6.0 expanded an image to any size."""
-    path, status = path_of(volume), image_of(volume).stat()
-    if not growth.disk_obstacle(path.parent, status.st_size):
-        return False
-    return bool(status.st_blocks) if is_block(volume) else path.is_dir() and any(path.iterdir())
+    image = image_of(volume)
+    return bool(growth.disk_obstacle(image.parent, image.stat().st_size)) and has_content(volume)
+
+
+def has_content(volume: PersistentVolume) -> bool:
+    """Whether a block volume has been used, or a mounted image has files. Raises OSError."""
+    if is_block(volume):
+        return bool(image_of(volume).stat().st_blocks)
+    path = path_of(volume)
+    return path.is_dir() and any(path.iterdir())
 
 
 def _drop_old_description(volume: PersistentVolume) -> None:
@@ -230,7 +246,7 @@ def _is_reserved(volume: PersistentVolume) -> bool:
     return requires_reservation(volume) or size_of(volume) <= RESERVED_UP_TO
 
 
-def reserve(volume: PersistentVolume, keep_free: KeepFree) -> None:
+def reserve(volume: PersistentVolume, keep_free: KeepFree, trash_obstacle: TrashObstacle) -> None:
     """Try to preallocate an image that is annotated as reserved, or that is small and on a disk with plenty of room.
 
     This must be repeated, because resizing and fstrim make the image sparse again, and a reflink copy shares its blocks.
@@ -245,7 +261,8 @@ def reserve(volume: PersistentVolume, keep_free: KeepFree) -> None:
             disk = shutil.disk_usage(image)
             return disk.free - size >= max(0 if is_required else RESERVE_LEAVES * disk.total, keep_free(image.parent))
 
-        if (missing_bytes := diskimage.unallocated(image)) and (is_required or fits(missing_bytes)):
+        missing_bytes = diskimage.unallocated(image)
+        if missing_bytes and (not trash_obstacle(volume) if is_required else fits(missing_bytes)):
             diskimage.reserve(image)
         shared_extents = diskimage.shared_extents(image)
         shared_bytes = sum(extent.length for extent in shared_extents)

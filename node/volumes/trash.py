@@ -1,8 +1,8 @@
 """The node's part of the volume trash, which keeps the data of deleted claims for a while.
 
-The node erases a trashed volume when it expires or is deleted. Some are erased early if a pod would be evicted, a disk
-is about to be full or a reserved volume needs space (`trashshares`). The agent's own temporary data (`room`) and unused
-images go first.
+The node erases a trashed volume when it expires or is deleted. It erases one early only if the disk is so full that the
+writes of pods are about to fail (`room.Levels.margin`, `trashshares`). The agent's own temporary data (`room`) and
+unused images go first. Until then, the trash counts as free space for evictions, and `reservations` wait for it.
 
 To free space, the node asks the control plane to delete the TrashedVolume, so that a concurrent restore either wins or
 is refused. If no answer comes, the node erases a local volume anyway: the full disk may be what stops the control plane.
@@ -16,7 +16,6 @@ import math
 import os
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -35,16 +34,15 @@ from node.volumes import (
     trashfiles,
     trashshares,
 )
-from node.volumes.room import FREEING_S, STALLED_S, Levels, Room
+from node.volumes.room import FREEING_S, STALLED_S, Room
 from node.volumes.trashclones import Usage, apportioned
 from steersman.clock import Clock
 from steersman.types import Namespace, Pod
 from steersman.v1 import node_pb2
-from steersman_common.gate import decide
-from steersman_common.gate.erasing import Erase, PathUser
+from steersman_common.gate.erasing import PathUser, other_user
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.volumes import local
+from steersman_common.volumes.room import Space
 from steersman_common.volumes.trash import ERASING, RESTORING, TRASHED, TrashedVolume
 
 log = logging.getLogger(__name__)
@@ -110,6 +108,7 @@ class Trash:
         self._progress: dict[str, _Progress] = defaultdict(_Progress)  # by UID
         self._worked_at = clock.monotonic()
         self._freed_at: dict[int | None, float] = {}  # by device
+        self._used_shares: dict[int | None, float] = {}  # by device
         self._replaced_at: float | None = clock.monotonic()  # None while there is no replaced data to report
 
     def paths(self) -> set[str]:
@@ -120,12 +119,15 @@ class Trash:
         """Put the data that a restore has just replaced into the trash. Any thread may call this."""
         self._replaced_at = self._clock.monotonic()
 
-    def can_free(self, device: int, inodes: bool, missing: int = 0) -> bool:
-        """Return whether the trash may still free the `missing` bytes or `inodes` on a disk, so that eviction should wait."""
+    def freeable(self, device: int, inodes: bool) -> float:
+        """Return the bytes or `inodes` that erasing a disk's trash would free, which evictions count as free space.
+
+        The amount is infinite while it is being counted, and while the disk is about to get space back.
+        """
         if self._is_freeing(device) or self._room.is_copying(device):
-            return True
+            return math.inf
         if self._clock.monotonic() - self._worked_at >= STALLED_S:
-            return False
+            return 0
         entries = []
         for trashed in self._unused():
             if trashed.is_shared:
@@ -133,9 +135,18 @@ class Trash:
             progress = self._progress[trashed.uid]
             if progress.device in (device, None) and not (progress.is_empty or progress.is_kept or progress.retry_at):
                 if progress.usage is None:
-                    return True
+                    return math.inf
                 entries.append(_entry(trashed, progress.usage, inodes))
-        return trashshares.freed(entries) >= max(1, missing)
+        return trashshares.freed(entries)
+
+    def disk_usage(self) -> dict[str, float]:
+        """Return how full the disks with trash are, by directory: the higher of the shares of bytes and inodes in use."""
+        usage = {}
+        for trashed in self._unused():
+            progress = self._progress[trashed.uid]
+            if progress.device in self._used_shares and not (progress.is_empty or progress.is_kept):
+                usage[str(Path(trashed.path).parent)] = self._used_shares[progress.device]
+        return usage
 
     def _is_freeing(self, device: int) -> bool:
         return device in self._freed_at and self._clock.monotonic() - self._freed_at[device] < FREEING_S
@@ -192,7 +203,7 @@ class Trash:
         for trashed in self._trash.values():
             if trashed.state == RESTORING or trashed.path in restored:
                 continue
-            if trashed.state == ERASING or not decide(Erase(trashed.path, takers)):
+            if trashed.state == ERASING or not other_user(trashed.path, takers):
                 unused.append(trashed)
         return sorted(unused, key=lambda trashed: trashed.deletion_order)
 
@@ -274,9 +285,6 @@ class Trash:
         if staging.sweep(self._notes, lambda other: other == directory or disks.is_known(other, self._notes)):
             self._freed_at[device] = self._clock.monotonic()
             return []
-        for trashed in candidates:
-            self._progress.get(trashed.uid, _Progress()).is_kept = bool(erasure.refusal_for(trashed))
-        candidates = [trashed for trashed in candidates if not self._progress.get(trashed.uid, _Progress()).is_kept]
         # Choose again, because the first choice may have spent minutes on counting files.
         uids = {entry.uid for entry in self._choose(directory, device, candidates, volumes)}
         return [trashed for trashed in candidates if trashed.uid in uids]
@@ -284,49 +292,36 @@ class Trash:
     def _choose(
         self, directory: Path, device: int, candidates: Sequence[TrashedVolume], volumes: Sequence[PersistentVolume]
     ) -> list[trashshares.Entry]:
-        disk = os.statvfs(directory)
-        if self._room.is_writing(device):
+        """The volumes to erase because the disk is about to run out of bytes or, failing that, of inodes."""
+        disk, levels = os.statvfs(directory), self._room.levels(directory)
+        capacity = Space(disk.f_blocks * disk.f_frsize, disk.f_files)
+        free = Space(disk.f_bavail * disk.f_frsize, disk.f_favail)
+        shares = [1 - left / total for left, total in zip(free, capacity, strict=True) if total]
+        self._used_shares[device] = max(shares, default=0.0)
+        if self._room.is_copying(device):
             return []
-        chosen = self._for_reservations(disk, device, candidates, volumes)
-        return chosen or self._for_shortage(disk, self._room.levels(directory), candidates, volumes)
-
-    def _for_reservations(
-        self,
-        disk: os.statvfs_result,
-        device: int,
-        candidates: Sequence[TrashedVolume],
-        volumes: Sequence[PersistentVolume],
-    ) -> list[trashshares.Entry]:
-        """The volumes to erase for the first reserved volume that the trash can make room for."""
-        for volume in volumes:
-            if (missing := _waiting_reservation(device, volume) - disk.f_bavail * disk.f_frsize) > 0:
-                entries = self._entries(candidates, volumes, inodes=False)
-                kept = trashshares.guaranteed(entries, disk.f_blocks * disk.f_frsize)
-                if chosen := trashshares.for_reservation(entries, kept, provisioned.namespace_of(volume), missing):
-                    return chosen
-        return []
-
-    def _for_shortage(
-        self,
-        disk: os.statvfs_result,
-        levels: Levels,
-        candidates: Sequence[TrashedVolume],
-        volumes: Sequence[PersistentVolume],
-    ) -> list[trashshares.Entry]:
-        """The volumes to erase because the disk is low on bytes or, failing that, on inodes."""
-        for inodes, capacity, free in (
-            (False, disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize),
-            (True, disk.f_files, disk.f_favail),
-        ):
-            threshold, margin = levels.threshold[inodes], levels.margin[inodes]
-            if free >= 2 * max(threshold, margin):  # count the files before the space is needed, as that is slow
+        for inodes in (False, True):
+            margin = levels.margin[inodes]
+            # Evictions need the count too. It is slow, so it starts before either level is reached.
+            if free[inodes] >= 2 * max(levels.threshold[inodes], margin):
                 continue
-            entries = self._entries(candidates, volumes, inodes)
-            kept = trashshares.guaranteed(entries, capacity)
+            entries = self._entries(self._erasable(candidates), volumes, inodes)
             reserve = max(margin * RESERVE_SHARE, 0 if inodes else diskimage.MINIMUM_ROOM)
-            if chosen := trashshares.for_shortage(entries, kept, free, threshold, margin, reserve):
+            if self._room.is_writing(device):  # a pull gives way when its next data arrives, which may be too late
+                margin = min(margin, int(reserve))
+            if chosen := trashshares.for_full_disk(entries, capacity[inodes], free[inodes], margin, reserve):
                 return chosen
         return []
+
+    def _erasable(self, candidates: Sequence[TrashedVolume]) -> list[TrashedVolume]:
+        """The volumes that the gate would let be erased. The others free nothing, and are marked as kept."""
+        erasable = []
+        for trashed in candidates:
+            if erasure.refusal_for(trashed):
+                self._progress.get(trashed.uid, _Progress()).is_kept = True
+            else:
+                erasable.append(trashed)
+        return erasable
 
     def _entries(
         self, candidates: Sequence[TrashedVolume], volumes: Sequence[PersistentVolume], inodes: bool
@@ -401,12 +396,3 @@ def _entry(trashed: TrashedVolume, usage: Usage, inodes: bool) -> trashshares.En
     if inodes:
         return trashshares.Entry(trashed.uid, trashed.spec.namespace, usage.inodes)
     return trashshares.Entry(trashed.uid, trashed.spec.namespace, usage.size, usage.joint)
-
-
-def _waiting_reservation(device: int, volume: PersistentVolume) -> int:
-    """How many bytes a volume must reserve on a disk before its pod can start."""
-    if local.is_local(volume) and volume.metadata.annotations.get(local.SIZE) == local.RESERVED:
-        with suppress(OSError):
-            if "local" in volume.spec and (image := provisioned.image_of(volume)).stat().st_dev == device:
-                return diskimage.unallocated(image)
-    return 0

@@ -14,6 +14,7 @@ from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, extents, provisioned, shared, staging, trashclones
 from node.volumes.usage import file_size, tree_size
+from steersman_common.gate.erasing import UNKNOWN_USER
 from steersman_common.volumes import local
 from steersman_common.volumes.trash import TrashedVolume
 
@@ -22,9 +23,12 @@ def volume_of(trashed: TrashedVolume) -> PersistentVolume:
     return PersistentVolume.from_dict(trashed.spec.volume)
 
 
-def last_user(trashed: TrashedVolume) -> str | None:
-    """The UID of the last PersistentVolume or pod that used the data; None if that is not recorded."""
-    return provisioned.read_description(Path(trashed.path)).get("uid") or None  # "" just after an import
+def last_user(path: Path) -> str | None:
+    """The UID of the last PersistentVolume or pod that used some data; None if none is recorded, or UNKNOWN_USER."""
+    description = provisioned.read_description(path)
+    if not description and provisioned.description_of(path).exists():
+        return UNKNOWN_USER
+    return description.get("uid") or None  # "" just after an import
 
 
 def half_erased(path: Path) -> Path:
@@ -36,7 +40,7 @@ def release(trashed: TrashedVolume, notes: Path) -> bool:
     volume, path = volume_of(trashed), Path(trashed.path)
     with provisioned.volume_lock(volume):
         provisioned.check_disk(volume, notes)
-        if trashed.is_shared or last_user(trashed) not in trashed.volume_uids:
+        if trashed.is_shared or last_user(path) not in trashed.volume_uids:
             return True
         disks.remember(path.parent, notes)
         if (image := provisioned.image_of(volume)).exists():

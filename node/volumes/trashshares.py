@@ -1,15 +1,12 @@
-"""Decides whose trash a disk that runs low gives up first, so that one namespace cannot empty the trash of the others.
+"""Decides which trash a disk gives up when it is about to be full, so that one namespace cannot empty that of the others.
 
-The namespaces with trash on a disk get equal shares of `GUARANTEED` of it. A volume within its namespace's share is
-erased only if the disk is nearly full. For evictions its space counts as free, so pods never suffer for it.
+The namespaces with trash on a disk get equal shares of `GUARANTEED` of it. The volumes within a share go last.
 
 The oldest volumes of the namespace with the most trash go first, and only as many as needed. Inodes are treated alike.
 Clones that hold blocks jointly (`trashclones`) free them only if all are chosen.
 
-- A pod would be evicted: volumes outside their namespace's share are erased, but only if that prevents the eviction.
-- A reserved volume needs space: its own namespace's volumes go first, and then those outside their share.
-- Less than the margin is free: any volume may go, those within their share last, because running pods come first.
-  If the whole trash cannot restore the margin, they stay until a tenth of the margin is left.
+Trash that cannot restore the disk's margin stays until only a last reserve is free, because an eviction may come first.
+Trash that would free next to nothing always stays.
 """
 
 from __future__ import annotations
@@ -20,7 +17,8 @@ from typing import Final, NamedTuple
 
 from node.volumes.trashclones import Joint, apportioned
 
-GUARANTEED: Final = 0.1  # of a disk; less than the default eviction threshold, so the writer is evicted first
+GUARANTEED: Final = 0.1  # of a disk
+LEAST_GAIN: Final = 0.1  # of the reserve: freeing less would delay the failure of writes only by a moment
 
 
 class Entry(NamedTuple):
@@ -30,12 +28,6 @@ class Entry(NamedTuple):
     namespace: str
     size: int
     joint: frozenset[Joint] = frozenset()  # more bytes, which it frees only together with its clones
-
-
-def held(entries: Collection[Entry]) -> int:
-    """Return the space that stays allocated as long as these volumes exist."""
-    joint = {part for entry in entries for part in entry.joint}
-    return sum(entry.size for entry in entries) + sum(part.size for part in joint)
 
 
 def freed(entries: Collection[Entry]) -> int:
@@ -83,23 +75,11 @@ def choose(entries: Sequence[Entry], missing: float, last: set[Entry]) -> list[E
     return chosen
 
 
-def for_shortage(
-    entries: Sequence[Entry], kept: set[Entry], free: int, threshold: int, margin: float, reserve: float
-) -> list[Entry]:
-    """Choose the volumes to erase so that no pod is evicted, and the disk does not fill up.
-
-    The volumes in `kept` are erased only to keep `margin` free or, if the whole trash cannot do that, `reserve`.
-    """
+def for_full_disk(entries: Sequence[Entry], capacity: int, free: int, margin: float, reserve: float) -> list[Entry]:
+    """Choose the volumes to erase to keep `margin` free or, if the whole trash cannot do that, `reserve`."""
     total = freed(entries)
-    for_eviction = 0
-    if free + total >= threshold:  # otherwise a pod is evicted anyway, which may free enough
-        for_eviction = threshold - free - held(kept)
-    least = margin if free + total >= margin else reserve
-    return choose(entries, max(for_eviction, least - free), kept)
-
-
-def for_reservation(entries: Sequence[Entry], kept: set[Entry], namespace: str, missing: int) -> list[Entry]:
-    """Choose the volumes to erase for a namespace's new volume; none if that volume would not fit anyway."""
-    allowed = [entry for entry in entries if entry not in kept or entry.namespace == namespace]
-    others = {entry for entry in allowed if entry.namespace != namespace}
-    return choose(allowed, missing, others) if missing <= freed(allowed) else []
+    least_gain = LEAST_GAIN * reserve
+    level = margin if free + total >= margin else reserve
+    if free >= level or total < least_gain:
+        return []
+    return choose(entries, max(level - free, least_gain), guaranteed(entries, capacity))

@@ -49,7 +49,7 @@ def blocks() -> Iterator[str]:
             *_defined_in("node"),
             *_defined_in("net"),
             *_listed_in(claims.FAMILIES, CLAIM_LABELS),
-            *_listed_in(storage.DISK_FAMILIES, ("path",)),
+            *_listed_in(storage.DISK_FAMILIES | storage.TRASH_DISK_FAMILIES, ("path",)),
             *_listed_in(storage.TRASH_FAMILIES, (*CLAIM_LABELS, "volume")),
             Metric(dns.QUERIES, *dns.FAMILIES[dns.QUERIES], ("rcode",)),
             Metric(dns.SECONDS, *dns.FAMILIES[dns.SECONDS]),

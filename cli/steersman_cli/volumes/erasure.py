@@ -5,8 +5,7 @@ from __future__ import annotations
 from steersman.client import AsyncClient
 from steersman_cli.volumes.listing import list_volumes
 from steersman_cli.volumes.recovery import VolumeError
-from steersman_common.gate import decide
-from steersman_common.gate.erasing import Erase, PathUser
+from steersman_common.gate.erasing import PathUser, other_user
 from steersman_common.notfound import ignoring
 from steersman_common.volumes.data import is_provisioned
 from steersman_common.volumes.listing import ORPHANED, Listing, Presence, Volume
@@ -20,13 +19,13 @@ def check_unused(listing: Listing, volume: Volume) -> None:
             continue
         if not other.node or volume.node in ("", other.node):
             users.append(PathUser(f"the volume {other.name}", other.path))
-    if refusal := decide(Erase(volume.path, users)):
+    if refusal := other_user(volume.path, users):
         raise VolumeError(f"{volume.name} was not deleted, because {refusal}. Delete that PersistentVolume first")
     if volume.status != ORPHANED:
         return
     for other in (*listing.trash, *listing.elsewhere):
         is_unconfirmed = other.presence == Presence.UNKNOWN and other.node in listing.nodes
-        if other.trashed and is_unconfirmed and decide(Erase(volume.path, [PathUser(other.name, other.path)])):
+        if other.trashed and is_unconfirmed and other_user(volume.path, [PathUser(other.name, other.path)]):
             raise VolumeError(
                 f"{volume.name} was not deleted, because it may be the trashed volume of {other.node}, on a disk that "
                 f"both nodes see. Repeat the command when {other.node} is back, or has been deleted"

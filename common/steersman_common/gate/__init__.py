@@ -1,7 +1,7 @@
 """The gate: the one decision that stands before every erasure, pruning, overwrite and first mount of a user's data.
 
-The code that acts collects its facts into a request, and calls `decide`. The rules are pure. A fact that is unknown
-counts against the request.
+The code that acts collects its facts into a request, and calls `decide`. The rules are pure. No fact has a default:
+the caller states it, or says that it is unknown, which counts against the request.
 
     erasing.py     may a volume's data be erased or replaced, a device be formatted, or a node's disks be deleted?
     mounting.py    may a pod start on this copy of the data?

@@ -10,12 +10,14 @@ from __future__ import annotations
 import posixpath
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from steersman.document import annotations_of
 from steersman_common.volumes.listing import Listing, Presence, Volume
 from steersman_common.volumes.local import LAYOUT
 from steersman_common.volumes.trash import ERASING
+
+UNKNOWN_USER: Final = "(unknown)"  # the last user of data whose description is damaged
 
 
 class PathUser(NamedTuple):
@@ -33,7 +35,8 @@ def is_part_of(path: str, data: str) -> bool:
     return path in (data, f"{data}.img") or path.startswith(f"{data}/")
 
 
-def _other_user(path: str, users: Sequence[PathUser]) -> str:
+def other_user(path: str, users: Sequence[PathUser]) -> str:
+    """Say which volume or pod uses the data at a path, or return ""."""
     data = posixpath.normpath(path)
     for user in users:
         if is_part_of(user.path, data):
@@ -49,24 +52,26 @@ class Erase:
         users: the other volumes and the pods that refer to paths of the node.
         is_own_path: whether the path was provisioned for the volume, or adopted by it.
         owners: the UIDs that the volume has had.
-        last_user: the UID in the description beside the data; None if none is recorded.
+        last_user: the UID in the description beside the data; None if none is recorded, or UNKNOWN_USER.
         is_confirmed: whether the control plane has given up the volume. If not, it may just have been restored.
     """
 
     path: str
     users: Sequence[PathUser]
-    is_own_path: bool = True
-    owners: Collection[str] = ()
-    last_user: str | None = None
-    is_confirmed: bool = True
-    is_shared: bool = False
+    is_own_path: bool
+    owners: Collection[str]
+    last_user: str | None
+    is_confirmed: bool
+    is_shared: bool
 
     def refusal(self) -> str:
         if not self.is_own_path:
             return f"{self.path} was not provisioned for it"
-        if user := _other_user(self.path, self.users):
+        if user := other_user(self.path, self.users):
             return user
         if self.last_user is not None and self.last_user not in self.owners:
+            if self.last_user == UNKNOWN_USER:
+                return "the file that names the last user of its data is damaged"
             return "a newer PersistentVolume or a pod has used its data"
         if not self.is_confirmed and (self.is_shared or self.last_user is None):
             return "the control plane has not confirmed its erasure"
@@ -84,10 +89,10 @@ class Overwrite:
 
     path: str
     users: Sequence[PathUser]
-    pods: Sequence[str] = ()
+    pods: Sequence[str]
 
     def refusal(self) -> str:
-        if user := _other_user(self.path, self.users):
+        if user := other_user(self.path, self.users):
             return f"{user}: choose another node, or restore a backup into a new claim with --into"
         if self.pods:
             return f"the pod {self.pods[0]} uses the volume: stop the pod first"
@@ -118,7 +123,7 @@ class RemoveNode:
 
     node: str
     listing: Listing
-    host_has_no_volumes: bool = False
+    host_has_no_volumes: bool
 
     @property
     def at_risk(self) -> list[Volume]:

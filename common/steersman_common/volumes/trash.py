@@ -40,6 +40,8 @@ GROUP: Final = "storage.steersman.io"
 PERIOD: Final = "steersman.io/trash-period"  # annotation of a PersistentVolume, a StorageClass or SETTINGS_NAMESPACE
 SETTINGS_NAMESPACE: Final = "kube-system"
 RESTORE_ADVICE: Final = "To get it in a second claim, run"
+# Part of the event of a pod whose volume cannot be reserved yet, by which `steer why` recognizes it.
+IN_THE_WAY: Final = "but the trash holds that disk space"
 DEFAULT_PERIOD: Final = "72h"
 # Annotation of a PersistentVolume: the UID of its claim's namespace.
 NAMESPACE_UID: Final = "steersman.io/namespace-uid"
@@ -146,7 +148,8 @@ def fate_of(volume: PersistentVolume, period_s: float, node: Node | None) -> str
         return f"its data stays in the released volume {volume.name}"
     if _is_low_on_space(volume, node):
         return (
-            f"its data may be erased at once, because its disk is nearly full. The trash keeps it for at most {period}"
+            "its disk is nearly full, so its data may be erased at once if running pods need the space. "
+            f"Otherwise the trash keeps it for {period}"
         )
     if state == State.EMPTY:
         return (

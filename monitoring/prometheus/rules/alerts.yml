@@ -392,8 +392,19 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.path }} on node {{ $labels.node }} is {{ $value | humanizePercentage }} full"
           description: >-
-            By default, the node evicts pods at 90 %. Before that, it erases trashed volumes early. Delete data, move claims to
-            another node with `steer volume move`, or enlarge the disk.
+            By default, the node evicts pods at 90 %, not counting its trash. Delete data, move claims to another node with
+            `steer volume move`, or enlarge the disk.
+
+      # This also covers inodes, and the disks of storage classes and shared volumes.
+      - alert: SteersmanTrashAtRisk
+        expr: max by (node, path) (last_over_time(steersman_trash_disk_used_ratio[1m])) > 0.85
+        for: 1m
+        labels: {<<: *node, command: "steer volume list --node {{ $labels.node }}"}
+        annotations:
+          summary: "The trash in {{ $labels.path }} on node {{ $labels.node }} is on a disk that is {{ $value | humanizePercentage }} full"
+          description: >-
+            When the disk is about to run out of space or inodes, the node erases trashed volumes early. Restore the volumes
+            that you need, erase the others with `steer volume delete`, or free space on the disk.
 
       # An agent reports this only when it is back, so the outage may have had its alert already.
       - alert: SteersmanPodsFenced

@@ -238,6 +238,12 @@ CASES: dict[str, Case] = {
         {"steersman_node_disk_available_bytes": "16x99", "steersman_node_disk_capacity_bytes": "100x99"},
         1,
     ),
+    "SteersmanTrashAtRisk": Case(
+        {'steersman_trash_disk_used_ratio{node="n",path="/data"}': "0.86x99"},
+        {'steersman_trash_disk_used_ratio{node="n",path="/data"}': "0.84x99"},
+        1,
+        'node="n",path="/data"',
+    ),
     "SteersmanPodsFenced": Case(
         {'steersman_node_fenced_pods_total{node="n"}': "0 0 3x99"},
         {'steersman_node_fenced_pods_total{node="n"}': "3x99"},

@@ -174,4 +174,4 @@ async def test_a_clone_that_frees_next_to_nothing_survives_a_full_disk(disk: Dis
     trashed = host.deleted("pvc-1", mebibytes=30)
     clone(host.parent / "pvc-1", host.parent / "live")
     (host.parent / "pvc-1/changes").write_bytes(b"x" * 100_000)
-    assert await names_after_filling(host, trashed, host.deleted("pvc-2", mebibytes=1), free_mib=2) == ["pvc-1"]
+    assert await names_after_filling(host, trashed, host.deleted("pvc-2", mebibytes=2), free_mib=2) == ["pvc-1"]

@@ -156,7 +156,7 @@ async def test_a_restore_does_not_cost_the_claim_that_is_deleted_next(host: Host
     assert await Transfer(host, host.volume(NAME, "directory"), "IMPORT").upload(archive_of([10 * MIB])).refusal() == ""
     host.trashed["pvc-1"] = trashed
     await assert_trash_stays(host)
-    (host.parent / "written by a pod").write_bytes(b"x" * 6 * MIB)
+    (host.parent / "written by a pod").write_bytes(b"x" * 16 * MIB)
     await until(lambda: not host.trashed, "a pod's write erases it")
 
 

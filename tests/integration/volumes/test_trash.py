@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import AsyncIterator
 from unittest.mock import Mock
 
@@ -10,12 +11,14 @@ import pytest
 from msgspec.structs import replace
 
 from node.host import mounts
+from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import erasure, handmade, health, pathusers, provisioned, staging, trashfiles
+from node.volumes import diskimage, erasure, handmade, health, pathusers, provisioned, staging, trashfiles
+from node.volumes.reservations import Reservations
 from steersman.types import Pod
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.volumes.trash import RESTORED_FROM, TrashedVolume
-from tests.integration.volumes.conftest import MIB, Disk
+from steersman_common.volumes.trash import NAMESPACE_UID, RESTORED_FROM, TrashedVolume
+from tests.integration.volumes.conftest import MIB, Disk, free
 from tests.integration.volumes.trashhost import Host
 from tests.support.patience import until
 
@@ -89,27 +92,61 @@ async def test_shared_data_is_not_erased_without_the_control_plane(host: Host) -
 async def test_evictions_wait_until_the_trash_is_empty(host: Host) -> None:
     host.trashed["pvc-1"] = host.deleted("pvc-1")
     host.leave_free(0)
-    await until(lambda: not host.trash.can_free(host.parent.stat().st_dev, inodes=False), "evictions may begin")
+    await until(lambda: not host.trash.freeable(host.parent.stat().st_dev, inodes=False), "evictions may begin")
     assert host.names() == []
 
 
-async def test_a_shortage_of_inodes_spares_disk_images(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("node.volumes.trashshares.GUARANTEED", 0)
+async def test_a_shortage_of_inodes_spares_disk_images(host: Host) -> None:
     host.trashed |= {"pvc-1": host.deleted("pvc-1", "block"), "pvc-2": host.deleted("pvc-2")}
-    host.least_inodes = os.statvfs(host.parent).f_favail + 1
+    run("mount", "-o", "remount,nr_inodes=200", str(host.parent))
+    for number in range(os.statvfs(host.parent).f_favail - 5):
+        (host.parent / f"file-{number}").touch()
     await until(host.reasons, "an event")
     assert host.names() == ["pvc-1.img"]
 
 
-async def test_a_reservation_gets_space_unless_it_can_never_fit(host: Host) -> None:
-    host.trashed |= {name: host.deleted(name) for name in ("pvc-1", "pvc-2")}
-    for name, size in (("huge", "1Gi"), ("fits", "85Mi")):
-        host.volumes[name] = host.volume(name, "block", size)
-        with pytest.raises(OSError, match="MiB more"):
-            host.file_in(host.volumes[name])
-    await until(host.reasons, "an event")
-    assert host.file_in(host.volumes["fits"]).exists()
-    assert host.names() == ["pvc-2"]
+def reserved(host: Host, size: str, namespace: str = "shop") -> PersistentVolume:
+    volume = host.volume("new", "block", size)
+    volume.spec["claimRef"] = {"namespace": namespace, "name": "db"}
+    volume.metadata.annotations[NAMESPACE_UID] = f"{namespace}-uid"
+    return volume
+
+
+def prepare(host: Host, volume: PersistentVolume) -> None:
+    provisioned.prepare(volume, host.notes, host.room.keep_free, Reservations(host.room).trash_obstacle)
+
+
+@pytest.mark.parametrize("size", ["85Mi", "60Mi"], ids=["does not fit", "would leave the disk full"])
+async def test_a_reservation_waits_until_the_trash_is_gone(host: Host, size: str) -> None:
+    trashed = host.trashed["pvc-1"] = host.deleted("pvc-1", namespace="shop", mebibytes=30)
+    volume = host.volumes["new"] = reserved(host, size)
+    with pytest.raises(ConfigError, match=r"pvc-1 \(.*30 MiB.*`steer volume delete pvc-1 -n shop`"):
+        prepare(host, volume)
+    health.observe(volume, host.notes, host.room.keep_free, Reservations(host.room).trash_obstacle)
+    assert free(host.parent) > 69 * MIB
+    host.trashed["pvc-1"] = replace(trashed, metadata=replace(trashed.metadata, deletion_timestamp="now"))
+    await until(lambda: not host.trashed, "the record is gone")
+    prepare(host, volume)
+    assert diskimage.unallocated(provisioned.image_of(volume)) == 0
+
+
+async def test_a_reservation_that_fits_beside_the_trash_does_not_wait(host: Host) -> None:
+    host.trashed["pvc-1"] = host.deleted("pvc-1", mebibytes=30)
+    prepare(host, reserved(host, "36Mi"))
+    assert free(host.parent) < 35 * MIB
+
+
+async def test_a_reservation_does_not_name_the_trash_of_another_namespace(host: Host) -> None:
+    host.trashed["pvc-1"] = host.deleted("pvc-1", namespace="bank", mebibytes=30)
+    with pytest.raises(ConfigError, match="ask an administrator") as raised:
+        prepare(host, reserved(host, "85Mi"))
+    assert not re.search("pvc-1|bank|30 MiB", str(raised.value))
+
+
+async def test_a_reservation_that_can_never_fit_does_not_advise_erasing_trash(host: Host) -> None:
+    host.trashed["pvc-1"] = host.deleted("pvc-1", namespace="shop")
+    with pytest.raises(OSError, match=r"MiB more, but its disk has only \d+ MiB free$"):
+        prepare(host, reserved(host, "1Gi"))
 
 
 async def test_the_next_agent_finishes_an_interrupted_erasure(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -128,20 +165,19 @@ async def test_a_low_disk_spares_a_volume_whose_own_disk_is_not_mounted(host: Ho
     host.trashed["pvc-1"] = host.deleted("pvc-1")
     mounts.unmount(host.parent)
     mounts.mount_tmpfs(host.parent, "size=1m")
-    await until(lambda: not host.trash.can_free(host.parent.stat().st_dev, inodes=False), "evictions may begin")
+    await until(lambda: not host.trash.freeable(host.parent.stat().st_dev, inodes=False), "evictions may begin")
     assert (list(host.trashed), host.reasons()) == (["pvc-1"], [])
 
 
-async def test_a_namespace_keeps_its_share_until_the_disk_is_nearly_full(host: Host) -> None:
-    host.trashed |= {"pvc-1": host.deleted("pvc-1", namespace="modest", mebibytes=2)}
+async def test_trash_counts_as_free_space_until_the_disk_is_full_and_a_share_goes_last(host: Host) -> None:
+    host.trashed |= {"pvc-1": host.deleted("pvc-1", namespace="modest", mebibytes=4)}
     host.trashed |= {"pvc-2": host.deleted("pvc-2", namespace="greedy", mebibytes=6)}
-    host.leave_free(19)
-    device = host.parent.stat().st_dev
-    await until(lambda: not host.trash.can_free(device, False, 3 * MIB), "the writer may be evicted")
+    host.leave_free(17)
+    await until(lambda: host.trash.freeable(host.parent.stat().st_dev, False) // MIB == 10, "the trash is counted")
+    assert host.names() == ["pvc-1", "pvc-2"]
+    (host.parent / "more").write_bytes(b"x" * 2 * MIB)
+    await until(host.reasons, "running pods get the space")
     assert host.names() == ["pvc-1"]
-    assert host.trash.can_free(device, False, MIB), "no pod is evicted because of the trash"
-    (host.parent / "more").write_bytes(b"x" * 10 * MIB)
-    await until(lambda: not host.names(), "running pods get the space")
 
 
 async def test_data_that_two_volumes_have_is_erased_only_with_the_last(host: Host) -> None:

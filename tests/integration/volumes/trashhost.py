@@ -95,9 +95,13 @@ class Host:
         self.file_in(volume).write_bytes(b"x" * mebibytes * MIB)
         volume.metadata.annotations[local.LAYOUT] = health.observe(volume, self.notes).layout
         metadata = {"name": name, "uid": name, "creationTimestamp": name, "finalizers": [local.FINALIZER]}
-        return TrashedVolume.from_dict(
-            {"metadata": metadata, "spec": {"volumeUID": name, "namespace": namespace, "volume": volume.to_dict()}}
-        )
+        spec = {
+            "volumeUID": name,
+            "namespace": namespace,
+            "namespaceUID": f"{namespace}-uid",
+            "volume": volume.to_dict(),
+        }
+        return TrashedVolume.from_dict({"metadata": metadata, "spec": spec})
 
     def leave_free(self, mebibytes: int) -> None:
         (self.parent / "other").write_bytes(b"x" * (free(self.parent) - mebibytes * MIB))

@@ -3,6 +3,8 @@
 import ast
 import re
 
+import pytest
+
 from tests.unit.source.modules import modules
 
 DATA_CODE = re.compile(r"node\.volumes\.|steersman_cli\.(backup|volumes|migration)\.")
@@ -43,3 +45,24 @@ def test_no_other_module_destroys_data():
 
 def test_the_gated_modules_ask_the_gate():
     assert {name for name, _ in modules("decide(")} >= GATED
+
+
+def facts_with_defaults(tree):
+    """Yield the fields that have a default in the dataclasses and named tuples of a module."""
+    for definition in ast.walk(tree):
+        if not isinstance(definition, ast.ClassDef):
+            continue
+        for field in definition.body:
+            if isinstance(field, ast.AnnAssign) and field.value is not None:
+                yield f"{definition.name}.{ast.unparse(field.target)}"
+
+
+GATE = {name: tree for name, tree in modules("def refusal(") if name.startswith("steersman_common.gate.")}
+STILL_HAS_DEFAULTS = pytest.mark.xfail(strict=True, reason="the facts of pruning still have defaults")
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=STILL_HAS_DEFAULTS if name.endswith(".pruning") else ()) for name in sorted(GATE)]
+)
+def test_no_fact_of_the_gate_has_a_default(name):
+    assert list(facts_with_defaults(GATE[name])) == []

@@ -41,6 +41,11 @@ async def test_a_trashed_volume_has_its_size_and_its_claim(tmp_path: Path) -> No
     assert 1 << 20 <= sample.value < 2 << 20
 
 
+async def test_a_disk_with_trash_has_its_usage() -> None:
+    (sample,) = await second_scrape(StorageUsage((), {}, at_once, ManualClock(), lambda: {"/data": 0.875}))
+    assert (sample.name, sample.labels, sample.value) == ("steersman_trash_disk_used_ratio", {"path": "/data"}, 0.875)
+
+
 async def test_a_shared_volume_is_not_measured(tmp_path: Path) -> None:
     trash = {"v": trashed(tmp_path / "v", "hostPath")}
     assert await second_scrape(StorageUsage((), trash, at_once, ManualClock())) == []

@@ -31,11 +31,11 @@ class Disk:
         self.node, self.image_dir, self.pods_cgroup = node, node.root, "/pods"
         self.device = node.root.stat().st_dev
         self.taken = self.images = 0
-        self.has_trash = False
+        self.trash = 0
         usage = PodUsage(node.host, Host(), self)
         options = PressureSettings(**({"hard": thresholds("nodefs.available<10%")} | options))
         manager = EvictionManager(
-            options, node.host, node.workers, self, usage, self.remove_images, lambda: None, lambda *_: self.has_trash
+            options, node.host, node.workers, self, usage, self.remove_images, lambda: None, lambda *_: self.trash
         )
         node.tasks.append(asyncio.ensure_future(manager.run()))
 
@@ -82,13 +82,13 @@ async def test_no_pod_is_evicted_needlessly(node, pod, cause):
     assert any(event["reason"] == "EvictionCannotReclaim" for event in node.events) == (cause != "images")
 
 
-async def test_a_disk_is_not_under_pressure_while_it_has_trash(node, pod):
+async def test_trash_counts_as_available_space(node, pod):
     worker, disk = await writer(node, pod, "web", 4 * MI), Disk(node)
-    disk.taken, disk.has_trash = 88 * MI, True
+    disk.taken, disk.trash = 88 * MI, 2 * MI
     await node.time.advance(15)
     assert not node.host.pressure
     assert not worker.stopping
-    disk.has_trash = False
+    disk.trash -= 1
     await node.time.advance(2)
     assert worker.stopping
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import math
 import os
 from pathlib import Path
 from unittest.mock import Mock
@@ -20,8 +21,9 @@ from steersman.clock import ManualClock
 from steersman.types import Namespace, Pod
 from steersman.v1 import node_pb2
 from steersman_common.volumes import local
+from steersman_common.volumes.data import deletion_claim
 from steersman_common.volumes.lineage import Lineage
-from steersman_common.volumes.trash import TrashedVolume
+from steersman_common.volumes.trash import RESTORED_FROM, TrashedVolume
 
 MIB = 1 << 20
 CLAIM = {"kind": "PersistentVolumeClaim", "namespace": "shop", "name": "db", "uid": "c"}
@@ -46,7 +48,7 @@ class Host:
         monkeypatch.setattr(
             trashfiles, "usage", lambda trashed: (self.sizes[trashed.name] * MIB, self.sizes[trashed.name])
         )
-        room = Room(lambda _: (100 * MIB, 100), self.trashed, self.clock)
+        self.room = room = Room(lambda _: (100 * MIB, 100), self.trashed, self.clock)
         namespaces = {"shop": Namespace.from_dict({"metadata": {"uid": "shop-uid"}})}
         parts = (self.notes, room, self.sent.append, self.events, self._in_thread, self.clock, self._sleep)
         self.trash = Trash(self.trashed, self.volumes, self.pods, namespaces, *parts)
@@ -182,6 +184,35 @@ async def test_a_newer_volumes_data_stays_and_only_the_same_namespace_hears_of_i
     )
 
 
+async def test_data_whose_last_user_is_unknown_is_not_erased(host):
+    host.delete(metadata=ERASING)
+    provisioned.description_of(host.parent / "pvc-1").write_text("{")
+    await host.tick()
+    assert host.names() == ["pvc-1"]
+    assert host.warnings()[0].endswith("the file that names the last user of its data is damaged")
+
+
+ADOPTED = {local.ADOPTED: "pvc-1"}
+
+
+@pytest.mark.parametrize(
+    ("last_user", "annotations", "claim", "left"),
+    [
+        ("own", {}, "db", []),
+        ("newer", {}, "db", ["pvc-1"]),
+        ("earlier", {RESTORED_FROM: "first earlier"}, "db", []),
+        ("newer", ADOPTED, "db", ["pvc-1"]),
+        ("orphan", ADOPTED, deletion_claim("pvc-1"), []),
+    ],
+)
+async def test_deletion_without_the_trash_spares_the_data_of_a_later_user(host, last_user, annotations, claim, left):
+    host.write(uid=last_user)
+    document = host.volume(annotations=annotations, claimRef={"name": claim}).to_dict()
+    document["metadata"]["uid"] = "own"
+    erasure_code.delete_volume(PersistentVolume.from_dict(document), host.notes, [])
+    assert host.names() == left
+
+
 async def test_data_that_is_missing_is_not_said_to_be_erased(host):
     host.record(metadata=ERASING)
     await host.tick()
@@ -200,19 +231,9 @@ async def test_a_failure_is_reported_once_and_retried_after_a_pause(host, monkey
 
 
 @pytest.mark.parametrize("resource", ["free_mib", "free_inodes"])
-@pytest.mark.parametrize(("free", "left"), [(100, "123"), (50, "123"), (29, "23"), (0, "23")])
-async def test_the_namespaces_share_counts_as_free_until_the_disk_is_nearly_full(host, resource, free, left):
+@pytest.mark.parametrize(("free", "left"), [(99, "123"), (30, "123"), (29, "23"), (0, "23")])
+async def test_trash_is_erased_only_when_writes_are_about_to_fail(host, resource, free, left):
     for name in ("pvc-3", "pvc-1", "pvc-2"):
-        host.delete(name)
-    setattr(host, resource, free)
-    await host.tick()
-    assert "".join(name[-1] for name in host.names()) == left
-
-
-@pytest.mark.parametrize("resource", ["free_mib", "free_inodes"])
-@pytest.mark.parametrize(("free", "left"), [(100, "12"), (99, "2")])
-async def test_trash_is_erased_only_below_the_eviction_threshold(host, resource, free, left):
-    for name in ("pvc-2", "pvc-1"):
         host.delete(name, size=101)
     setattr(host, resource, free)
     await host.tick()
@@ -227,14 +248,14 @@ async def test_unused_images_are_removed_before_trash(host, images_mib, left):
 
     host.trash._remove_images = remove_images
     host.delete(size=101)
-    host.free_mib = 90
+    host.free_mib = 20
     await host.tick()
     assert host.names() == left
 
 
 async def test_an_early_erasure_is_requested_first_and_recorded_with_its_size(host):
     host.delete(size=101)
-    host.free_mib = 99
+    host.free_mib = 29
     assert await host.tick() == [erasure(erased=False)] * 2
     assert host.warnings() == [
         f"TrashErasedEarly {ABOUT} was erased from the trash to free disk space: 101.0 MiB and 102 inodes"
@@ -246,7 +267,7 @@ async def test_an_early_erasure_is_requested_first_and_recorded_with_its_size(ho
 )
 async def test_the_control_planes_answer_decides_an_early_erasure(host, answer, left):
     host.delete(size=101)
-    host.free_mib = 99
+    host.free_mib = 29
     host.trash._send = lambda _: host.record(metadata=answer)
     await host.tick()
     assert (host.names(), len(host.warnings())) == (left, 0 if left else 1)
@@ -254,34 +275,52 @@ async def test_the_control_planes_answer_decides_an_early_erasure(host, answer, 
 
 async def test_data_of_an_unknown_volume_is_not_erased_without_an_answer(host):
     host.delete(size=101, uid="")
-    host.free_mib = 99
+    host.free_mib = 29
     await host.tick()
     assert host.names() == ["pvc-1"]
     assert host.warnings()[0].endswith("will retry: the control plane has not confirmed its erasure")
 
 
-@pytest.mark.parametrize(
-    ("size_mib", "namespace", "left"), [(500, "shop", 1), (501, "shop", 0), (501, "other", 1), (561, "shop", 1)]
-)
-async def test_a_reservation_takes_its_own_namespaces_trash_if_that_is_enough(host, size_mib, namespace, left):
+@pytest.mark.parametrize(("free", "left"), [(16, ["pvc-1"]), (15, [])])
+async def test_the_trash_waits_for_a_stalled_pull_only_until_the_last_reserve(host, free, left):
     host.delete()
-    host.volumes["new"] = host.volume("new", {local.SIZE: local.RESERVED}, claimRef={"namespace": namespace})
+    with host.room.holding(host.room.pull_allowance(host.parent)):
+        host.free_mib = free
+        await host.tick()
+    assert host.names() == left
+
+
+async def test_a_reservation_erases_no_trash(host):
+    host.delete()
+    host.volumes["new"] = host.volume("new", {local.SIZE: local.RESERVED})
     with provisioned.image_of(host.volumes["new"]).open("wb") as image:
-        image.truncate(size_mib * MIB)
+        image.truncate(501 * MIB)
     await host.tick()
-    assert len(host.names()) == left
+    assert host.names() == ["pvc-1"]
 
 
-async def test_evictions_wait_only_for_trash_that_can_free_enough(host):
-    host.delete()
-    assert host.trash.can_free(host.device, False, 999 * MIB)  # not measured yet
+async def test_all_trash_that_can_be_erased_counts_as_free_space(host):
+    host.delete("pvc-1", size=300)
+    host.delete("pvc-2", namespace="bank")
+    host.delete("pvc-3", uid="pod")
+    assert host.trash.freeable(host.device, False) == math.inf  # not measured yet
     host.free_mib = 99
     await host.tick()
-    assert [host.trash.can_free(host.device, False, missing * MIB) for missing in (60, 61)] == [True, False]
-    assert [host.trash.can_free(host.device, True, missing) for missing in (60, 61)] == [True, False]
-    assert not host.trash.can_free(host.device + 1, False)
+    assert host.trash.freeable(host.device, False) == 360 * MIB
+    assert host.trash.freeable(host.device, True) == 360
+    assert host.trash.freeable(host.device + 1, False) == 0
     host.clock.advance(STALLED_S)
-    assert not host.trash.can_free(host.device, False)
+    assert host.trash.freeable(host.device, False) == 0
+
+
+@pytest.mark.parametrize("resource", ["free_mib", "free_inodes"])
+async def test_the_usage_of_a_disk_is_known_as_long_as_it_has_trash(host, resource):
+    host.delete()
+    setattr(host, resource, 125)
+    await host.tick()
+    assert host.trash.disk_usage() == {str(host.parent): 0.875}
+    host.trashed.clear()
+    assert host.trash.disk_usage() == {}
 
 
 async def test_evictions_wait_while_the_file_system_frees_erased_blocks(host):
@@ -289,9 +328,9 @@ async def test_evictions_wait_while_the_file_system_frees_erased_blocks(host):
     await host.tick()
     host.record(metadata=ERASING)
     await host.tick()
-    assert host.trash.can_free(host.device, False)
+    assert host.trash.freeable(host.device, False) == math.inf
     host.clock.advance(FREEING_S)
-    assert not host.trash.can_free(host.device, False)
+    assert host.trash.freeable(host.device, False) == 0
 
 
 async def test_replaced_data_is_reported_at_growing_intervals_until_it_is_known(host):

@@ -4,7 +4,7 @@ import pytest
 
 from node.volumes.extents import OTHERS
 from node.volumes.trashclones import Joint, Usage, freeable
-from node.volumes.trashshares import Entry, choose, for_reservation, for_shortage, guaranteed
+from node.volumes.trashshares import Entry, choose, for_full_disk, guaranteed
 
 MIB = 1 << 20
 JOINT = frozenset({Joint(frozenset("ab"), 30)})
@@ -44,11 +44,7 @@ def test_a_clone_stays_if_another_volume_is_erased_in_place_of_its_twin():
 
 
 def test_a_clone_stays_if_its_twin_has_been_restored():
-    assert for_shortage([FIRST], set(), 0, 150, 50, 5) == []
-
-
-def test_a_reservation_spares_a_clone_whose_twin_is_in_the_share_of_another_namespace():
-    assert for_reservation([FIRST, SECOND], {SECOND}, "shop", 10) == []
+    assert for_full_disk([FIRST], 1000, 0, 50, 5) == []
 
 
 @pytest.mark.parametrize(("capacity", "count"), [(300, 2), (299, 0)])

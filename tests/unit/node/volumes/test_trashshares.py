@@ -2,21 +2,7 @@
 
 import pytest
 
-from node.volumes.trashshares import Entry, choose, for_reservation, for_shortage, guaranteed
-
-
-@pytest.mark.parametrize(
-    ("sizes", "free", "erased"),
-    [
-        ([30, 30, 30], 60, "01"),
-        ([1, 1, 90], 60, "2"),  # the last volume must go anyway, and is enough
-        ([5, 5, 5], 60, ""),  # the whole trash would not restore the margin
-        ([5, 5, 5], 6, "0"),
-    ],
-)
-def test_guaranteed_volumes_are_erased_only_as_needed(sizes, free, erased):
-    entries = [Entry(str(age), "shop", size) for age, size in enumerate(sizes)]
-    assert "".join(entry.uid for entry in for_shortage(entries, set(entries), free, 200, 100, 10)) == erased
+from node.volumes.trashshares import Entry, choose, for_full_disk, guaranteed
 
 
 def entries_of(text):
@@ -25,19 +11,22 @@ def entries_of(text):
 
 
 @pytest.mark.parametrize(
-    ("trash", "kept", "free", "erased"),
+    ("trash", "free", "erased"),
     [
-        ("a120", "", 150, ""),
-        ("a120", "", 149, "a120"),
-        ("a120 b20", "b20", 130, ""),  # the share counts as free, so no pod would be evicted
-        ("a120 b20", "b20", 129, "a120"),
-        ("a60 b10", "b10", 80, "a60"),
-        ("a60 b10", "b10", 79, ""),  # a pod is evicted in any case
-        ("a60 b10", "b10", 49, "a60"),  # the disk is about to be full
+        ("a9000", 1000, ""),
+        ("a9000", 999, "a9000"),
+        ("a300 a301 a302", 600, "a300 a301"),
+        ("a1 a2 a900", 600, "a900"),  # the last volume must go anyway, and is enough
+        ("a1 a900", 999, "a900"),  # the small volume would be enough for a moment only
+        ("a50 a51 a52", 600, ""),  # the whole trash would not restore the margin
+        ("a50 a51 a52", 60, "a50"),
+        ("a4 a5", 0, ""),
+        ("a4 a5", 999, ""),
+        ("b400 a600", 900, "a600"),  # the older volume is within its namespace's share
     ],
 )
-def test_trash_is_erased_only_if_that_prevents_an_eviction(trash, kept, free, erased):
-    assert uids(for_shortage(entries_of(trash), set(entries_of(kept)), free, 150, 50, 5)) == erased
+def test_a_full_disk_erases_only_trash_that_is_needed_and_of_use(trash, free, erased):
+    assert uids(for_full_disk(entries_of(trash), 10_000, free, margin=1000, reserve=100)) == erased
 
 
 def uids(entries):
@@ -66,8 +55,3 @@ def test_each_namespace_keeps_the_newest_volumes_that_fit_its_share(trash, kept)
 )
 def test_the_largest_namespace_loses_its_oldest_volume_first(trash, last, missing, erased):
     assert uids(choose(entries_of(trash), missing, set(entries_of(last)))) == erased
-
-
-@pytest.mark.parametrize(("missing", "erased"), [(5, "a5"), (25, "a5 b20"), (26, "")])
-def test_a_reservation_takes_no_other_namespaces_share(missing, erased):
-    assert uids(for_reservation(entries_of("b20 b30 a5"), set(entries_of("b30 a5")), "a", missing)) == erased

@@ -43,6 +43,7 @@ from steersman_common.annotations import JOB_FAILED
 from steersman_common.backups.savedobjects import controller_of
 from steersman_common.pods import failover
 from steersman_common.pods.references import claim_names
+from steersman_common.volumes.trash import IN_THE_WAY
 
 MAX_EXAMINED_PODS: Final = 10  # further failing pods usually have the same problem
 MAX_OWNERS: Final = 4  # followed upwards from a pod; references may form a cycle
@@ -231,6 +232,11 @@ def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
     is_running = any(status.state.running is not None for status in pod.status.container_statuses)
     is_pulling = bool(events) and events[-1].reason == "Pulling"  # which follows the mounts and the sandbox
     if failed is not None and not (is_running or is_pulling or claims.is_held(view, pod)):
+        if IN_THE_WAY in failed.message:
+            cause = Cause("volume-waits-for-trash", "the trash holds the disk space that its volume must reserve")
+            text = "wait until the trash expires, or erase trash that you no longer need with `steer volume delete`"
+            remedy = advise_check(text, "steer volume list", namespace=pod.namespace)
+            return wrong("", cause, remedy).behind("cannot start", finding_of(failed))
         quote = wrong(
             "",
             quoted("mount-failed", failed.message),

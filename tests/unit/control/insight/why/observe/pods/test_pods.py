@@ -9,6 +9,7 @@ import pytest
 from steersman.answers import LogReference
 from steersman.clock import rfc3339
 from steersman_common.nodes.inspections import ListSockets, Socket, Sockets
+from steersman_common.volumes.trash import IN_THE_WAY
 from tests.unit.control.insight.why.world import Scene, above_evidence, crashed, node, pod, texts, waiting
 
 NO_IMAGE = (
@@ -150,6 +151,16 @@ def test_a_volume_of_a_missing_secret_keeps_a_pod_from_starting() -> None:
     answer = world.why("Pod", "web")
     assert "only in prod" not in texts(answer)
     assert answer.hidden == ("secrets",)
+
+
+def test_a_volume_that_waits_for_the_trash_keeps_the_nodes_command() -> None:
+    world = Scene()
+    world.put(pod(state=waiting("ContainerCreating")))
+    message = f"the volume must reserve 200 MiB, {IN_THE_WAY}. {'A long text. ' * 30}Run `steer volume delete pvc-1`"
+    world.event("Pod", "web", "FailedMount", message)
+    answer = world.why("Pod", "web")
+    assert answer.code == "volume-waits-for-trash"
+    assert "steer volume delete pvc-1" in texts(answer)
 
 
 def test_a_pod_on_a_silent_node_is_not_blamed_itself() -> None:

@@ -1,0 +1,81 @@
+"""Keeps reserved volumes from costing the trash, which is never erased for them.
+
+A reservation waits if only the trash is in its way. It also waits if it would fit, but would leave the disk about to be
+full (`room.Levels.margin`), because the trash would be erased then. A disk without trash can be reserved completely.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import Final
+
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import diskimage, provisioned, trashfiles
+from node.volumes.room import Room
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes.room import mebibytes
+from steersman_common.volumes.trash import IN_THE_WAY, NAMESPACE_UID, TrashedVolume
+
+# How many margins a new volume leaves free, so that the next writes of other pods cost no trash either. A volume with
+# data leaves one: it may only be taking back the blocks that fstrim has freed.
+NEW_VOLUME_MARGINS: Final = 2
+NAMED_VOLUMES: Final = 3  # an event's message is limited to 1024 characters
+
+
+class Reservations:
+    """Checks reservations against the trash of this node's disks. Any thread may call its methods, which block."""
+
+    def __init__(self, room: Room) -> None:
+        self._room = room
+        self._sizes: dict[int, dict[str, int]] = {}  # by device and UID, because a claim may wait for days
+
+    def trash_obstacle(self, volume: PersistentVolume) -> str:
+        """Say how the trash keeps a volume from reserving its image now, or return "". Raises OSError."""
+        image = provisioned.image_of(volume)
+        if not (needed := diskimage.unallocated(image)):
+            return ""
+        margins = 1 if provisioned.has_content(volume) else NEW_VOLUME_MARGINS
+        free = shutil.disk_usage(image).free
+        lacking = needed + margins * self._room.levels(image.parent).margin.size - free
+        if lacking <= 0 or not (trash := self._room.trash_on(image.parent)):
+            return ""
+        sizes = self._measure(image.stat().st_dev, trash)
+        if needed > free + sum(sizes.values()):
+            return ""  # nobody should erase trash for a volume that cannot fit
+        advice = _advice(volume, trash, sizes, lacking)
+        return f"the volume must reserve {mebibytes(needed)} MiB, {IN_THE_WAY}. {advice}"
+
+    def _measure(self, device: int, trash: Sequence[TrashedVolume]) -> dict[str, int]:
+        """Return the bytes that erasing each volume would free, by UID. Clones of an erased volume may now free more."""
+        sizes = self._sizes.get(device, {})
+        if sizes.keys() != {trashed.uid for trashed in trash}:
+            sizes = dict.fromkeys((trashed.uid for trashed in trash), 0)
+            for trashed in trash:
+                with suppress(FileNotFoundError):
+                    sizes[trashed.uid], _ = trashfiles.usage(trashed)
+            self._sizes[device] = sizes
+        return sizes
+
+
+def _advice(volume: PersistentVolume, trash: Sequence[TrashedVolume], sizes: Mapping[str, int], lacking: int) -> str:
+    """Name the trash that is in the way. The volume's users read this, so it names only their namespace's trash."""
+    namespace_uid = volume.metadata.annotations.get(NAMESPACE_UID)
+    own = [trashed for trashed in trash if namespace_uid and trashed.spec.namespace_uid == namespace_uid]
+    if len(own) < len(trash) and sum(sizes[trashed.uid] for trashed in own) < lacking:
+        return (
+            "The pod starts when enough of the trash expires. Erasing this namespace's trash would not be enough, so "
+            "ask an administrator to free space on that disk, or to erase trash with `steer volume delete`"
+        )
+    own.sort(key=lambda trashed: -sizes[trashed.uid])
+    names = []
+    for trashed in own[:NAMED_VOLUMES]:
+        names.append(f"{trashed.name} (claim {trashed.claim}, {mebibytes(sizes[trashed.uid])} MiB)")
+    if len(own) > NAMED_VOLUMES:
+        names.append(f"{len(own) - NAMED_VOLUMES} more")
+    command = shell_command("steer volume delete {}", own[0].name, namespace=provisioned.namespace_of(volume))
+    return (
+        f"The pod starts when enough of the trash expires or is erased. The trash has {', '.join(names)}. "
+        f"It may be the only copy of that data. If you no longer need the data, run `{command}`"
+    )
