@@ -1,4 +1,4 @@
-"""Creates restic repositories that are cheap to open.
+"""Creates restic repositories that are cheap to open, and serves them.
 
 `restic init` tunes its key derivation to half a second of CPU time, which every later restic command spends again. This
 module writes the same two files with the smallest scrypt parameters. restic's design document describes their format.
@@ -10,6 +10,10 @@ import base64
 import hashlib
 import json
 import os
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
@@ -38,3 +42,62 @@ def create_repository(path: Path, password: str) -> None:
     (path / "keys" / hashlib.sha256(key_file.encode()).hexdigest()).write_text(key_file)
     config = {"version": 2, "id": os.urandom(32).hex(), "chunker_polynomial": "25b468838dcb75"}
     (path / "config").write_bytes(_encrypt(master, config))
+
+
+def write_lock(path: Path, password: str, lock: dict[str, object]) -> None:
+    """Add a lock to a repository of `create_repository`, as a process on any host could have left it."""
+    key_file = json.loads(next((path / "keys").iterdir()).read_text())
+    key = hashlib.scrypt(password.encode(), salt=base64.b64decode(key_file["salt"]), n=2, r=1, p=1)
+    data = base64.b64decode(key_file["data"])
+    keys = json.loads(Cipher(algorithms.AES(key[:32]), modes.CTR(data[:16])).decryptor().update(data[16:-16]))
+    content = _encrypt(b"".join(map(base64.b64decode, (keys["encrypt"], keys["mac"]["k"], keys["mac"]["r"]))), lock)
+    (path / "locks" / hashlib.sha256(content).hexdigest()).write_bytes(content)
+
+
+@contextmanager
+def served(repository: Path) -> Iterator[str]:
+    """Serve a repository with restic's REST protocol, and yield its name for restic."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def log_message(self, *_arguments: object) -> None:
+            pass
+
+        def answer(self, status: int, body: bytes = b"") -> None:
+            self.send_response(status)
+            self.send_header("Content-Type", "application/vnd.x.restic.rest.v2")
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            if self.command != "HEAD":
+                self.wfile.write(body)
+
+        def do_GET(self) -> None:
+            path = repository / self.path.strip("/")
+            if path.is_dir():
+                files = [{"name": file.name, "size": file.stat().st_size} for file in path.iterdir()]
+                self.answer(200, json.dumps(files).encode())
+            elif path.exists():
+                first, _, last = self.headers.get("Range", "bytes=0-").removeprefix("bytes=").partition("-")
+                content = path.read_bytes()[int(first) : int(last) + 1 if last else None]
+                self.answer(206 if "Range" in self.headers else 200, content)
+            else:
+                self.answer(404)
+
+        def do_HEAD(self) -> None:
+            self.do_GET()
+
+        def do_POST(self) -> None:
+            unfinished = repository / os.urandom(8).hex()
+            unfinished.write_bytes(self.rfile.read(int(self.headers["Content-Length"])))
+            unfinished.rename(repository / self.path.strip("/"))
+            self.answer(200)
+
+        def do_DELETE(self) -> None:
+            (repository / self.path.strip("/")).unlink(missing_ok=True)
+            self.answer(200)
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        try:
+            yield f"rest:http://127.0.0.1:{server.server_port}/"
+        finally:
+            server.shutdown()

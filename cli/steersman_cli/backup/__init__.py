@@ -1,6 +1,10 @@
 """The implementation of `steer backup`. restic runs on the user's machine, and all data reaches it through the API.
 
 restic.py       runs restic
+errors.py       the errors of backups and of restic
+locks.py        decides whether a lock is dead
+runs.py         records our restic processes, which shows that one has ended
+unlocking.py    reads locks, and removes the dead ones
 catalog.py      what a backup consists of, and finding and reading backups
 verification.py reads backups back, and records their damaged archives
 damage.py       finds evidence of damage in restic's messages

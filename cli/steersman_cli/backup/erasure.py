@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from steersman.document import Document
 from steersman_cli.backup.catalog import tags_of
 from steersman_cli.backup.restic import BackupError, NoSpaceError, Restic
+from steersman_cli.volumes.transfer import format_size
 from steersman_common import gate
 from steersman_common.gate.pruning import Prune
 
 FORGET_BATCH: Final = 400  # maximum number of snapshots in one `restic forget` command
+FIRST_STEP_BYTES: Final = 32 << 20  # more than one of restic's files
+FREED: Final = re.compile(r"total prune: +\d+ blobs / ([\d.]+) (B|[KMGT]iB)")
+UNUSED: Final = re.compile(r"unused size after prune: ([\d.]+) (B|[KMGT]iB)")
+UNITS: Final = ("B", "KiB", "MiB", "GiB", "TiB")
 
 
 def erase(restic: Restic, restic_snapshots: Sequence[Document], requests: Sequence[Prune]) -> None:
@@ -27,21 +33,69 @@ def erase(restic: Restic, restic_snapshots: Sequence[Document], requests: Sequen
     for group in (manifests, archives):
         for start in range(0, len(group), FORGET_BATCH):
             restic.run("forget", *group[start : start + FORGET_BATCH])
-    free_space(restic)  # also if nothing has expired: an interrupted backup or prune leaves unused data
+    try:
+        free_space(restic)  # also if nothing has expired: an interrupted backup or prune leaves unused data
+    except BackupError as error:
+        if not backup_ids:
+            raise
+        raise type(error)(f"these backups were deleted: {', '.join(sorted(backup_ids))}. But {error}") from None
+
+
+class _Pruned(NamedTuple):
+    """The bytes that a prune has freed, and the unused bytes that it has left in partly used files."""
+
+    freed: int
+    unused: int
+
+
+def _prune(restic: Restic, max_repack_bytes: int | None) -> _Pruned:
+    limit = [] if max_repack_bytes is None else [f"--max-repack-size={max_repack_bytes}"]
+    report = restic.run("prune", *limit).decode(errors="replace")
+    return _Pruned(_size(FREED, report), _size(UNUSED, report))
+
+
+def _size(pattern: re.Pattern[str], report: str) -> int:
+    match = pattern.search(report)
+    return int(float(match[1]) * 1024 ** UNITS.index(match[2])) if match else 0
 
 
 def free_space(restic: Restic) -> None:
-    """Free the space of unused data. Repacking a file first needs space for its copy, so that may be limited."""
-    limit = []
-    if restic.spare_bytes is not None:
-        spare_bytes = max(0, restic.spare_bytes())
-        limit = [f"--max-repack-size={spare_bytes}"]
-        if not spare_bytes:
-            restic.warn(
-                f"the disk of {restic.display_name} is nearly full, so only completely unused files are deleted. "
-                "Prune again when it has more space"
-            )
+    """Free the space of unused data, and say how much. Raises NoSpaceError if the repository is too full for that.
+
+    Repacking a partly used file first needs space for its copy, so that may be limited.
+    """
+    spare_bytes = None if restic.spare_bytes is None else max(0, restic.spare_bytes())
+    if spare_bytes == 0:
+        restic.warn(
+            f"the disk of {restic.display_name} is nearly full, so only completely unused files are deleted. "
+            "Prune again when it has more space"
+        )
     try:
-        restic.run("prune", *limit)
+        result = _prune(restic, spare_bytes)
     except NoSpaceError:
-        restic.run("prune", "--max-repack-size=0")
+        result = _prune_in_steps(restic, spare_bytes)
+    message = f"freed {format_size(result.freed)}"
+    if result.unused:
+        message += f", and left {format_size(result.unused)} of unused data in partly used files"
+    restic.inform(f"{message}. Data that a remaining backup also has is not freed")
+
+
+def _prune_in_steps(restic: Restic, spare_bytes: int | None) -> _Pruned:
+    """Prune a full repository. Each step makes space for the next one."""
+    result = _prune(restic, 0)
+    step_bytes = FIRST_STEP_BYTES
+    while result.unused:
+        try:
+            step = _prune(restic, step_bytes if spare_bytes is None else min(step_bytes, spare_bytes))
+        except NoSpaceError:
+            _prune(restic, 0)  # deletes the copies that the failed step has left
+            raise NoSpaceError(
+                f"{restic.display_name} is too full to free the last {format_size(result.unused)} of unused data, which "
+                f"shares files with data that is in use. Add {format_size(2 * FIRST_STEP_BYTES)} of space there, or "
+                "delete more backups with a smaller --keep, and prune again. Never delete files inside the repository"
+            ) from None
+        if step.unused >= result.unused:
+            break
+        result = _Pruned(result.freed + step.freed, step.unused)
+        step_bytes += step.freed
+    return result

@@ -20,9 +20,10 @@ SUBDIRECTORIES: Final = ("data", "index", "keys", "locks", "snapshots")
 
 
 def unreadable(repository: Path) -> Iterator[Path]:
-    """The files and directories of a repository that this user cannot read."""
+    """The files and directories of a repository that this user cannot read. Locks are left to `unlocking`."""
     for name in ("config", *SUBDIRECTORIES):
-        for path in (repository / name, *(repository / name).rglob("*")):
+        contents = () if name == "locks" else (repository / name).rglob("*")
+        for path in (repository / name, *contents):
             if not os.access(path, os.R_OK) and path.exists():
                 yield path
 

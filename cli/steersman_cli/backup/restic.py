@@ -26,8 +26,12 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import IO, Any, Final
 
-from steersman_cli.backup import damage, ownership
+from steersman_cli.backup import damage, ownership, runs
+from steersman_cli.backup.errors import BackupError, LockedError, LostDataError, NoSpaceError, ResticError
+from steersman_cli.backup.unlocking import RepositoryLocks
 from steersman_common.volumes.mountpoints import FSTAB, unmounted_in_fstab
+
+__all__ = ["BackupError", "LockedError", "LostDataError", "NoSpaceError", "Restic", "ResticError", "Upload"]
 
 PASSWORD_VARIABLES: Final = ("RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND")
 IGNORED_VARIABLES: Final = (
@@ -43,8 +47,11 @@ NO_SPACE: Final = re.compile(
 )
 REMOTE: Final = re.compile("(sftp|s3|rest|swift|b2|azure|gs|rclone):")
 LOCKED: Final = "repository is already locked"
+UNLOCK_HINT: Final = "the `unlock` command can be used to remove stale locks"
 LOCK_WAIT_S: Final = 60  # how long to wait for another process to release its lock
 LOCK_POLL_S: Final = 5
+EXCLUSIVE_COMMANDS: Final = ("check", "forget", "prune", "tag")
+WATCH_S: Final = 0.1  # restic waits twice as long between writing its lock and starting its work
 NO_REPOSITORY: Final = re.compile(
     "unable to open config file.{0,1000}(no such file|does not exist|cannot find)", re.IGNORECASE
 )
@@ -58,28 +65,6 @@ KEPT_LINES: Final = 100_000  # `restic check` prints a line for each lost piece 
 # restic 0.14 tries for a minute to load a file that does not exist. Newer versions give up at once.
 RETRIES_MISSING_FILE: Final = re.compile(r"Load\(<(data|lock)/.{0,200} retrying .{0,1000}(no such file|does not exist)")
 REPAIR_COMMAND_SINCE: Final = (0, 16)
-
-
-class BackupError(Exception):
-    """A backup operation failed or was refused. The message says why, and what to do."""
-
-
-class ResticError(BackupError):
-    """restic failed. `messages` are the lines of its error output."""
-
-    messages: Sequence[str] = ()
-
-
-class LostDataError(ResticError):
-    """The repository answers, but the data of a file is missing or corrupt."""
-
-
-class LockedError(ResticError):
-    """Another process has locked the repository."""
-
-
-class NoSpaceError(ResticError):
-    """The repository's storage, or restic's temporary directory, is full."""
 
 
 @dataclass(slots=True)
@@ -102,6 +87,8 @@ class Restic:
     scope: str = ""  # a tag that is added to new snapshots; snapshots without it are not listed, and so never pruned
     check_room: Callable[[int], None] = field(default=lambda _file_bytes: None)  # stops an upload (see `room`)
     spare_bytes: Callable[[], int] | None = None  # how much may be added to a repository on a node's disk
+    inform: Callable[[str], None] = field(default=lambda _message: None)  # gets how much space a prune has freed
+    records: Path = field(default_factory=runs.default_directory)  # must outlive this process (see `runs`)
 
     def __post_init__(self) -> None:
         if shutil.which("restic") is None:
@@ -133,6 +120,10 @@ class Restic:
     @property
     def unscoped(self) -> Restic:
         return replace(self, scope="")
+
+    @property
+    def _locks(self) -> RepositoryLocks:
+        return RepositoryLocks(str(self.directory or self.display_name), self.directory, self.records, self._query)
 
     def ensure_repository(self) -> bool:
         """Create the repository if it does not exist. Returns whether it was created."""
@@ -171,25 +162,33 @@ class Restic:
                 )
 
     def run(self, *arguments: str) -> bytes:
-        """The output of a restic command. If the repository is locked, this removes stale locks and waits for others."""
-        for attempt in range(1 + LOCK_WAIT_S // LOCK_POLL_S):
+        """The output of a restic command. If the repository is locked, this removes dead locks and waits for others."""
+        if not _takes_lock(arguments):
+            return self._output(arguments)
+        for attempt in range(LOCK_WAIT_S // LOCK_POLL_S):
             with suppress(LockedError):
-                return self._output(arguments)
+                return self._locked_output(arguments)
             if attempt == 1:
                 self.warn(f"another process has locked the repository: waiting for up to {LOCK_WAIT_S} s")
             if attempt:
                 time.sleep(LOCK_POLL_S)
-            self._output(("unlock",))  # removes only the locks of processes that are gone
+        return self._locked_output(arguments)
+
+    def _locked_output(self, arguments: Sequence[str]) -> bytes:
+        self._locks.make_way(exclusive=arguments[0] in EXCLUSIVE_COMMANDS)
         return self._output(arguments)
 
     def _output(self, arguments: Sequence[str], source: IO[bytes] | None = None) -> bytes:
         with self._process(arguments, source) as (_, output):
             return output.read()
 
+    def _query(self, arguments: Sequence[str], timeout_s: float) -> bytes:
+        with self._process(arguments, timeout_s=timeout_s) as (_, output):
+            return output.read()
+
     def read_config(self, timeout_s: float) -> bytes:
         """The repository's configuration. Unlike `run`, this does not wait long for a server."""
-        with self._process(("cat", "config", "--no-lock"), timeout_s=timeout_s) as (_, output):
-            return output.read()
+        return self._query(("cat", "config", "--no-lock"), timeout_s)
 
     @contextmanager
     def read_lock(self, snapshot: str, file: str, timeout_s: float) -> Iterator[None]:
@@ -197,7 +196,7 @@ class Restic:
 
         restic has no command for that, so it prints a file that is larger than a pipe's buffer, and nobody reads it.
         """
-        self._output(("unlock",))  # removes only the locks of processes that are gone
+        self._locks.make_way(exclusive=False)
         with ExitStack() as stack:
             _, output = stack.enter_context(self._process(("dump", snapshot, f"/{file}")))
             if not select.select([output], [], [], timeout_s)[0]:
@@ -228,6 +227,8 @@ class Restic:
         """
         tagged = [f"--tag={tag}" for tag in (*tags, self.scope) if tag]
         arguments = ("backup", "--json", "--quiet", "--stdin", f"--stdin-filename={file}", f"--host={host}", *tagged)
+        if forbidden := self._locks.forbidden():  # restic 0.14 would ignore another user's prune
+            raise self._locks.unreadable_error(forbidden[0])
         if atomic:
             with _anonymous_file() as buffer:
                 yield (upload := Upload(buffer))
@@ -277,7 +278,7 @@ class Restic:
 
     def index_repair_command(self) -> list[str]:
         """The name that the installed restic has for the command that rebuilds the index."""
-        version = re.search(rb"restic (\d+)\.(\d+)", self._output(("version", "--no-lock")))
+        version = re.search(rb"restic (\d+)\.(\d+)", self.run("version"))
         is_old = version is not None and (int(version[1]), int(version[2])) < REPAIR_COMMAND_SINCE
         return ["rebuild-index"] if is_old else ["repair", "index"]
 
@@ -292,9 +293,26 @@ class Restic:
             environment = {name: value for name, value in environment.items() if name not in PASSWORD_VARIABLES}
             environment["RESTIC_PASSWORD_FILE"] = str(self.password_file)
         pipe = subprocess.PIPE
-        process = subprocess.Popen(
-            ("restic", *self.flags, *arguments), stdin=source or pipe, stdout=pipe, stderr=pipe, env=environment
+        record = runs.Record(self.records if _takes_lock(arguments) else None)
+        try:
+            process = subprocess.Popen(
+                ("restic", *self.flags, *arguments),
+                stdin=source or pipe,
+                stdout=pipe,
+                stderr=pipe,
+                env=environment,
+                pass_fds=record.descriptors,
+            )
+        except OSError:
+            record.close(may_have_left_lock=False)
+            raise
+        record.start(self._locks.repository, process.pid)
+        has_ended = threading.Event()
+        forbidden: list[str] = []
+        watcher = threading.Thread(
+            target=self._watch, args=(process, arguments[0], record, has_ended, forbidden), daemon=True
         )
+        watcher.start()
         stdin = source or process.stdin
         assert stdin is not None
         assert process.stdout is not None
@@ -324,13 +342,33 @@ class Restic:
             process.wait()
             timer.cancel()
             reader.join(STOP_S)
+            has_ended.set()
+            watcher.join()
+            record.close(may_have_left_lock=bool(process.returncode) and not any(LOCKED in line for line in messages))
             if "--no-lock" not in arguments:
                 self._return_files_to_owner()
+        if forbidden:
+            raise self._locks.unreadable_error(forbidden[0])
         if process.returncode:
             lines = list(map(_plain, messages))
             error = self._error(arguments[0], " ".join(lines[-ERROR_LINES:]) or f"exit code {process.returncode}")
             error.messages = lines
             raise error
+
+    def _watch(
+        self,
+        process: subprocess.Popen[bytes],
+        command: str,
+        record: runs.Record,
+        has_ended: threading.Event,
+        forbidden: list[str],
+    ) -> None:
+        """Keep the record current. Stop a prune if another user has locked the repository while restic was starting."""
+        while not has_ended.wait(WATCH_S) and process.poll() is None:
+            record.touch()
+            if command == "prune" and (lock_ids := self._locks.forbidden()):
+                forbidden += lock_ids
+                _interrupt(process)
 
     def _return_files_to_owner(self) -> None:
         try:
@@ -355,8 +393,9 @@ class Restic:
         failure = f"restic {command} failed on {self.display_name}: {reason}"
         if LOCKED in reason:
             return LockedError(
-                f"{failure}. Repeat the command when that process has finished. If it was killed on another machine, "
-                "its lock expires after 30 minutes"
+                f"{failure.replace(UNLOCK_HINT, '').rstrip()}. Repeat the command when that process has finished. If it "
+                "was killed, its lock expires after 30 minutes. Do not run `restic unlock` while any process uses the "
+                "repository, because it can remove a running backup's lock"
             )
         if NO_SPACE.search(reason):
             return NoSpaceError(
@@ -379,6 +418,10 @@ class Restic:
                     self.warn(f"restic: {line}")
                 elif line and not STACK_FRAME.match(line):
                     messages.append(line)
+
+
+def _takes_lock(arguments: Sequence[str]) -> bool:
+    return "--no-lock" not in arguments and arguments[0] not in ("init", "version")
 
 
 def _anonymous_file() -> IO[bytes]:

@@ -48,6 +48,7 @@ from steersman_common.backups.results import OPT_OUT
 
 NICENESS: Final = 5
 OOM_SCORE: Final = 500  # the kernel kills a backup before a member
+RECORDS: Final = "restic-runs"  # in the data directory, because the member has no other that outlives it
 MAX_MESSAGES: Final = 10  # the most warnings or failures that the stored status lists
 SSH_OPTIONS: Final = (
     "BatchMode=yes",
@@ -97,7 +98,7 @@ def main() -> None:
             result.recovery.CopyFrom(asyncio.run(_recover(request, job)))
         else:
             reporter.begin("opening the repository")
-            restic = _restic(job, Path(request.directory), reporter)
+            restic = _restic(job, request, reporter)
             result.repository_id = _open_repository(request, job.status, restic, reporter)
             if request.action == "backup":
                 _back_up(request, job.status, restic, reporter, result)
@@ -129,8 +130,9 @@ def _private_file(path: Path, content: bytes) -> Path:
     return path
 
 
-def _restic(job: pb.BackupJob, directory: Path, reporter: Progress) -> Restic:
+def _restic(job: pb.BackupJob, request: Request, reporter: Progress) -> Restic:
     """Prepare restic's environment and files."""
+    directory = Path(request.directory)
     credentials, repository = job.credentials, job.status.schedule.repository
     server = sftp_server(repository)
     for program, package in {"restic": "restic", **({"ssh": "openssh-client"} if server else {})}.items():
@@ -156,7 +158,9 @@ def _restic(job: pb.BackupJob, directory: Path, reporter: Progress) -> Restic:
         )
         ssh_config = _private_file(directory / "ssh-config", "\n".join(options).encode())
         flags.append(f"--option=sftp.command=ssh -F {ssh_config} -p {port} {account} -s sftp")
-    return room.guarded_without_cluster(Restic(repository, None, flags, reporter.warn, scope=job.status.tag))
+    records = Path(request.data_dir, RECORDS)
+    restic = Restic(repository, None, flags, reporter.warn, scope=job.status.tag, records=records)
+    return room.guarded_without_cluster(restic)
 
 
 def _open_repository(request: Request, status: pb.BackupScheduleStatus, restic: Restic, reporter: Reporter) -> str:
@@ -241,7 +245,7 @@ def _cluster(request: Request, name: str) -> ClusterConfig:
 async def _recover(request: Request, job: pb.BackupJob) -> pb.NodeRecoveryPlan:
     cluster, reporter = _cluster(request, job.status.schedule.cluster_name), StepReporter(_send)
     async with AsyncClient(GrpcTransport.from_config(cluster), lossless=False) as client:
-        return await recover(client, job, lambda: _restic(job, Path(request.directory), reporter), reporter)
+        return await recover(client, job, lambda: _restic(job, request, reporter), reporter)
 
 
 async def _create(

@@ -17,4 +17,4 @@ def restic(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Restic:
     monkeypatch.setenv("RESTIC_PASSWORD", "secret")
     monkeypatch.setenv("RESTIC_HOST", "laptop")  # restic 0.17 filters snapshots by it
     create_repository(tmp_path / "repository", "secret")
-    return Restic(str(tmp_path / "repository"), None, ("--no-cache",))
+    return Restic(str(tmp_path / "repository"), None, ("--no-cache",), records=tmp_path / "records")

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import os
 import random
+import re
 import shutil
 import subprocess
 import tempfile
@@ -17,13 +19,11 @@ from unittest.mock import Mock
 import pytest
 
 from steersman_cli.backup import catalog, pruning, restore
-from steersman_cli.backup import restic as restic_module
 from steersman_cli.backup import scheduled as job
 from steersman_cli.backup.holders import Storage
 from steersman_cli.backup.restic import PASSWORD_VARIABLES, BackupError, Restic
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
 from tests.interruptions import Scenario, interrupt_each_step, run
-from tests.support.patience import wait_until
 
 FILES = {catalog.OBJECTS: OBJECTS, "pki/ca.key": b"private", "pki/../escape": b"", catalog.STATE: b"state"}
 
@@ -125,25 +125,6 @@ def test_damage_stops_pruning(restic: Restic) -> None:
     assert is_readable(restic, old.id)
 
 
-def test_a_lock_never_blocks_reading_and_blocks_writing_only_while_its_process_lives(
-    restic: Restic, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    save(restic, 1)
-    monkeypatch.setattr(restic_module, "LOCK_WAIT_S", 0, raising=False)
-    # This command takes an exclusive lock, and then waits for the new password.
-    command = ["restic", "--no-cache", "-r", restic.repository, "key", "passwd"]
-    with subprocess.Popen(command, stdin=subprocess.PIPE) as holder:
-        try:
-            wait_until(lambda: any(Path(restic.repository).glob("locks/" + "?" * 64)), "the lock")
-            assert is_readable(restic)
-            with pytest.raises(BackupError, match=f"PID {holder.pid} .* Repeat the command"):
-                restic.ensure_repository()
-        finally:
-            holder.kill()
-    restic.ensure_repository()
-    assert is_readable(restic, save(restic, 2).id)
-
-
 def test_a_full_repository_can_be_read_and_pruned(restic: Restic, tmp_path: Path) -> None:
     (disk := tmp_path / "disk").mkdir()
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=3m", "tmpfs", disk], check=True)
@@ -160,6 +141,35 @@ def test_a_full_repository_can_be_read_and_pruned(restic: Restic, tmp_path: Path
         assert is_readable(restic, save(restic, 3, 1 << 20).id)
     finally:
         subprocess.run(["umount", disk], check=True)
+
+
+def test_a_prune_says_when_a_full_repository_keeps_unused_data(restic: Restic, tmp_path: Path) -> None:
+    (disk := tmp_path / "disk").mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=12m", "tmpfs", disk], check=True)
+    try:
+        restic = replace(restic, repository=shutil.move(restic.repository, disk), inform=Mock())
+        old, manifest = save(restic, 1, 11 << 20), manifest_of(2)
+        with catalog.writing(restic, manifest, "images.tar", PROGRESS) as writer:
+            writer.write(shared_chunk(restic, old))
+        manifest.images = writer.part
+        catalog.finish(restic, manifest, FILES, PROGRESS)
+        with pytest.raises(BackupError, match=f"were deleted: {old.id}. But .* too full to free"):
+            pruning.prune(restic, 1, NOW, dry_run=False, current={})
+        subprocess.run(["mount", "-o", "remount,size=20m", disk], check=True)
+        used_bytes = shutil.disk_usage(disk).used
+        pruning.prune(restic, 1, NOW, dry_run=False, current={})
+        freed_mb = float(re.match(r"freed ([\d.]+) MB", restic.inform.call_args.args[0])[1])
+        assert freed_mb == pytest.approx((used_bytes - shutil.disk_usage(disk).used) / 1e6, abs=0.6)
+        assert is_readable(restic, save(restic, 3, 10 << 20).id)
+    finally:
+        subprocess.run(["umount", disk], check=True)
+
+
+def shared_chunk(restic: Restic, manifest: catalog.Manifest) -> bytes:
+    """The start of a backup's archive, up to a boundary of restic's chunks, so that it needs no space of its own."""
+    tree = json.loads(restic.run("cat", "snapshot", "--no-lock", manifest.images.snapshot))["tree"]
+    chunks = json.loads(restic.run("cat", "blob", "--no-lock", tree))["nodes"][0]["content"]
+    return b"".join(restic.run("cat", "blob", "--no-lock", chunk) for chunk in chunks[:3])
 
 
 def test_an_interrupted_prune_can_be_repeated(restic: Restic, tmp_path: Path) -> None:
@@ -230,7 +240,7 @@ def test_root_leaves_a_repository_usable_for_its_owner(restic: Restic, tmp_path:
     outside.touch()
     (repository / "data" / "symbolic").symlink_to(outside)
     (repository / "data" / "hard").hardlink_to(outside)
-    restic.run("unlock")
+    restic.run("cat", "config")
     assert outside.stat().st_uid == 0
 
 

@@ -9,6 +9,7 @@ import shlex
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -413,13 +414,16 @@ def prune(session: Session, /, keep: int, keep_deleted: float, dry_run: bool, ou
     Examples:
       steer backup prune --keep 14
     """
+    notes: list[str] = []
     with open_repository(**repository) as (unguarded, progress):
-        restic = _guarded(session, unguarded)
+        restic = replace(_guarded(session, unguarded), inform=notes.append)
         progress.begin(f"pruning {restic.display_name}")
         current = _current_storage(session, progress)
         deleted = pruning.prune(
             restic, keep, SystemClock().now(), dry_run=dry_run, current=current, deleted_period_s=keep_deleted
         )
+    for note in notes:
+        print_line(note, err=True)
     if output in DATA_FORMATS:
         print_data(output, {"deleted": deleted, "dryRun": dry_run})
         return
