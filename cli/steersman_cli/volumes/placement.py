@@ -122,7 +122,13 @@ async def reread(client: AsyncClient, volume: Volume) -> Document:
 
 
 async def rehome(
-    client: AsyncClient, volume: Volume, node: Node, layout: str, progress: Progress, moved_from: str = ""
+    client: AsyncClient,
+    volume: Volume,
+    node: Node,
+    layout: str,
+    progress: Progress,
+    moved_from: str = "",
+    data_id: str = "",
 ) -> None:
     """Point a volume to the node that now has its data, and reschedule the pods that wait on the old node.
 
@@ -132,7 +138,7 @@ async def rehome(
     if document["metadata"]["annotations"].get(local.MOVING_TO) != node.name:
         raise VolumeError(f"the move of {volume.name} was cancelled; the copy on {node.name} is orphaned")
     # The object is deleted and created again, and Ctrl-C must not come between these steps.
-    recreating = asyncio.ensure_future(recovery.recreate_on(client, document, node, layout, moved_from))
+    recreating = asyncio.ensure_future(recovery.recreate_on(client, document, node, layout, moved_from, data_id))
     try:
         await asyncio.shield(recreating)
     finally:

@@ -86,8 +86,8 @@ async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name:
     if claim is not None and claim["spec"].get("volumeName") and not _waits_for(claim, volume):
         check_not_restoring(claim)
         raise VolumeError(
-            f"the claim {namespace}/{claim_name} already has the volume {claim['spec']['volumeName']}. "
-            "Name a new claim with --claim"
+            f"the claim {namespace}/{claim_name} already has the volume {claim['spec']['volumeName']}, and can only be "
+            "switched to a copy of that volume that has data and is on another node. Name a new claim with --claim"
         )
     sizes = [size, volume.capacity, claim["spec"]["resources"]["requests"]["storage"] if claim else ""]
     if not any(sizes):
@@ -278,14 +278,19 @@ def _starting_empty() -> Document:
     return {local.LOSS_ACCEPTED: "true", DATA_ID: f"pvc-{SystemEntropy().uid()}"}
 
 
-async def recreate_on(client: AsyncClient, old: Document, node: Node, layout: str = "", moved_from: str = "") -> None:
+async def recreate_on(
+    client: AsyncClient, old: Document, node: Node, layout: str = "", moved_from: str = "", data_id: str = ""
+) -> None:
     """Replace a PersistentVolume, whose node affinity cannot change, by one on another node. Its claim stays.
 
     `layout` is how that node stores the volume's data. Without it, the volume starts empty.
+    `data_id` is the ID of the data there, if it differs from the volume's.
     """
     new = moved_volume(old, node)
     annotations = new["metadata"]["annotations"]
     annotations |= {local.LAYOUT: layout} if layout else _starting_empty()
+    if data_id:
+        annotations[DATA_ID] = data_id
     left_on = set(annotations_of(old).get(local.LEFT_ON, "").split()) - {node.name}
     if moved_from:
         annotations[local.MOVED_FROM] = moved_from

@@ -36,17 +36,23 @@ _COMPARED_TO_CURRENT: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Copy:
-    """Another copy, and how it relates to the subject of `copies_of`. `doubt` is why its node cannot confirm it."""
+    """Another copy, and how it relates to the subject of `copies_of`.
+
+    Attributes:
+        doubt: why its node cannot confirm it.
+        is_switchable: whether the subject is the volume of this copy's claim, and `can_switch` to it.
+    """
 
     volume: Volume
     relation: Relation
     doubt: str = ""
+    is_switchable: bool = False
 
     @property
     def advice(self) -> str:
         """Say what an unclaimed copy has, and how to get it."""
         if not self.doubt:
-            return f"{self.description}. {rescue_advice(self.volume)}"
+            return f"{self.description}. {rescue_advice(self.volume, is_switchable=self.is_switchable)}"
         return (
             f"{self.description}, but {self.volume.node} cannot confirm that copy: {self.doubt}. When it can, "
             f"`{rescue_command(self.volume)}` gets the copy in a second claim"
@@ -109,7 +115,10 @@ class Copies:
         owner = f"the data of claim {subject.claim}" if subject.claim else "its data"
         place = subject.node or "the shared storage"
         warning = f"{subject.name} on {place} may be the newest copy of {owner}: {reason}"
-        return f"{warning}. {rescue_advice(subject)}" if can_be_rescued(subject) else warning
+        if not can_be_rescued(subject):
+            return warning
+        is_switchable = self.current is not None and can_switch(self.current.volume, subject)
+        return f"{warning}. {rescue_advice(subject, is_switchable=is_switchable)}"
 
 
 def copies_of(listing: Listing, subject: Volume) -> Copies:
@@ -132,7 +141,10 @@ def copies_of(listing: Listing, subject: Volume) -> Copies:
     def doubt(volume: Volume) -> str:
         return listing.gaps.get(volume.node, "") if volume.presence == Presence.UNKNOWN else ""
 
-    others = [Copy(volume, relation_of(volume, subject), doubt(volume)) for volume in candidates]
+    others = []
+    for volume in candidates:
+        is_switchable = subject.phase == "Bound" and volume.claim == subject.claim and can_switch(subject, volume)
+        others.append(Copy(volume, relation_of(volume, subject), doubt(volume), is_switchable))
     return Copies(subject, sorted(others, key=rank))
 
 
@@ -168,6 +180,19 @@ def can_be_rescued(volume: Volume) -> bool:
     return volume.status in UNCLAIMED and is_provisioned(volume.document) and not volume.is_being_deleted
 
 
+def can_switch(volume: Volume, copy: Volume) -> bool:
+    """Whether a claim's volume can be pointed to a copy: an orphan with data, at the same path on another node."""
+    if copy.status != ORPHANED or copy.document.get("empty"):
+        return False
+    return is_provisioned(volume.document) and copy.path == volume.path and volume.node not in ("", copy.node)
+
+
+def switch_command(volume: str, node: str, claim: str) -> str:
+    """Return the command that switches a claim, given as "namespace/name", to its copy on a node."""
+    namespace, _, name = claim.partition("/")
+    return shell_command("steer volume adopt {} --node={} --claim {}", volume, node, name, namespace=namespace)
+
+
 def rescue_command(volume: Volume) -> str:
     """Return the command that gives an unclaimed or trashed copy a new claim. It deletes nothing."""
     namespace, _, claim = volume.claim.rpartition("/")
@@ -180,8 +205,12 @@ def rescue_command(volume: Volume) -> str:
     return shell_command("steer volume adopt {} --node={} --claim {}", volume.name, nodes, name, namespace=namespace)
 
 
-def rescue_advice(volume: Volume) -> str:
-    return f"To get it in a second claim, run `{rescue_command(volume)}`"
+def rescue_advice(volume: Volume, *, is_switchable: bool = False) -> str:
+    advice = f"To get it in a second claim, run `{rescue_command(volume)}`"
+    if not is_switchable:
+        return advice
+    command = switch_command(volume.name, volume.node, volume.claim)
+    return f"To switch the claim to it and keep both copies, stop the claim's pods and run `{command}`. {advice}"
 
 
 def advice_for(listing: Listing, volume: Volume) -> str:

@@ -27,7 +27,7 @@ DATA_ID: Final = "steersman.io/data-id"  # annotation of a PersistentVolume; set
 RESTORING: Final = "steersman.io/restoring"  # annotation of a claim: the backup whose data it waits for
 # Annotation of a claim: the backup that overwrites it together with other claims. Agents start no pod on such a claim.
 SWAPPING: Final = "steersman.io/swapping"
-HELD: Final = "steersman.io/held"  # annotation of a claim: why no new pod may use it, after a restore of the state
+HELD: Final = "steersman.io/held"  # annotation of a claim: why no new pod may use it, as after a restore of the state
 
 
 class State(StrEnum):

@@ -148,12 +148,15 @@ def _size(context: click.Context, parameter: click.Parameter, text: str) -> str:
 def adopt(session: Session, name: str, claim: str, size: str, node: str, output: str) -> None:
     """Bind an orphaned or released volume to a claim, keeping its data.
 
-    If the claim's own volume is missing or held, and the orphan is a copy of that volume, the claim gets the copy.
+    To switch a claim to its copy on another node, such as one that has returned, stop its pods and give both --claim
+    and --node. The other claims of these pods are switched too. The replaced copies are kept as orphans.
 
     \b
     Examples:
-      steer volume adopt pvc-3f2a --claim data -n shop
+      steer volume adopt pvc-3f2a --claim recovered -n shop
+      steer volume adopt pvc-3f2a --node node-2 --claim data-db-0 -n shop
     """
+    is_explicit = bool(claim and node)
     _resume_replacement(session, name)
     listing = _listing(session, node)
     selected = _select_from(listing, name, session.namespace, orphans_first=True)
@@ -163,23 +166,26 @@ def adopt(session: Session, name: str, claim: str, size: str, node: str, output:
         namespace = session.namespace
     if not (claim := claim or previous):
         raise click.ClickException(f"the previous claim of {selected.name} is not recorded: specify one with --claim")
+    key = f"{namespace}/{claim}"
 
-    async def work(client: AsyncClient) -> str:
+    async def work(client: AsyncClient) -> tuple[str, list[adoption.Switch]]:
         owner = selected.document.get("metadata", {}).get("annotations", {}).get(NAMESPACE_UID)
         await trash.target_namespace(client, selected.name, namespace, None if session.explicit_namespace else owner)
-        if stranded := await adoption.stranded_volume(client, listing, selected, namespace, claim):
+        if present := await adoption.volume_to_switch(client, listing, selected, key, is_explicit=is_explicit):
+            if size:
+                print_warnings([f"--size is ignored, because the claim {key} keeps its size"])
             with transfer_progress() as progress:
-                document = await adoption.take_over(client, stranded, selected, progress)
-        else:
-            document = await recovery.adopt(client, selected, namespace, claim, size)
+                return present.name, await adoption.switch(client, selected, key, progress)
+        document = await recovery.adopt(client, selected, namespace, claim, size)
         await verification.verify(client, namespace, claim, data_id(document))
-        return document["metadata"]["name"]
+        return document["metadata"]["name"], []
 
-    adopted = session.run(work)
-    key = f"{namespace}/{claim}"
-    print_outcome(
-        output, {"volume": adopted, "claim": key, "node": selected.node}, f"volume/{adopted} adopted by claim {key}"
-    )
+    adopted, switches = session.run(work)
+    report: Document = {"volume": adopted, "claim": key, "node": selected.node}
+    if switches:
+        report["switched"] = [switch.to_dict() for switch in switches]
+    lines = [line for switch in switches for line in switch.lines()]
+    print_outcome(output, report, f"volume/{adopted} adopted by claim {key}", *lines)
 
 
 @volume.command()

@@ -16,6 +16,7 @@ from tests.support.patience import PATIENCE_S
 
 USAGE_ERROR = "for help and examples"
 REPLACES_DATA = re.compile(r"--overwrite|--replace|^delete |^undo ")
+SWITCHED = re.compile(r"claim (\S+) now uses the copy")
 
 
 def _named_copies(user: History, command: str) -> list[Copy]:
@@ -42,6 +43,7 @@ def follow(user: History, command: str) -> None:
     result = user.execute(command)
     model.require(USAGE_ERROR not in result.output, "the suggested command is not valid")
     free = {*model.seen.claims, *user.cluster.look().claims} - working
+    free |= set(SWITCHED.findall(result.output))
     model.judge(result.status, {}, free=None if REPLACES_DATA.search(command) else free)
     if command.startswith("backup"):
         user.repository.read(model.seen.volumes)
