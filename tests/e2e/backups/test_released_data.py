@@ -1,5 +1,6 @@
 """Backups and trash that a released version wrote are restored whole by this version.
 
+All releases save the cluster's state in a snapshot. Backups of volumes exist since 0.3.0, and the trash since 0.4.0.
 Each release is installed from Git's history, so this runs only with STEERSMAN_RELEASED=1.
 """
 
@@ -9,14 +10,18 @@ import json
 import os
 import subprocess
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
+from steersman.document import Document
 from tests.e2e import raised as labs
 from tests.e2e.labs import raised
 from tests.e2e.raised import BUSYBOX, ROOT, Lab, eventually
 from tests.e2e.sampledata import repository_flags
+from tests.support.ports import free_ports
 from tests.support.releases import RELEASES, releases_since
 
 pytestmark = pytest.mark.skipif(not os.environ.get("STEERSMAN_RELEASED"), reason="set STEERSMAN_RELEASED=1")
@@ -24,6 +29,18 @@ pytestmark = pytest.mark.skipif(not os.environ.get("STEERSMAN_RELEASED"), reason
 FILL = """for d in /image /directory; do cd $d; head -c 300000 /dev/urandom >rows; ln rows hard; ln -s rows soft
 chown 70:71 rows; chmod 640 rows; mkdir empty; done; head -c 4096 /dev/urandom >/dev/block; sync /dev/block"""
 DESCRIBE = "stat -c '%N %a %u:%g %h %Y' /image/* /directory/*; md5sum /image/rows /directory/rows /dev/block"
+STATE = (
+    {"kind": "ConfigMap", "data": {"rows": "saved"}},
+    {"kind": "Secret", "data": {"password": "b25seSBhIHRlc3Q="}},  # it is stored encrypted
+    {
+        "kind": "PersistentVolumeClaim",
+        "spec": {
+            "accessModes": ["ReadWriteOnce"],
+            "resources": {"requests": {"storage": "16Mi"}},
+            "storageClassName": "local",
+        },
+    },
+)
 
 
 def released_steer(commit: str) -> Path:
@@ -31,8 +48,24 @@ def released_steer(commit: str) -> Path:
     if not checkout.exists():
         subprocess.run(["git", "clone", "--quiet", "--no-checkout", ROOT, checkout], check=True)
     subprocess.run(["git", "-C", checkout, "checkout", "--quiet", commit], check=True)
-    subprocess.run([Path(sys.executable).resolve(), checkout / "scripts/setup_venv.py", "base"], check=True)
+    if (checkout / "scripts/setup_venv.py").exists():
+        subprocess.run([Path(sys.executable).resolve(), checkout / "scripts/setup_venv.py", "base"], check=True)
+    elif not (checkout / ".venv/bin/steer").exists():
+        install_early_release(checkout)
     return checkout / ".venv/bin/steer"
+
+
+def install_early_release(checkout: Path) -> None:
+    """Install 0.1.0 or 0.2.0 as their scripts/setup does, which would also change this machine's packages."""
+    uv = Path(sys.executable).with_name("uv")
+    install = [uv, "pip", "install", "--quiet", "--python", ".venv/bin/python"]
+    has_separate_sdk = '"steersman==' in (checkout / "pyproject.toml").read_text()
+    for command in (
+        [Path(sys.executable).resolve(), "-m", "venv", "--clear", "--without-pip", ".venv"],
+        [*install, "hatchling", "editables", "grpcio-tools", "mypy-protobuf", "kubernetes-validate==1.37.0"],
+        [*install, "--no-build-isolation", *(("-e", "sdk") if has_separate_sdk else ()), "-e", "."],
+    ):
+        subprocess.run(command, cwd=checkout, check=True)
 
 
 def in_volumes(lab: Lab, namespace: str, script: str) -> str:
@@ -73,7 +106,7 @@ def install(lab: Lab, namespace: str) -> str:
     return in_volumes(lab, namespace, f"{FILL}; {DESCRIBE}")
 
 
-@pytest.mark.parametrize("version", releases_since("0.3.0"))  # earlier versions have no backups
+@pytest.mark.parametrize("version", releases_since("0.3.0"))  # earlier versions have only snapshots
 def test_released_backups_and_trash_restore_whole(
     version: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -129,3 +162,61 @@ def test_released_backups_and_trash_restore_whole(
         if version in ("0.3.0", "0.4.0", "0.5.0"):
             eventually(lambda: "versions" not in descriptions(), "the released agents have dropped the lineages")
         assert in_volumes(lab, "copy", DESCRIBE) == saved
+
+
+class Member:
+    """A cluster of one member on the loopback interface. Its methods take the `steer` of the version to run."""
+
+    def __init__(self, steer: Path, directory: Path) -> None:
+        self.directory = directory
+        self.raft, self.grpc, self.rest, self.bootstrap = (f"127.0.0.1:{port}" for port in free_ports(4))
+        self.identity = ["--name=control-1", f"--initial-cluster=control-1={self.raft}"]
+        control, keys = steer.with_name("steer-control"), ("--dir=pki", "--ca-dir=ca")
+        self.run(control, "pki", "init", "--dir=ca")
+        self.run(control, "pki", "member", *keys, "--name=control-1", "--address=127.0.0.1")
+        self.run(control, "pki", "user", *keys, "--name=admin", "--group=system:masters")
+        cluster = {"members": [self.grpc], "ca": "ca/ca.crt", "certificate": "pki/admin.crt", "key": "pki/admin.key"}
+        (directory / "config.yaml").write_text(json.dumps({"current": "old", "clusters": {"old": cluster}}))
+
+    def run(self, *command: str | Path, check: bool = True) -> str:
+        environment = os.environ | {"STEERSMAN_CONFIG": str(self.directory / "config.yaml")}
+        result = subprocess.run(
+            command, cwd=self.directory, env=environment, capture_output=True, text=True, check=False
+        )
+        assert not (check and result.returncode), result
+        return result.stdout
+
+    @contextmanager
+    def running(self, steer: Path, data: str) -> Iterator[None]:
+        flags = [f"--data-dir={data}", "--pki-dir=pki", f"--raft-listen={self.raft}", f"--rest-listen={self.rest}"]
+        flags += [f"--grpc-listen={self.grpc}", f"--advertise-grpc={self.grpc}", f"--bootstrap-listen={self.bootstrap}"]
+        command = [steer.with_name("steer-control"), "run", *self.identity, *flags]
+        with subprocess.Popen(command, cwd=self.directory) as process:
+            try:
+                eventually(lambda: "default" in self.run(steer, "get", "namespaces", check=False), "the member answers")
+                yield
+            finally:
+                process.kill()
+
+    def objects(self, steer: Path) -> list[Document]:
+        """Return the UID and the content of each object in STATE."""
+        objects = []
+        for document in STATE:
+            stored = json.loads(self.run(steer, "get", document["kind"].lower(), "saved", "-o", "json"))
+            objects.append({"uid": stored["metadata"]["uid"], "content": stored.get("data") or stored["spec"]})
+        return objects
+
+
+@pytest.mark.parametrize("version", RELEASES)
+def test_a_released_snapshot_restores_whole(version: str, tmp_path: Path) -> None:
+    old, new = released_steer(RELEASES[version]), labs.STEER
+    member = Member(old, tmp_path)
+    documents = [{"apiVersion": "v1", "metadata": {"name": "saved"}, **document} for document in STATE]
+    (tmp_path / "state.yaml").write_text("\n---\n".join(map(json.dumps, documents)))
+    with member.running(old, "old"):
+        member.run(old, "apply", "-f", "state.yaml")
+        saved = member.objects(old)
+        member.run(old, "cluster", "snapshot", "save", "snapshot")
+    member.run(new.with_name("steer-control"), "snapshot", "restore", "snapshot", "--data-dir=new", *member.identity)
+    with member.running(new, "new"):
+        assert member.objects(new) == saved
