@@ -114,3 +114,20 @@ def test_a_refusal_for_the_second_claim_leaves_both_as_they_were(steer, claims, 
         assert HELD not in annotations_of(claims.get(name))
         assert local.MOVING_TO not in annotations_of(claims.volume(name))
     assert claims.nodes("data", "wal") == ["node-1", "node-1"]
+
+
+def test_a_claim_is_not_switched_to_the_copy_of_another_claim(steer, claims):
+    command, _ = claims.create("data"), claims.create("wal")
+    assert "Name a new claim" in steer(command.replace("--claim data", "--claim wal"), 1)
+    assert claims.nodes("data", "wal") == ["node-1", "node-1"]
+
+
+@pytest.mark.parametrize("policy", ["Delete", "Retain"])
+def test_a_switch_keeps_the_claim_and_the_reclaim_policy(steer, cluster, claims, policy):
+    command, uid = claims.create("data"), claims.get("data")["metadata"]["uid"]
+    name = claims.volume("data")["metadata"]["name"]
+    cluster.client.patch("pv", name, {"spec": {"persistentVolumeReclaimPolicy": policy}})
+    steer(command)
+    spec = claims.volume("data")["spec"]
+    assert (spec["claimRef"]["uid"], spec["persistentVolumeReclaimPolicy"]) == (uid, policy)
+    assert claims.get("data")["metadata"]["uid"] == uid
