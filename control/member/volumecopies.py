@@ -33,6 +33,7 @@ from steersman_common.gate.mounting import Resume
 from steersman_common.volumes import local
 from steersman_common.volumes.copies import competing_copies
 from steersman_common.volumes.data import HELD, is_provisioned
+from steersman_common.volumes.lineage import LINEAGE
 from steersman_common.volumes.listing import (
     MISSING,
     NOT_IN_CLUSTER,
@@ -69,7 +70,8 @@ async def hold_claims(client: AsyncClient, store: Store) -> None:
     if not origin.is_new:
         return
 
-    on_nodes = {volume["metadata"]["name"] for volume in (await client.list(VOLUMES)).items if _is_on_node(volume)}
+    volumes = (await client.list(VOLUMES)).items
+    on_nodes = {volume["metadata"]["name"] for volume in volumes if _is_on_node(volume)}
     on_nodes.add("")  # a pending claim
     claims = [claim for claim in (await client.list(CLAIMS)).items if claim["spec"].get("volumeName", "") in on_nodes]
     try:
@@ -77,6 +79,10 @@ async def hold_claims(client: AsyncClient, store: Store) -> None:
             batch = claims[start : start + MAX_CONCURRENT]
             async with asyncio.timeout(HOLD_TIMEOUT_S):
                 await asyncio.gather(*(_annotate(client, CLAIMS, claim, HELD, SEARCHING) for claim in batch))
+        for volume in volumes:
+            if not _is_on_node(volume):  # a shared volume may have been overwritten since, which no agent would report
+                async with asyncio.timeout(HOLD_TIMEOUT_S):
+                    await _annotate(client, VOLUMES, volume, LINEAGE, "")
     except TimeoutError:
         log.warning("claims cannot be held, so pods may use them before the nodes are searched for newer copies")
     value = msgspec.json.encode(msgspec.structs.replace(origin, is_new=False))

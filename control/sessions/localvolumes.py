@@ -20,6 +20,7 @@ from steersman.errors import ApiError
 from steersman.quantity import parse
 from steersman.v1 import node_pb2
 from steersman_common.volumes import local
+from steersman_common.volumes.lineage import Ancestry
 from steersman_common.volumes.trash import TrashedVolume
 
 log = logging.getLogger(__name__)
@@ -31,7 +32,7 @@ def annotations_of(report: node_pb2.LocalVolume) -> dict[str, str | None]:
     """Build the merge patch for a volume's annotations. Raises ValueError if the capacity is invalid."""
     if report.capacity:
         parse(report.capacity)
-    return {
+    annotations = {
         local.LAYOUT: report.layout,
         local.ACTUAL_CAPACITY: report.capacity or None,
         local.PROBLEM: report.problem or None,
@@ -39,6 +40,9 @@ def annotations_of(report: node_pb2.LocalVolume) -> dict[str, str | None]:
         local.PROBLEM_REASON: report.reason or None,
         local.LOSS_ACCEPTED: None,  # after an accepted loss, the agent reports only once the volume has data again
     }
+    if report.HasField("ancestry"):
+        annotations |= Ancestry(tuple(report.ancestry.versions), tuple(report.ancestry.backups)).annotations
+    return annotations
 
 
 class LocalVolumeReports:
@@ -78,6 +82,9 @@ class LocalVolumeReports:
             document = await self._client.get("persistentvolumes", report.volume)
             is_valid = re.fullmatch(r"[-0-9a-f]{36}", report.uid)
             if is_valid and document["spec"].get("claimRef", {}).get("uid", "") == report.claim_uid:
+                if "hostPath" in document["spec"]:  # no agent corrects the ancestry of a shared volume
+                    metadata = {"uid": document["metadata"]["uid"], "annotations": Ancestry().annotations}
+                    await self._client.patch("persistentvolumes", report.volume, {"metadata": metadata})
                 await trash_replaced(self._client, document, report.uid, report.data_id, self._clock.now())
             return
         precondition = {"resourceVersion": str(report.revision)}

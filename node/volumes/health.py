@@ -17,7 +17,7 @@ from typing import Final
 
 from node.host.isolation import InThread, Sleep
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, inventory, provisioned, shared
+from node.volumes import diskimage, disks, inventory, lineage, provisioned, shared
 from steersman.v1 import node_pb2
 from steersman_common.kubelet.claims import nodes_of
 from steersman_common.kubelet.sources import ConfigError
@@ -188,6 +188,9 @@ class VolumeMonitor:
             state: VolumeState | None = await self._in_thread(
                 observe, volume, self._notes, self._keep_free, self._trash_obstacle
             )
+            ancestry = None
+            if state and state.problem != local.DATA_MISSING:  # a recovery needs the ancestry of the missing data
+                ancestry = await self._in_thread(lineage.unrecorded, volume)
             directory = provisioned.path_of(volume).parent
             if state and not (state.problem or state.reason) and await self._in_thread(self._is_low, directory):
                 state = replace(state, reason=local.LOW_ON_SPACE)
@@ -201,7 +204,7 @@ class VolumeMonitor:
             message = f"The file system could not be repaired: {self._repair_errors[volume.uid]}"
             state = replace(state, problem=local.READ_ONLY, message=message)
         requested = str(volume.spec["capacity"]["storage"])
-        if state != recorded(volume) or local.LOSS_ACCEPTED in volume.metadata.annotations:
+        if state != recorded(volume) or ancestry or local.LOSS_ACCEPTED in volume.metadata.annotations:
             report = node_pb2.LocalVolume(
                 name=volume.name,
                 revision=volume.metadata.revision,
@@ -211,6 +214,8 @@ class VolumeMonitor:
                 message=state.message,
                 reason=state.reason,
             )
+            if ancestry:
+                report.ancestry.CopyFrom(report.Ancestry(versions=ancestry.versions, backups=ancestry.backups))
             self._send(node_pb2.AgentMessage(local_volume=report))
         elif not state.problem and (state.capacity == requested or state.reason == local.RESIZE_FAILED):
             self._settled[volume.uid] = volume.metadata.resource_version

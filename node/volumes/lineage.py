@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import logging
 from pathlib import Path
-from typing import Final
 
 import msgspec
 
@@ -18,13 +17,11 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import provisioned, shared
 from steersman._files import sync_directory, write_atomically
 from steersman.clock import SystemEntropy
-from steersman_common.volumes.lineage import Lineage
+from steersman_common.volumes.lineage import VERSION_LENGTH, Ancestry, Lineage
 from steersman_common.volumes.listing import lineage_in
-from steersman_common.volumes.local import LOSS_ACCEPTED
+from steersman_common.volumes.local import LOSS_ACCEPTED, MOVING_TO
 
 log = logging.getLogger(__name__)
-
-VERSION_LENGTH: Final = 10
 
 
 def before_write(volume: PersistentVolume) -> None:
@@ -54,6 +51,16 @@ def before_copy(volume: PersistentVolume, *, in_use: bool) -> Lineage:
         log.warning("the copy of volume %s gets no lineage: %s", volume.name, error)
         return Lineage()
     return Lineage(lineage.versions)
+
+
+def unrecorded(volume: PersistentVolume) -> Ancestry | None:
+    """Return a volume's ancestry if the PersistentVolume does not show it. Raises OSError."""
+    if shared.is_shared(volume) or MOVING_TO in volume.metadata.annotations:  # a report would conflict with the move
+        return None
+    with provisioned.volume_lock(volume):
+        versions = lineage_in(provisioned.read_description(provisioned.path_of(volume))).versions
+    recorded = Ancestry.of(volume.metadata.annotations)
+    return recorded.with_versions(versions) if versions != recorded.versions else None
 
 
 def record(volume: PersistentVolume, lineage: Lineage) -> None:

@@ -1782,6 +1782,7 @@ steer monitoring uninstall --output: {takes: choice, choices: [text, json, yaml]
 steer monitoring uninstall -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer node: {does: group}
 steer node recover: {does: command}
+steer node recover --backup: {takes: text, repeatable: true}
 steer node recover --dry-run: {takes: nothing}
 steer node recover --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer node recover --start-empty: {takes: text, repeatable: true}

@@ -503,6 +503,9 @@ steersman.v1.ListResponse.revision: 2 int64
 steersman.v1.ListResponse.table: 5 bytes
 steersman.v1.ListResponse.warnings: 7 repeated string
 steersman.v1.ListUsersResponse.users: 1 repeated steersman.v1.User
+steersman.v1.LocalVolume.Ancestry.backups: 2 repeated string
+steersman.v1.LocalVolume.Ancestry.versions: 1 repeated string
+steersman.v1.LocalVolume.ancestry: 8 steersman.v1.LocalVolume.Ancestry
 steersman.v1.LocalVolume.capacity: 4 string
 steersman.v1.LocalVolume.layout: 3 string
 steersman.v1.LocalVolume.message: 6 string
@@ -597,7 +600,9 @@ steersman.v1.NodeRecoveryPlan.Workload.uid: 3 string
 steersman.v1.NodeRecoveryPlan.attachments: 3 repeated string
 steersman.v1.NodeRecoveryPlan.claims: 1 repeated steersman.v1.NodeRecoveryPlan.Claim
 steersman.v1.NodeRecoveryPlan.node_exists: 6 bool
+steersman.v1.NodeRecoveryPlan.node_has_returned: 7 bool
 steersman.v1.NodeRecoveryPlan.pods: 2 repeated steersman.v1.NodeRecoveryPlan.Pod
+steersman.v1.NodeRecoveryPlan.takes_named_backups: 8 bool
 steersman.v1.NodeRecoveryPlan.warnings: 5 repeated string
 steersman.v1.NodeRecoveryPlan.workloads: 4 repeated steersman.v1.NodeRecoveryPlan.Workload
 steersman.v1.Object.api_version: 1 string
@@ -698,9 +703,12 @@ steersman.v1.PrepareJoinResponse.time: 5 string
 steersman.v1.PromoteMemberRequest.name: 1 string
 steersman.v1.RecoverNodeRequest.BackupsEntry.key: 1 string
 steersman.v1.RecoverNodeRequest.BackupsEntry.value: 2 string
+steersman.v1.RecoverNodeRequest.NamedBackupsEntry.key: 1 string
+steersman.v1.RecoverNodeRequest.NamedBackupsEntry.value: 2 string
 steersman.v1.RecoverNodeRequest.backups: 5 repeated steersman.v1.RecoverNodeRequest.BackupsEntry
 steersman.v1.RecoverNodeRequest.dry_run: 3 bool
 steersman.v1.RecoverNodeRequest.id: 1 string
+steersman.v1.RecoverNodeRequest.named_backups: 6 repeated steersman.v1.RecoverNodeRequest.NamedBackupsEntry
 steersman.v1.RecoverNodeRequest.node: 2 string
 steersman.v1.RecoverNodeRequest.start_empty: 4 repeated string
 steersman.v1.RemoveMemberRequest.name: 1 string

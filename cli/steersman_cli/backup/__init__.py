@@ -12,6 +12,7 @@ history.py      which copies of which data the backups have
 listing.py      the rows and the data of `steer backup list`
 choice.py       decides which copy of a claim is restored
 create.py       makes a backup
+ancestry.py     records in volumes from which copies they descend
 selection.py    decides which volumes are saved, and which of them together
 consistency.py  decides whether a volume's copy is consistent
 hooks.py        runs the pods' pre-backup and post-backup hooks
@@ -22,6 +23,7 @@ deletedage.py   records for how long a backup has been kept only for deleted dat
 erasure.py      deletes backups
 restore.py      restores the control plane's files, all volumes, a namespace or a claim
 claims.py       gives one claim its saved data
+switching.py    holds claims while they are switched to restored data together
 writer.py       creates saved objects, with their owners and field managers
 copies.py       adapts saved objects for a namespace copy, which must not act on the original
 noderecovery/   restores a dead node's claims on other nodes, in the leader

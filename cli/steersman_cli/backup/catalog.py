@@ -347,7 +347,7 @@ def open_backup(restic: Restic, name: str) -> Backup:
         restic_snapshots = restic.snapshots(TAG)
         return open_listed(restic, select(summaries(restic_snapshots), name), restic_snapshots)
     restic_snapshots, backups = inventory(restic)
-    while select(backups, LATEST).status == DAMAGED and len(backups) > 1:
+    while _is_unusable(restic_snapshots, select(backups, LATEST)) and len(backups) > 1:
         restic.warn(f"backup {backups.pop().id} is damaged, so an older backup is used")
     latest = backups[-1]
     earlier = next((b for b in reversed(backups) if b.cluster_uid != latest.cluster_uid and b.status != DAMAGED), None)
@@ -359,6 +359,11 @@ def open_backup(restic: Restic, name: str) -> Backup:
             raise BackupError(f"{message}. The latest backup, {latest.id}, has no volumes: give one of these IDs")
         restic.warn(message)
     return replace(open_listed(restic, latest, restic_snapshots), is_default=True)
+
+
+def _is_unusable(restic_snapshots: Sequence[Document], summary: Summary) -> bool:
+    """Whether a backup's damage goes beyond the copies of some volumes, which a restore passes over one by one."""
+    return any(not file.startswith("pvc-") for file in damaged_archives(restic_snapshots, summary))
 
 
 def inspected(restic: Restic, summary: Summary, restic_snapshots: Sequence[Document]) -> Summary:

@@ -3,8 +3,7 @@
 A new claim names a PersistentVolume that is created only when the data is on the node, so no pod can start on an empty
 volume. The claim has the annotation `RESTORING` until it is bound, and a repeated restore continues with the same volume.
 
-Several nodes cannot swap their volumes in one step. So claims that are overwritten together have the annotation
-`SWAPPING` from before the first swap until after the last, and no pod starts on them meanwhile.
+Claims that are overwritten or recovered together are held meanwhile (`switching`).
 
 A claim that is restored under another name has none of the original's labels, annotations and owners, so the original's
 tools neither use nor delete it. To overwrite a claim on another node, its current data is moved there first, so that it
@@ -14,9 +13,9 @@ ends in the trash. If it cannot be moved, it stays behind as an orphan.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, closing, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from steersman import quantity
@@ -28,8 +27,8 @@ from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume
 from steersman.v1.streams_pb2 import VolumeEnd
-from steersman_cli.backup import comparison
-from steersman_cli.backup.catalog import Backup, SavedVolume
+from steersman_cli.backup import ancestry, comparison, switching
+from steersman_cli.backup.catalog import Backup, DamagedError, SavedVolume
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import claim_key, label, of_kind
 from steersman_cli.volumes import moving, placement, recovery, transfer, verification
@@ -51,6 +50,7 @@ from steersman_common.volumes.data import (
     unfinished_restore_advice,
     volume_state,
 )
+from steersman_common.volumes.lineage import LINEAGE, Ancestry
 from steersman_common.volumes.listing import MISSING, ORPHANED, Volume, compare
 
 TRASH_WAIT_S: Final = 10.0  # how long replaced data may take to appear in the trash
@@ -74,7 +74,8 @@ class VolumeRestorer:
     Attributes:
         target: the node to restore on. "": the volume's own node, or another if that one has left the cluster.
         keep_changes: whether the saved data counts as present if it has changed since.
-        renames_orphan: whether an orphan at a volume's new place is kept under a new name, instead of being an error.
+        lost_node: the node that the volumes leave in a recovery, even if it returns. The caller holds their claims. An
+            orphan at a volume's new place is then kept under a new name, instead of being an error.
     """
 
     client: AsyncClient
@@ -83,7 +84,7 @@ class VolumeRestorer:
     target: str = ""
     overwrite: bool = False
     keep_changes: bool = False
-    renames_orphan: bool = False
+    lost_node: str = ""
     _commits: dict[str, transfer.Commit] = field(default_factory=dict)  # by PersistentVolume
     _swaps: dict[str, asyncio.Future[VolumeEnd]] = field(default_factory=dict)  # by PersistentVolume
 
@@ -173,8 +174,8 @@ class VolumeRestorer:
                 self.progress,
                 overwrite=overwrite,
                 spare_bytes=spare_bytes,
-                lineage=saved.lineage,
-                renames_orphan=self.renames_orphan,
+                lineage=ancestry.after_restore(saved).text,
+                renames_orphan=bool(self.lost_node),
             ) as commit,
         ):
             yield commit
@@ -183,7 +184,7 @@ class VolumeRestorer:
     async def prepared(self, targets: Sequence[tuple[SavedVolume, Document]], *, hold: bool) -> AsyncIterator[None]:
         """Check these PersistentVolumes, and unpack their new data. The block calls `swap`, and then restores each.
 
-        With `hold`, no pod starts on their claims until the block calls `release`.
+        With `hold`, no pod starts on their claims until the block calls `switching.release`.
         """
         places = [await self._check(saved, document) for saved, document in targets]
         targets = [(saved, await self._moved(*place)) for (saved, _), place in zip(targets, places, strict=True)]
@@ -191,17 +192,16 @@ class VolumeRestorer:
             self._commits = {}
             for saved, document in targets:
                 volume, node = await self._check(saved, document)
-                staging = self._stage(saved, document, node, moves=volume.node not in ("", node.name))
+                moves = volume.node not in ("", node.name)
+                is_own_copy = moves and await self._has_own_copy(volume, node.name)
+                staging = self._stage(saved, document, node, is_own_copy=is_own_copy, moves=moves)
                 self._commits[volume.name] = await stack.enter_async_context(staging)
-            async with AsyncExitStack() as on_failure:
+            held = [document for _, document in targets] if hold else []
+            async with switching.holding(self.client, held, self.backup.manifest.id):
                 for saved, document in targets:
-                    # The hold of an earlier run must stay, because that run may have swapped some volumes.
-                    if hold and not await self._set_hold(document, self.backup.manifest.id):
-                        on_failure.push_async_callback(self.release, document)
                     await self._check(saved, document)  # a pod may have started meanwhile
                 for commit in self._commits.values():
                     await commit.check()  # a node may have needed the space of its unpacked data
-                on_failure.pop_all()
             try:
                 yield
             finally:
@@ -212,18 +212,10 @@ class VolumeRestorer:
         """Start the swaps of all prepared volumes."""
         self._swaps = {name: asyncio.ensure_future(commit()) for name, commit in self._commits.items()}
 
-    async def release(self, volume: Document) -> None:
-        await self._set_hold(volume, None)
-
-    async def _set_hold(self, volume: Document, backup: str | None) -> bool:
-        """Set or remove SWAPPING on a volume's claim. Returns whether the claim had it."""
-        if (claim := await verification.claim_of(self.client, volume)) is None:
-            return False
-        metadata = claim["metadata"]
-        if (before := metadata.get("annotations", {}).get(SWAPPING)) != backup:
-            patch = {"metadata": {"uid": metadata["uid"], "annotations": {SWAPPING: backup}}}
-            await self.client.patch(CLAIMS, metadata["name"], patch, metadata["namespace"])
-        return bool(before)
+    async def swapped(self) -> None:
+        """Wait until the nodes have swapped all prepared volumes."""
+        for swap in self._swaps.values():
+            await asyncio.shield(swap)
 
     async def _moved(self, volume: Volume, node: Node) -> Document:
         """Move data to the node on which it will be overwritten, so that this node puts it into the trash."""
@@ -239,13 +231,16 @@ class VolumeRestorer:
 
     async def _will_rename(self, volume: Document, node: str) -> bool:
         """Whether a node has accepted a transfer although it has an orphan at the volume's path."""
-        if not self.renames_orphan:
+        if not self.lost_node:
             return False
         place = (str(volumebuilder.path_of(volume)), ORPHANED)
         return any((copy.path, copy.status) == place for copy in (await list_volumes(self.client, node)).volumes)
 
     async def _mark(self, volume: Document, node: str | None) -> None:
-        await self.client.patch(VOLUMES, volume["metadata"]["name"], {"metadata": {"annotations": {RESTORED_TO: node}}})
+        await self._annotate(volume, {RESTORED_TO: node})
+
+    async def _annotate(self, volume: Document, annotations: Mapping[str, str | None]) -> None:
+        await self.client.patch(VOLUMES, volume["metadata"]["name"], {"metadata": {"annotations": annotations}})
 
     async def _has_own_copy(self, volume: Volume, node: str) -> bool:
         """Whether an interrupted restore left unused data on a node.
@@ -275,6 +270,10 @@ class VolumeRestorer:
         node_documents = (await self.client.list("nodes")).items
         nodes = {node.name: node for node in map(Node.from_dict, node_documents)}
         (volume,) = compare([document], node_documents, {})
+        if self.lost_node and volume.node != self.lost_node:
+            raise VolumeError(switching.MOVED_MEANWHILE)
+        if self.lost_node:
+            volume = replace(volume, status=MISSING)
         if self.overwrite and _has_data(volume) and volume.name not in self._swaps:
             await placement.check_unused(self.client, volume)
         node = self._destination(nodes, volume.node)
@@ -285,7 +284,7 @@ class VolumeRestorer:
     async def into_volume(self, saved: SavedVolume, document: Document) -> str:
         """Restore into an existing PersistentVolume. Raises a plain DataExistsError if it has the saved data already."""
         metadata = (await verification.claim_of(self.client, document) or {}).get("metadata", {})
-        if (backup := metadata.get("annotations", {}).get(SWAPPING)) and not self.overwrite:
+        if (backup := metadata.get("annotations", {}).get(SWAPPING)) and not (self.overwrite or self.lost_node):
             raise BackupError(swapping_message(metadata["namespace"], metadata["name"], backup))
         try:
             node = await self._fill(saved, document)
@@ -309,9 +308,11 @@ class VolumeRestorer:
             raise ChangedDataError(f"it has the saved data, but on {volume.node}")
 
     async def _record_id(self, saved: SavedVolume, document: Document) -> None:
+        """Record which data a volume has just got."""
+        annotations = Ancestry(ancestry.after_restore(saved).versions).annotations
         if data_id(document) != self.data_id(saved):
-            patch = {"metadata": {"annotations": {DATA_ID: self.data_id(saved)}}}
-            await self.client.patch(VOLUMES, document["metadata"]["name"], patch)
+            annotations[DATA_ID] = self.data_id(saved)
+        await self._annotate(document, annotations)
 
     async def _fill(self, saved: SavedVolume, document: Document) -> str:
         volume, node = await self._check(saved, document)
@@ -326,6 +327,12 @@ class VolumeRestorer:
             raise DataExistsError(f"the volume already has data on {volume.node}")
         if not moves:
             await self._send(saved, document, node)
+            return node.name
+        if self.lost_node:
+            await switching.leave_lost_node(
+                self.client, document, node, await self._send(saved, document, node, moves=True)
+            )
+            await self._mark(document, None)
             return node.name
         async with placement.mounts_blocked(self.client, volume, node.name):
             try:
@@ -384,6 +391,7 @@ class VolumeRestorer:
         volume = volumebuilder.build_volume(name, volumebuilder.request_of(claim, capacity), settings, node)
         volume["metadata"]["labels"] = original["metadata"].get("labels", {})
         volume["metadata"]["annotations"][DATA_ID] = self.data_id(saved)
+        volume["metadata"]["annotations"][LINEAGE] = ancestry.after_restore(saved).text
         if fingerprint := annotations_of(original).get(local.FINGERPRINT):
             volume["metadata"]["annotations"][local.FINGERPRINT] = fingerprint
         return volume, warnings
@@ -412,12 +420,15 @@ class VolumeRestorer:
             is_waiting = bool(awaited) and claim["status"]["phase"] == "Pending"
             try:
                 node = await self._create_volume(saved, claim, is_own_copy=is_waiting)
-            except BaseException:
-                if is_waiting:
-                    self.progress.warn(
-                        f"the claim {namespace}/{name} stays Pending, so that no pod starts without its data. To finish "
-                        f"the restore, {unfinished_restore_advice(namespace, name)}"
-                    )
+            except BaseException as error:
+                advice = (
+                    f"the claim {namespace}/{name} stays Pending, so that no pod starts without its data. To finish "
+                    f"the restore, {unfinished_restore_advice(namespace, name)}"
+                )
+                if is_waiting and isinstance(error, DamagedError):
+                    error.add_note(advice)  # the caller may continue with another copy
+                elif is_waiting:
+                    self.progress.warn(advice)
                 raise
         elif not belongs_to(volume, claim):
             raise BackupError(

@@ -23,9 +23,10 @@ from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2
 from steersman.version import VERSION
-from steersman_cli.backup import catalog, images, room, verification
+from steersman_cli.backup import ancestry, catalog, images, room, verification
 from steersman_cli.backup.catalog import Manifest, Omission, SavedVolume
 from steersman_cli.backup.consistency import Reading, Users, live_reasons
+from steersman_cli.backup.history import lineage_tag
 from steersman_cli.backup.holders import read_trash
 from steersman_cli.backup.hooks import BUDGET_S, Budget, Hooks
 from steersman_cli.backup.restic import BackupError, Restic, ResticError
@@ -86,6 +87,7 @@ class Creator:
             self.progress.begin(f"created a new repository at {self.restic.display_name}")
             await self._warn_of_lost_repository()
         self.progress.begin("saving the cluster's state")
+        await ancestry.announce(self.client, manifest.id, self.drill_namespace, self.progress.warn)
         files = {f"{catalog.PKI}/{name}": keys.files[name] for name in sorted(keys.files)}
         files |= await self._state(manifest)
         objects = await self._objects(manifest)
@@ -227,7 +229,12 @@ class Creator:
             for volume in group.volumes:
                 subject = label(volume.name, volume.claim)
                 self.progress.begin(f"saving {subject}")
-                tags = [f"data={volume.data_id}", *([f"claim={volume.claim}"] if volume.claim else [])]
+                lineage = export.lineage(volume.name)
+                if not volume.node:
+                    lineage = await ancestry.of_shared_copy(self.client, volume.document, self.progress.warn)
+                tags = [f"data={volume.data_id}", lineage_tag(lineage)]
+                if volume.claim:
+                    tags.append(f"claim={volume.claim}")
                 with catalog.writing(self.restic, manifest, f"{volume.name}.tar", self.progress, *tags) as writer:
                     async for chunk in export.next_archive():
                         await asyncio.to_thread(writer.write, chunk)
@@ -245,9 +252,7 @@ class Creator:
                 )
                 self._readings.append(reading)
                 manifest.volumes.append(
-                    SavedVolume(
-                        volume.name, volume.claim, volume.node, writer.part, lineage=export.lineage(volume.name)
-                    )
+                    SavedVolume(volume.name, volume.claim, volume.node, writer.part, lineage=lineage)
                 )
 
     def _with_consistency(self, volumes: Sequence[SavedVolume], claims: Mapping[str, Document]) -> list[SavedVolume]:

@@ -1,13 +1,14 @@
 """Reads which copies of which data the backups have.
 
 The tags of restic's snapshots have these facts. Backups of version 0.6.0 and older lack the tags for live copies, so
-they are opened, which takes about a second each.
+they are opened, which takes about a second each. Those of 0.7.0 lack the tag for the lineage, so they are opened when
+that is needed.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -23,9 +24,11 @@ from steersman_cli.backup.restic import BackupError, Restic
 from steersman_cli.backup.selection import of_kind
 from steersman_common.backups.savedcopies import Quality, SavedCopy
 from steersman_common.volumes.data import data_id
+from steersman_common.volumes.lineage import Lineage
 
 READERS: Final = 4  # how many backups are opened at once; each restic needs about 100 MiB
 NO_VOLUMES: Final = (catalog.CLUSTER_FILE, images.FILE)
+LINEAGE_TAG: Final = "lineage"
 
 
 class Entry(NamedTuple):
@@ -33,6 +36,7 @@ class Entry(NamedTuple):
 
     summary: Summary
     copies: list[SavedCopy]
+    has_lineages: bool = True  # if not, only its manifest has them
 
 
 @dataclass(frozen=True)
@@ -63,11 +67,41 @@ class History:
     def copies(self) -> list[SavedCopy]:
         return [copy for entry in self.entries for copy in entry.copies]
 
+    def with_lineages(self, entries: Sequence[Entry]) -> list[Entry]:
+        """Return some of the entries with the lineages of their copies. Those of an unreadable backup stay unknown."""
+        with ThreadPoolExecutor(READERS) as pool:
+            return list(pool.map(self._with_lineages, entries))
+
+    def _with_lineages(self, entry: Entry) -> Entry:
+        if entry.has_lineages or not any(copy.is_restorable for copy in entry.copies):
+            return entry
+        try:
+            manifest = catalog.open_listed(self.restic, entry.summary, self.snapshots).manifest
+        except BackupError as error:
+            self.restic.warn(f"the lineage of the copies in backup {entry.summary.id} cannot be read: {error}")
+            return entry
+        versions = {saved.name: Lineage.parse(saved.lineage).versions for saved in manifest.volumes}
+        return Entry(entry.summary, [copy._replace(versions=versions.get(copy.volume, ())) for copy in entry.copies])
+
     def open(self, backup_id: str) -> Backup:
         if backup_id not in self._opened:
             summary = catalog.select([entry.summary for entry in self.entries], backup_id)
             self._opened[backup_id] = catalog.open_listed(self.restic, summary, self.snapshots)
         return self._opened[backup_id]
+
+
+def lineage_tag(lineage: str) -> str:
+    return f"{LINEAGE_TAG}={'.'.join(lineage.split())}"
+
+
+def passing_over(copies: Sequence[SavedCopy], damage: Iterable[DamagedError]) -> list[SavedCopy]:
+    """Return copies with those marked as damaged that a restore has just failed to read."""
+    archives = {(error.backup_id, error.file) for error in damage}
+
+    def is_damaged(copy: SavedCopy) -> bool:
+        return (copy.backup, f"{copy.volume}.tar") in archives or (copy.backup, catalog.CLUSTER_FILE) in archives
+
+    return [copy._replace(quality=Quality.DAMAGED) if is_damaged(copy) else copy for copy in copies]
 
 
 def saved_volume(backup: Backup, copy: SavedCopy) -> SavedVolume:
@@ -80,13 +114,11 @@ def copies_in(backup: Backup) -> list[SavedCopy]:
     """The copies that a backup's manifest lists."""
     manifest = backup.manifest
     data_ids = {volume["metadata"]["name"]: data_id(volume) for volume in of_kind(backup.objects, "PersistentVolume")}
-    return [
-        _with_liveness(
-            SavedCopy(manifest.id, manifest.time, saved.name, saved.claim, data_ids.get(saved.name, saved.name)),
-            saved.liveness,
-        )
-        for saved in manifest.volumes
-    ]
+    copies = []
+    for saved in manifest.volumes:
+        copy = SavedCopy(manifest.id, manifest.time, saved.name, saved.claim, data_ids.get(saved.name, saved.name))
+        copies.append(_with_liveness(copy._replace(versions=Lineage.parse(saved.lineage).versions), saved.liveness))
+    return copies
 
 
 def _with_liveness(copy: SavedCopy, liveness: str) -> SavedCopy:
@@ -101,11 +133,14 @@ def _entry(restic: Restic, summary: Summary, snapshots: Sequence[Document]) -> E
     """Describe a backup from its own restic snapshots. It is opened only if their tags do not say enough."""
     tags = next(tags_of(snapshot) for snapshot in snapshots if snapshot["id"] == summary.snapshot)
     copies = []
+    has_lineages = True
     for snapshot in snapshots:
         path, own_tags = PureWindowsPath(snapshot["paths"][0]), tags_of(snapshot)
         if path.name not in NO_VOLUMES:
-            claim = own_tags.get("claim", "")
-            copies.append(SavedCopy(summary.id, summary.time, path.stem, claim, own_tags.get("data", path.stem)))
+            claim, data = own_tags.get("claim", ""), own_tags.get("data", path.stem)
+            versions = Lineage.parse(own_tags.get(LINEAGE_TAG, "").replace(".", " ")).versions
+            copies.append(SavedCopy(summary.id, summary.time, path.stem, claim, data, versions=versions))
+            has_lineages &= LINEAGE_TAG in own_tags
     is_tagged = len(copies) == summary.volumes and (catalog.LIVE_TAG in tags or not copies)
     damaged = catalog.damaged_archives(snapshots, summary)
     if summary.cluster_uid and is_tagged:
@@ -122,6 +157,7 @@ def _entry(restic: Restic, summary: Summary, snapshots: Sequence[Document]) -> E
         else:
             uid = summary.cluster_uid or catalog.cluster_uid(backup.objects)
             summary = msgspec.structs.replace(summary, cluster_uid=uid)
-            copies = copies_in(backup)
+            copies, has_lineages = copies_in(backup), True
             damaged |= {part.file for part in backup.manifest.parts if part.file not in backup.snapshots}
-    return Entry(summary, [c._replace(quality=Quality.DAMAGED) if f"{c.volume}.tar" in damaged else c for c in copies])
+    copies = [copy._replace(quality=Quality.DAMAGED) if f"{copy.volume}.tar" in damaged else copy for copy in copies]
+    return Entry(summary, copies, has_lineages)

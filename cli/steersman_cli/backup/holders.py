@@ -7,11 +7,12 @@ from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from steersman.client import AsyncClient
-from steersman.document import Document
+from steersman.document import Document, annotations_of
 from steersman_cli.backup.catalog import Backup, TrashedData
 from steersman_cli.backup.selection import claim_key, of_kind
 from steersman_common.backups.savedcopies import Holder
 from steersman_common.volumes.data import awaited_backup, data_id
+from steersman_common.volumes.lineage import Ancestry
 from steersman_common.volumes.trash import TrashedVolume
 
 MAX_AWAITED: Final = 3  # backups that one namespace's unfinished restores keep; its users can write that annotation
@@ -53,7 +54,7 @@ def holder_of(volume: Document) -> Holder:
     """Describe a PersistentVolume."""
     reference = volume["spec"].get("claimRef") or {}
     claim = f"{reference.get('namespace', '')}/{reference.get('name', '')}" if reference else ""
-    return Holder(claim, data_id(volume), volume["metadata"]["name"])
+    return Holder(claim, data_id(volume), volume["metadata"]["name"], Ancestry.of(annotations_of(volume)))
 
 
 async def read_trash(client: AsyncClient) -> list[TrashedData]:

@@ -24,6 +24,7 @@ from steersman_cli.backup.history import Entry, History
 from steersman_cli.backup.holders import Storage, awaited_backups
 from steersman_cli.backup.restic import BackupError, LockedError, NoSpaceError, Restic
 from steersman_common import gate
+from steersman_common.backups.savedcopies import SavedCopy
 from steersman_common.gate.pruning import DELETED_PERIOD_S, DeletedAge, Facts, Prune
 from steersman_common.text.durations import human_duration
 
@@ -129,6 +130,18 @@ def _intact(entries: Iterable[Entry]) -> list[Summary]:
     return [entry.summary for entry in entries if entry.summary.status != DAMAGED]
 
 
+def _replacements(facts: Facts, doomed: Container[str]) -> Iterator[SavedCopy]:
+    """Yield the remaining copies on which the gate relies when it lets the doomed backups go."""
+    lost = [copy for copy in facts.copies if copy.backup in doomed]
+    lost_consistent = {copy.data_id for copy in lost if copy.is_consistent}
+    for copy in (*facts.of_existing_data, *facts.of_deleted_data):
+        if copy.is_consistent and copy.data_id in lost_consistent and copy.backup not in doomed:
+            yield copy
+    for copy in (*facts.of_existing_data, *facts.of_deleted_data, *facts.of_abandoned_changes):
+        if copy.is_restorable and copy.backup not in doomed and any(map(copy.descends_from, lost)):
+            yield copy
+
+
 def _archives_to_check(
     history: History, clusters: Iterable[Sequence[Entry]], requests: Mapping[str, Prune]
 ) -> dict[str, set[str]]:
@@ -137,11 +150,11 @@ def _archives_to_check(
     for entries in clusters:
         for backup, files in _successors(_intact(entries), requests, contents):
             archives[backup.id] |= files
-        facts = next((requests[entry.summary.id].facts for entry in entries if entry.summary.id in requests), Facts())
-        lost = {copy.data_id for copy in facts.copies if copy.is_consistent and copy.backup in requests}
-        for copy in (*facts.of_existing_data, *facts.of_deleted_data):
-            if copy.is_consistent and copy.data_id in lost and copy.backup not in requests:
-                archives[copy.backup].add(f"{copy.volume}.tar")
+        doomed = [requests[entry.summary.id] for entry in entries if entry.summary.id in requests]
+        if not doomed:
+            continue
+        for copy in _replacements(doomed[0].facts, requests):
+            archives[copy.backup].add(f"{copy.volume}.tar")
     return archives
 
 
@@ -154,14 +167,14 @@ def _facts(entries: Sequence[Entry], saved: Storage, current: Storage | None) ->
     return Facts(copies, holders, awaited_backups([*saved.claims, *current.claims]))
 
 
-def _requests(
+def _too_old(
     history: History,
     clusters: Iterable[Sequence[Entry]],
     keep: int,
     now: dt.datetime,
     current: Mapping[str, Storage] | None,
-) -> Iterator[Prune]:
-    """Yield a request for each backup that is too old."""
+) -> Iterator[tuple[str, Facts]]:
+    """Yield the ID of each backup that is too old, with the facts about its cluster."""
     doomed = set(expired(history.snapshots, [entry.summary for entry in history.entries], keep, now))
     for entries in clusters:
         intact = _intact(entries)
@@ -169,13 +182,14 @@ def _requests(
             continue
         saved = Storage.of_backup(history.open(intact[-1].id))
         doomed.update(superseded(history.snapshots, intact, keep, (each["metadata"]["name"] for each in saved.volumes)))
-        facts = _facts(entries, saved, None if current is None else current.get(intact[-1].cluster_uid, Storage()))
+        now_stored = None if current is None else current.get(intact[-1].cluster_uid, Storage())
+        facts = _facts(history.with_lineages(entries), saved, now_stored)
         for entry in entries:
             if entry.summary.id in doomed:
                 doomed.remove(entry.summary.id)
-                yield Prune(entry.summary.id, facts)
+                yield entry.summary.id, facts
     for backup_id in sorted(doomed):  # these have no manifest, or none that says which cluster they are of
-        yield Prune(backup_id, Facts())
+        yield backup_id, Facts(copies=(), holders=None, awaited={})
 
 
 def prune(
@@ -206,25 +220,24 @@ def prune(
     allowed: dict[str, Prune] = {}
     ages: dict[str, DeletedAge] = {}
     now_s = int(now.timestamp())
-    for request in _requests(history, clusters.values(), keep, now, current):
-        backup_id, age_s = request.backup, 0
-        if request.is_only_for_deleted_data:
+    for backup_id, facts in _too_old(history, clusters.values(), keep, now, current):
+        request = Prune(backup_id, facts, deleted_age_s=0, deleted_period_s=deleted_period_s)
+        if request.is_kept_only_for_period:
             ages[backup_id] = (deletedage.stored(manifests[backup_id]) or DeletedAge(0, now_s)).at(now_s)
-            age_s = ages[backup_id].age_s
-        aged = replace(request, deleted_age_s=age_s, deleted_period_s=deleted_period_s)
-        if refusal := gate.decide(aged):
+            request = replace(request, deleted_age_s=ages[backup_id].age_s)
+        if refusal := gate.decide(request):
             restic.warn(f"backup {backup_id} is kept, because {refusal}")
         else:
-            allowed[backup_id] = aged
+            allowed[backup_id] = request
     if not dry_run and allowed:
         successors = _archives_to_check(history, clusters.values(), allowed)
         successors.pop(verified, None)
         _check_before_deleting(history, successors)
     for request in allowed.values():
-        if request.deleted_data:
+        if request.loss:
             restic.warn(
-                f"backup {request.backup} {'would be' if dry_run else 'is'} deleted with the last copy of deleted data "
-                f"of {request.deleted_data}, because the period of {human_duration(deleted_period_s)} has ended"
+                f"backup {request.backup} {'would be' if dry_run else 'is'} deleted with {request.loss}, because the "
+                f"period of {human_duration(deleted_period_s)} has ended"
             )
     if not dry_run:
         erasure.erase(restic, history.snapshots, list(allowed.values()))

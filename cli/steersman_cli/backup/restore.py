@@ -27,7 +27,7 @@ from steersman._mergepatch import merge_patch
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Pod
-from steersman_cli.backup import catalog, images
+from steersman_cli.backup import catalog, images, switching
 from steersman_cli.backup.catalog import Backup, Omission, SavedVolume
 from steersman_cli.backup.claims import ChangedDataError, OtherDataError, VolumeRestorer
 from steersman_cli.backup.copies import NamespaceCopy
@@ -165,15 +165,18 @@ class Restorer:
         volumes, subject = self._volumes, ", ".join(what for _, what, _ in targets)
         if not volumes.overwrite or not targets:
             return all([await step() for step in (*first, *steps)])
+        pairs: list[tuple[SavedVolume, Document]] = []
+
+        async def prepare() -> None:
+            pairs.clear()
+            for name, what, target in targets:
+                if source := await self._sources.of_volume(name, what):
+                    pairs.append((source[1], target))
+            await stack.enter_async_context(volumes.prepared(pairs, hold=len(pairs) + len(first) > 1))
+
         async with AsyncExitStack() as stack:
             try:
-                pairs = [
-                    (source[1], target)
-                    for name, what, target in targets
-                    if (source := await self._sources.of_volume(name, what))
-                ]
-                hold = len(pairs) + len(first) > 1
-                await stack.enter_async_context(volumes.prepared(pairs, hold=hold))
+                await self._sources.passing_over_damage(prepare)
             except (ApiError, BackupError, VolumeError, OSError) as error:
                 reason = f"{error}. No data was replaced"
                 reason += ". To restore these claims one by one, use --claim" if len(targets) > 1 else ""
@@ -183,10 +186,10 @@ class Restorer:
                 volumes.swap()
                 if all([await step() for step in steps]):
                     for _, volume in pairs:
-                        await volumes.release(volume)
+                        await switching.release(self._client, volume)
                     return True
-        for claim in (volume["spec"].get("claimRef") for _, volume in pairs if hold):
-            if claim:
+        for claim in (volume["spec"].get("claimRef") for _, volume in pairs):
+            if claim and len(pairs) + len(first) > 1:
                 reason = swapping_message(claim["namespace"], claim["name"], self._backup.manifest.id)
                 self._progress.warn(f"pods cannot start: {reason}")
         return False
@@ -194,7 +197,9 @@ class Restorer:
     async def _volume_of_cluster(self, volume: Volume) -> bool:
         subject, manifest = label(volume.name, volume.claim), self._backup.manifest
         source, failures = None, len(self._outcome.failed)
-        with self._attempt(subject):
+
+        async def fill() -> None:
+            nonlocal source
             if source := await self._sources.of_volume(volume.name, subject, volume.claim):
                 volumes, saved = source
                 node = await volumes.into_volume(saved, await self._client.get(VOLUMES, volume.name))
@@ -211,12 +216,18 @@ class Restorer:
                         f"its data is missing, and backup {manifest.id} lacks that volume{hint}. {advice}"
                     )
                 self._progress.warn(f"the data of {subject} is missing, and was left out of the backup. {advice}")
+
+        with self._attempt(subject):
+            await self._sources.passing_over_damage(fill)
         return source is None or len(self._outcome.failed) == failures
 
     async def claim(self, namespace: str, name: str, into: str) -> Outcome:
         """Restore the data of one claim, into a claim that is named `into` ("name" or "namespace/name")."""
-        key, manifest = f"{namespace}/{name}", self._backup.manifest
         await self._warn_of_newer_data(namespace, name)
+        return await self._sources.passing_over_damage(partial(self._claim, namespace, name, into))
+
+    async def _claim(self, namespace: str, name: str, into: str) -> Outcome:
+        key, manifest = f"{namespace}/{name}", self._backup.manifest
         document = self._sources.claims(namespace).get(name)
         source = await self._sources.of_claim(document) if document else None
         if source is None and (released := self._sources.released_claim(namespace, name)):
@@ -378,7 +389,7 @@ class Restorer:
         subject, failures = claim_label(claim), len(self._outcome.failed)
         with self._attempt(subject):
             try:
-                await self._fill_claim(claim, original)
+                await self._sources.passing_over_damage(partial(self._fill_claim, claim, original))
             except UnsavedError as error:
                 if await self._writer.current(claim) is None:
                     raise BackupError(f"{error}. To continue without the data, create the claim yourself") from None

@@ -1,34 +1,40 @@
 """Finds the saved data for a volume or claim, and tells the user which copy that is.
 
 Unless the user named a backup, `choice` picks among all backups. So a claim comes from an older backup if the latest
-failed to save it, or has only a live copy. Existing data is never overwritten from another backup than the given one:
-the restore fails instead, and names the commands.
+failed to save it, or has only a live or a damaged copy. Existing data is never overwritten from another backup than the
+given one: the restore fails instead, and names the commands.
 """
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import cached_property
-from itertools import takewhile
-from typing import Final
+from itertools import dropwhile, takewhile
+from typing import Final, TypeVar
 
 import msgspec
 
 from steersman.document import Document
-from steersman_cli.backup import catalog, choice
-from steersman_cli.backup.catalog import Backup, SavedVolume
+from steersman_cli.backup import catalog, choice, verification
+from steersman_cli.backup.catalog import Backup, DamagedError, SavedVolume
 from steersman_cli.backup.choice import Choice, describe
 from steersman_cli.backup.claims import VolumeRestorer
-from steersman_cli.backup.history import History, copies_in, saved_volume
+from steersman_cli.backup.history import History, copies_in, passing_over, saved_volume
 from steersman_cli.backup.holders import holder_of
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import claim_key, label, of_kind
-from steersman_common.backups.savedcopies import Holder, SavedCopy, newest, newest_consistent
+from steersman_cli.volumes.recovery import VOLUMES
+from steersman_common.backups.savedcopies import Holder, Quality, SavedCopy, newest
+from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes.data import awaited_backup, is_provisioned
+from steersman_common.volumes.listing import MISSING, Volume, compare
 
 CLAIM_KIND: Final = "PersistentVolumeClaim"
+
+T = TypeVar("T")
 
 
 class UnsavedError(BackupError):
@@ -76,6 +82,7 @@ class Sources:
     def __init__(self, volumes: VolumeRestorer) -> None:
         self._volumes, self._backup, self._progress = volumes, volumes.backup, volumes.progress
         self._warnings: set[str] = set()
+        self._damage: list[DamagedError] = []
         self.used: list[UsedCopy] = []
 
     @cached_property
@@ -86,13 +93,51 @@ class Sources:
         except BackupError as error:  # an intact backup must be restorable from a damaged repository
             self._warn(f"the other backups cannot be searched: {error}")
             return History(self._backup.restic, [], [])
-        return history.of_cluster(self._backup.manifest.cluster_uid or catalog.cluster_uid(self._backup.objects))
+        history = history.of_cluster(self._backup.manifest.cluster_uid or catalog.cluster_uid(self._backup.objects))
+        return History(history.restic, history.snapshots, history.with_lineages(history.entries))
 
     @cached_property
+    def _own_copies(self) -> list[SavedCopy]:
+        """The copies in this backup. If the user has named it, they are tried even if they are recorded as damaged."""
+        damaged = {(c.backup, c.volume) for c in self._history.copies if c.quality == Quality.DAMAGED}
+        return [
+            copy._replace(quality=Quality.DAMAGED)
+            if self._backup.is_default and (copy.backup, copy.volume) in damaged
+            else copy
+            for copy in copies_in(self._backup)
+        ]
+
+    @property
     def _copies(self) -> list[SavedCopy]:
         """The copies in this backup and in older ones."""
         older = takewhile(lambda entry: entry.summary.id != self._backup.manifest.id, self._history.entries)
-        return [*(copy for entry in older for copy in entry.copies), *copies_in(self._backup)]
+        return passing_over([*(copy for entry in older for copy in entry.copies), *self._own_copies], self._damage)
+
+    @property
+    def _all_copies(self) -> list[SavedCopy]:
+        """The copies in later backups too."""
+        later = list(dropwhile(lambda entry: entry.summary.id != self._backup.manifest.id, self._history.entries))[1:]
+        return [*self._copies, *(copy for entry in later for copy in entry.copies)]
+
+    async def passing_over_damage(self, restore: Callable[[], Awaitable[T]]) -> T:
+        """Run a step that chooses copies and restores them. If one is damaged, record that and run the step again."""
+        advice: list[str] = []
+        while True:
+            try:
+                return await restore()
+            except DamagedError as error:
+                if any((known.backup_id, known.file) == (error.backup_id, error.file) for known in self._damage):
+                    raise
+                self._damage.append(error)
+                self.used[:] = [c for c in self.used if (c.backup, f"{c.volume}.tar") != (error.backup_id, error.file)]
+                self._warn(str(error))
+                advice = getattr(error, "__notes__", [])
+                await asyncio.to_thread(verification.record_damage, self._backup.restic, error.backup_id, [error.file])
+                self.__dict__.pop("_history", None)  # the record has changed a snapshot's ID
+            except BackupError:
+                for message in advice:
+                    self._warn(message)
+                raise
 
     @property
     def _may_use_older(self) -> bool:
@@ -104,7 +149,7 @@ class Sources:
             self._progress.warn(message)
 
     def _command(self, copy: SavedCopy, into: str = "") -> str:
-        return choice.restore_command(copy, self._history.copies or self._copies, into)
+        return choice.restore_command(copy, self._all_copies, into)
 
     async def _choose(self, holder: Holder) -> Choice:
         return await asyncio.to_thread(lambda: choice.choose(self._copies, holder))
@@ -115,15 +160,12 @@ class Sources:
         document = next((each for each in documents if each["metadata"]["name"] == volume), None)
         return holder_of(document) if document else Holder(claim, "", volume)
 
-    async def _use(self, chosen: Choice, what: str) -> tuple[VolumeRestorer, SavedVolume]:
-        copy, volumes = chosen.copy, self._volumes
-        assert copy is not None
+    async def _use(self, chosen: Choice, copy: SavedCopy, what: str) -> tuple[VolumeRestorer, SavedVolume]:
+        volumes = self._volumes
         if copy.backup != self._backup.manifest.id:
             volumes = replace(volumes, backup=await asyncio.to_thread(self._history.open, copy.backup))
             self._warn(f"using the older {describe(copy)}, for {what}")
-        if copy.claim and what != label(copy.volume, copy.claim):
-            self._warn(f"the data of {what} was saved as claim {copy.claim}")
-        for warning in choice.warnings(chosen, self._history.copies or self._copies, what):
+        for warning in choice.warnings(chosen, copy, self._all_copies, what):
             self._warn(warning)
         if (used := UsedCopy(copy.claim, copy.volume, copy.backup, copy.time, copy.is_consistent)) not in self.used:
             self.used.append(used)
@@ -143,42 +185,58 @@ class Sources:
         holder = self._holder(volume, claim)
         chosen = await self._choose(holder)
         problem = f"backup {manifest.id} failed to save {what} ({failure.reason})"
-        if chosen.copy is None and chosen.other_data:
-            raise UnsavedError(f"{problem}. An older backup has other data: {self._command(chosen.other_data[0])}")
-        if chosen.copy is None:
-            raise UnsavedError(f"{problem}, and no older backup has its data")
-        if self._is_of_other_claim(chosen.copy, holder):
-            command = self._command(chosen.copy, holder.claim)
-            raise UnsavedError(
-                f"{problem}. Its data was saved only as claim {chosen.copy.claim}, which may have changed since the two "
-                f"were the same: {command}"
-            )
-        if not self._may_use_older:
-            into = holder.claim if holder.claim != chosen.copy.claim else ""
-            raise UnsavedError(f"{problem}. An older backup has it: {self._command(chosen.copy, into)}")
-        return await self._use(chosen, what)
+        return await self._of_older(chosen, what, problem)
 
-    def _is_of_other_claim(self, copy: SavedCopy, holder: Holder) -> bool:
-        """Whether a copy is of another claim that exists beside the holder."""
-        if copy.claim == holder.claim or holder.owns(copy):
-            return False
-        return copy.claim in map(claim_key, of_kind(self._backup.objects, CLAIM_KIND))
+    async def _of_older(self, chosen: Choice, what: str, problem: str) -> tuple[VolumeRestorer, SavedVolume]:
+        """Use an older backup for a volume of which this one has no intact copy. Raises UnsavedError."""
+        claim = chosen.holder.claim
+        if chosen.copy is not None and self._may_use_older:
+            return await self._use(chosen, chosen.copy, what)
+        if chosen.copy is not None:
+            command = self._command(chosen.copy, claim if claim != chosen.copy.claim else "")
+            raise UnsavedError(f"{problem}. An older backup has it: {command}")
+        if other := chosen.best_diverged:
+            raise UnsavedError(
+                f"{problem}. Backup {other.backup} has {label(other.volume, other.claim)}, which may have changed since "
+                f"the two were the same: {self._command(other, claim if claim != other.claim else '')}"
+            )
+        if chosen.other_data:
+            raise UnsavedError(f"{problem}. An older backup has other data: {self._command(chosen.other_data[0])}")
+        raise UnsavedError(f"{problem}, and no older backup has its data")
 
     async def _of_saved(self, saved: SavedVolume) -> tuple[VolumeRestorer, SavedVolume]:
-        """Choose between this backup's copy of a volume and an older, consistent one. Raises BackupError."""
-        holder, what = self._holder(saved.name, saved.claim), label(saved.name, saved.claim)
-        chosen = await self._choose(holder)
-        own = next(copy for copy in reversed(self._copies) if copy.volume == saved.name)
-        if chosen.copy is None or chosen.copy.backup == own.backup or not self._backup.is_default:
-            consistent = newest_consistent(filter(holder.owns, self._history.copies))
-            return await self._use(Choice(own, own, consistent, chosen.other_data), what)
+        """Choose between this backup's copy of a volume and an older one. Raises BackupError."""
+        what = label(saved.name, saved.claim)
+        copies = await asyncio.to_thread(lambda: self._copies)
+        own = next(copy for copy in reversed(copies) if copy.volume == saved.name)
+        chosen = choice.choose(copies, Holder.at(own))
+        if self._backup.is_default and (current := await self._diverged_volume(own, copies)):
+            problem = f"{what} does not descend from its copy in the latest backup, {own.backup}"
+            if current.status == MISSING:
+                return await self._of_older(choice.choose(copies, holder_of(current.document)), what, problem)
+            self._warn(f"{problem}. That copy may be from before an overwrite, or of a rehearsal")
+        if chosen.copy is None or not own.is_restorable:
+            return await self._of_older(chosen, what, f"the copy of {what} in backup {own.backup} is damaged")
+        if chosen.copy == own or not self._backup.is_default:
+            return await self._use(chosen, own, what)
         if self._volumes.overwrite:
             raise BackupError(
                 f"the latest backup has a live copy of {what}, whose files may not match each other, so give the ID of "
                 f"a backup: {chosen.copy.backup}, made at {chosen.copy.time}, for the newest consistent copy, or "
                 f"{own.backup} for the live copy"
             )
-        return await self._use(chosen, what)
+        return await self._use(chosen, chosen.copy, what)
+
+    async def _diverged_volume(self, copy: SavedCopy, copies: Sequence[SavedCopy]) -> Volume | None:
+        """Return the cluster's volume of a copy, if the lineages show that it does not descend from that copy."""
+        client = self._volumes.client
+        with ignoring("NotFound", "Forbidden"):
+            document = await client.get(VOLUMES, copy.volume)
+            holder = holder_of(document)
+            is_known = copy.versions and holder.ancestry.versions and holder.data_id == copy.data_id
+            if is_known and copy not in holder.ancestors(copies):
+                return next(iter(compare([document], (await client.list("nodes")).items, {})), None)
+        return None
 
     async def of_name(self, claim: str) -> tuple[VolumeRestorer, SavedVolume] | None:
         """Find in older backups the data of a claim that this backup did not try to save."""
@@ -186,7 +244,7 @@ class Sources:
         if not self._may_use_older or chosen.copy is None:
             return None
         self._warn(f"backup {self._backup.manifest.id} has no data of claim {claim}")
-        return await self._use(chosen, label("", claim))
+        return await self._use(chosen, chosen.copy, label("", claim))
 
     async def warn_of_older_data(self, claim: str) -> None:
         """Name the older backup with the data of a claim that is restored without any."""
@@ -210,8 +268,7 @@ class Sources:
         matches = [copy for copy in copies if copy.backup == awaited and copy.is_restorable]
         if self._may_use_older and len(matches) == 1:
             (copy,) = matches
-            consistent = newest_consistent(each for each in copies if each.data_id == copy.data_id)
-            return await self._use(Choice(copy, copy, consistent, ()), label("", key))
+            return await self._use(await self._choose(Holder.at(copy)), copy, label("", key))
         raise UnsavedError(
             f"claim {key} was still being restored when backup {self._backup.manifest.id} was made{self.other_backup(key)}"
         )
@@ -244,7 +301,8 @@ class Sources:
         if volume is None:
             return ""
         holder = holder_of(volume)
-        if (copy := choice.choose(self._history.copies, holder).copy) is None:
+        chosen = choice.choose(self._history.copies, holder)
+        if (copy := chosen.copy or chosen.best_diverged) is None:
             return ""
         command = self._command(copy, holder.claim if holder.claim != copy.claim else "")
         return f". Its data was saved as {label(copy.volume, copy.claim)} in {describe(copy)}: `{command}`"

@@ -28,6 +28,7 @@ from steersman_common.volumes import local
 from steersman_common.volumes.builder import affinity, moved_volume
 from steersman_common.volumes.copies import UNCLAIMED
 from steersman_common.volumes.data import DATA_ID, RESTORING, deletion_claim, is_provisioned, unfinished_restore_advice
+from steersman_common.volumes.lineage import BACKUPS, LINEAGE
 from steersman_common.volumes.listing import MISSING, ORPHANED, TERMINATING, Volume, compare
 from steersman_common.volumes.trash import PERIOD, SETTINGS_NAMESPACE, TrashedVolume, fate_of, period_of
 
@@ -296,6 +297,8 @@ async def recreate_on(
         annotations[local.MOVED_FROM] = moved_from
     else:
         left_on.add(annotations_of(old)[local.SELECTED_NODE])
+        for key in (LINEAGE, BACKUPS):  # they describe the copy that stays behind
+            annotations.pop(key, None)
     if left_on:
         annotations[local.LEFT_ON] = " ".join(sorted(left_on))
     await replacement.replace(client, old, new)

@@ -4,6 +4,10 @@ The newest copy and the newest consistent copy of all data stay while a claim, a
 state of its node does not matter: data on a dead node needs its backup most. Once nothing has the data, these copies
 stay for a period, because the deletion may have been a mistake.
 
+The same period protects every copy from which no intact copy descends: it may have the only rows of a branch that a
+recovery or an overwrite has left behind. A consistent copy needs a consistent descendant, and a copy without a lineage
+has none.
+
 The copies that stay depend only on all copies together. So a caller may ask about many backups, and then delete every
 one that is allowed.
 """
@@ -11,8 +15,8 @@ one that is allowed.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from functools import cached_property
 from typing import Final, NamedTuple
 
@@ -53,6 +57,23 @@ def last_copies(copies: Sequence[SavedCopy]) -> list[SavedCopy]:
     return kept
 
 
+def without_descendant(copies: Sequence[SavedCopy]) -> list[SavedCopy]:
+    """Return the copies that no intact copy of at least their quality descends from."""
+    continued: set[str] = set()
+    continued_consistently: set[str] = set()
+    for copy in copies:
+        if copy.is_restorable:
+            continued.update(copy.versions[:-1])
+        if copy.is_consistent:
+            continued_consistently.update(copy.versions[:-1])
+    ends = []
+    for copy in copies:
+        versions = continued_consistently if copy.is_consistent else continued
+        if copy.quality != Quality.DAMAGED and not (copy.versions and copy.versions[-1] in versions):
+            ends.append(copy)
+    return ends
+
+
 @dataclass(frozen=True)
 class Facts:
     """What is known about one cluster.
@@ -63,9 +84,9 @@ class Facts:
         awaited: the backups from which a claim is being restored, each with that claim.
     """
 
-    copies: Sequence[SavedCopy] = ()
-    holders: Sequence[Holder] | None = None
-    awaited: Mapping[str, str] = field(default_factory=dict)
+    copies: Sequence[SavedCopy]
+    holders: Sequence[Holder] | None
+    awaited: Mapping[str, str]
 
     @cached_property
     def _by_data(self) -> dict[str, list[SavedCopy]]:
@@ -78,7 +99,10 @@ class Facts:
         return list(filter(holder.owns, self._by_data.get(holder.data_id, ()) if holder.data_id else self.copies))
 
     def _needed_by(self, holder: Holder) -> list[SavedCopy]:
-        """A holder's last copies. For what it lacks, those of its data under another name, or else of its name."""
+        """A holder's last copies. For what it lacks, those of its data under another name, or else of its name.
+
+        Its last ancestors stay too, because a recovery takes no other copy by itself.
+        """
         kept = last_copies(self._own_copies(holder))
         same_data = self._by_data.get(holder.data_id, [])
         if not any(copy.is_restorable for copy in kept):
@@ -87,7 +111,7 @@ class Facts:
             kept.append(consistent)
         if holder.claim and not any(copy.is_restorable for copy in kept):
             kept += last_copies([copy for copy in self.copies if copy.claim == holder.claim])
-        return kept
+        return list(dict.fromkeys([*kept, *last_copies(holder.ancestors(same_data))]))
 
     @cached_property
     def of_existing_data(self) -> dict[SavedCopy, list[Holder]]:
@@ -108,53 +132,73 @@ class Facts:
                 series[copy.data_id, copy.claim].append(copy)
         return [copy for copies in series.values() for copy in last_copies(copies)]
 
+    @cached_property
+    def of_abandoned_changes(self) -> list[SavedCopy]:
+        """The other copies that may have changes that no later copy has."""
+        others = {*self.of_existing_data, *self.of_deleted_data}
+        return [copy for copy in without_descendant(self.copies) if copy not in others]
+
 
 @dataclass(frozen=True, slots=True)
 class Prune:
-    """Delete a backup. `deleted_age_s` is for how long only deleted data has needed it (see `DeletedAge`)."""
+    """Delete a backup. `deleted_age_s` is for how long only deleted or replaced data has needed it (`DeletedAge`)."""
 
     backup: str
     facts: Facts
-    deleted_age_s: float = 0
-    deleted_period_s: float = DELETED_PERIOD_S
+    deleted_age_s: float
+    deleted_period_s: float
 
     def refusal(self) -> str:
         if need := self._need():
             return need
         remaining_s = self.deleted_period_s - self.deleted_age_s
-        if self.deleted_data and remaining_s > 0:
+        if self.loss and remaining_s > 0:
             return (
-                f"it has the last copy of deleted data of {self.deleted_data}. Such a copy is kept for "
-                f"{human_duration(self.deleted_period_s)}, of which {human_duration(remaining_s)} remain"
+                f"it has {self.loss}. Such a copy is kept for {human_duration(self.deleted_period_s)}, of which "
+                f"{human_duration(remaining_s)} remain"
             )
         return ""
 
     @property
-    def is_only_for_deleted_data(self) -> bool:
-        return bool(self.deleted_data) and not self._need()
+    def is_kept_only_for_period(self) -> bool:
+        return bool(self.loss) and not self._need()
 
     @property
-    def deleted_data(self) -> str:
-        """Name the claims of whose deleted data the backup has a last copy; "" if there are none."""
-        copies = (copy for copy in self.facts.of_deleted_data if copy.backup == self.backup)
-        return _listed([Holder(copy.claim, copy.data_id, copy.volume) for copy in copies])
+    def loss(self) -> str:
+        """Describe the deleted or replaced data that only this backup may have; "" if there is none."""
+        abandoned = self._own(self.facts.of_abandoned_changes)
+        kinds = {
+            "the last copy of deleted data of {}": self._own(self.facts.of_deleted_data),
+            "changes of {} that no later intact copy has": [copy for copy in abandoned if copy.versions],
+            "a copy of {} without a lineage, whose changes later copies may lack": [
+                copy for copy in abandoned if not copy.versions
+            ],
+        }
+        return ", and ".join(text.format(_saved_as(copies)) for text, copies in kinds.items() if copies)
+
+    def _own(self, copies: Iterable[SavedCopy]) -> list[SavedCopy]:
+        return [copy for copy in copies if copy.backup == self.backup]
 
     def _need(self) -> str:
         """Why the backup must stay without a time limit."""
         if claim := self.facts.awaited.get(self.backup):
             return f"claim {claim} is being restored from it"
-        if self.facts.holders is None and self.deleted_data:
-            return f"it has the last copy of {self.deleted_data}, which may still exist"
-        needed = [copy for copy in self.facts.of_existing_data if copy.backup == self.backup]
+        if self.facts.holders is None and (last := self._own(self.facts.of_deleted_data)):
+            return f"it has the last copy of {_saved_as(last)}, which may still exist"
+        needed = self._own(self.facts.of_existing_data)
         if not needed:
             return ""
         kind = "consistent copy" if all(copy.is_consistent for copy in needed) else "copy"
         holders = [holder for copy in needed for holder in self.facts.of_existing_data[copy]]
-        saved_as = _listed([Holder(copy.claim, copy.data_id, copy.volume) for copy in needed])
+        saved_as = _saved_as(needed)
         reason = f"it has the last {kind} of {saved_as}, whose data is in a volume or in the trash"
         if (names := _listed(holders)) != saved_as:
             reason += f" as {names}"
         return f"{reason}, or was at the newest backup"
+
+
+def _saved_as(copies: Sequence[SavedCopy]) -> str:
+    return _listed([Holder.at(copy) for copy in copies])
 
 
 def _listed(holders: Sequence[Holder]) -> str:

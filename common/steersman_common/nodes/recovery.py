@@ -22,11 +22,3 @@ KEEP: Final = "Keep"  # one of its claims is blocked
 
 def recover_command(node: str) -> str:
     return shell_command("steer node recover {}", node)
-
-
-def recovering_message(node: str) -> str:
-    """Explain a volume whose recovery has begun."""
-    return (
-        f"The volume's data is on {node}, which is being recovered. If the recovery has failed or was interrupted, "
-        f"repeat it: {recover_command(node)}"
-    )

@@ -19,13 +19,15 @@ from typing import Any, Final
 
 from steersman.document import annotations_of
 from steersman.types import Pod
+from steersman_common.nodes.recovery import recover_command
 from steersman_common.pods.references import claim_names
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import local
 
 DATA_ID: Final = "steersman.io/data-id"  # annotation of a PersistentVolume; set it only once the data is in place
 RESTORING: Final = "steersman.io/restoring"  # annotation of a claim: the backup whose data it waits for
-# Annotation of a claim: the backup that overwrites it together with other claims. Agents start no pod on such a claim.
+# Annotation of a claim: the backup that overwrites it together with other claims, or "BACKUP/NODE" during the recovery
+# of that node. Agents start no pod on such a claim.
 SWAPPING: Final = "steersman.io/swapping"
 HELD: Final = "steersman.io/held"  # annotation of a claim: why no new pod may use it, as after a restore of the state
 
@@ -92,7 +94,7 @@ def claim_state(claim: Mapping[str, Any], volume: Mapping[str, Any] | None) -> S
 def awaited_backup(claim: Mapping[str, Any]) -> str:
     """Return the ID of the backup whose data a claim is still waiting for, or ""."""
     annotations, is_filling = annotations_of(claim), claim_state(claim, None) == State.FILLING
-    return annotations.get(SWAPPING) or (annotations.get(RESTORING, "") if is_filling else "")
+    return annotations.get(SWAPPING, "").partition("/")[0] or (annotations.get(RESTORING, "") if is_filling else "")
 
 
 def unfinished_restore_advice(namespace: str, claim: str) -> str:
@@ -104,9 +106,16 @@ def unfinished_restore_advice(namespace: str, claim: str) -> str:
     )
 
 
-def swapping_message(namespace: str, claim: str, backup: str) -> str:
-    """Explain the annotation SWAPPING, and what to do if its restore was interrupted."""
+def swapping_message(namespace: str, claim: str, value: str) -> str:
+    """Explain a value of the annotation SWAPPING, and what to do if its restore was interrupted."""
     command = shell_command("steer annotate pvc {} {}-", claim, SWAPPING, namespace=namespace)
+    backup, _, node = value.partition("/")
+    if node:
+        return (
+            f"the claim {claim} is being recovered from {node}, and pods wait until all their claims are switched. If "
+            f"the recovery was interrupted, repeat it: `{recover_command(node)}`. To use this claim as it is, run "
+            f"`{command}`"
+        )
     return (
         f"backup {backup} is being restored into {claim} and other claims, so they may have a mix of old and restored "
         "data. If the restore was interrupted, stop their pods and repeat it with --overwrite. To use this claim as "

@@ -5,16 +5,25 @@ list of versions. So one copy contains another if it has the other's last versio
 since. A version is never given twice, because a pod may start to write while the copy is being made.
 
 A copy without a lineage, as released versions make them, has an unknown relation to every other copy.
+
+A dead node cannot tell the lineage of its volumes, so each PersistentVolume has an `Ancestry` too.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from enum import StrEnum
 from typing import Final
 
 from msgspec import Struct
 
+VERSION_LENGTH: Final = 10
 MAX_VERSIONS: Final = 200  # a copy that is more versions behind has an unknown relation
+MAX_BACKUPS: Final = 5  # in an ancestry. It needs only those whose versions the node has not reported yet
+
+# The annotations of a PersistentVolume that hold its `Ancestry`.
+LINEAGE: Final = "steersman.io/lineage"
+BACKUPS: Final = "steersman.io/backups"
 
 
 class Relation(StrEnum):
@@ -57,3 +66,35 @@ class Lineage(Struct, frozen=True):
         if other.contains(self):
             return Relation.OLDER
         return Relation.UNKNOWN if set(self.versions).isdisjoint(other.versions) else Relation.DIVERGED
+
+
+class Ancestry(Struct, frozen=True):
+    """The copies from which a volume descends, as the store records them.
+
+    The agent reports the versions, and a restore sets them. A backup adds its ID before it saves the cluster's state.
+    So a state that is restored from it knows this backup, although its copies were made later. The same holds if a node
+    dies before its report. The IDs are dropped when the volume's data is replaced.
+
+    No node knows the versions of a shared volume. Backups record them, and they are dropped whenever they may be
+    wrong: when the data is replaced, and when the state is restored.
+    """
+
+    versions: tuple[str, ...] = ()
+    backups: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, annotations: Mapping[str, str]) -> Ancestry:
+        return cls(Lineage.parse(annotations.get(LINEAGE, "")).versions, tuple(annotations.get(BACKUPS, "").split()))
+
+    @property
+    def annotations(self) -> dict[str, str | None]:
+        """The merge patch that records this ancestry."""
+        return {LINEAGE: " ".join(self.versions) or None, BACKUPS: " ".join(self.backups) or None}
+
+    def with_backup(self, backup: str) -> Ancestry:
+        return Ancestry(self.versions, (*self.backups, backup)[-MAX_BACKUPS:])
+
+    def with_versions(self, versions: tuple[str, ...]) -> Ancestry:
+        """Return the ancestry of a volume whose node has found these versions."""
+        is_continued = not self.versions or self.versions[-1] in versions
+        return Ancestry(versions, self.backups if is_continued else ())

@@ -38,6 +38,7 @@ from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_common.notfound import or_none
 from steersman_common.volumes import local
 from steersman_common.volumes.data import DATA_ID, awaited_backup
+from steersman_common.volumes.lineage import Ancestry
 from steersman_common.volumes.trash import (
     AGE,
     NAMESPACE_UID,
@@ -120,6 +121,7 @@ async def trash_replaced(
     annotations = dict.fromkeys(
         (RESTORED_FROM, local.ADOPTED, local.COPIED_TO, local.MOVED_FROM, local.ACTUAL_CAPACITY)
     )
+    annotations |= Ancestry().annotations  # the volume may show that of its new data already
     annotations[WAS_RETAINED] = "true" if document["spec"].get(POLICY) == "Retain" else None
     metadata = {"name": name, "uid": uid, "annotations": annotations | {DATA_ID: data_id}}
     spec = {source: {"path": str(path)}, POLICY: "Delete"}  # agents up to 0.6.0 erase no other trash

@@ -5,30 +5,44 @@ from __future__ import annotations
 import datetime as dt
 import json
 from dataclasses import replace
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import msgspec
 import pytest
 
+from steersman.errors import ApiError
 from steersman_cli.backup import catalog, erasure, listing, pruning
 from steersman_cli.backup.choice import choose
 from steersman_cli.backup.claims import VolumeRestorer
-from steersman_cli.backup.history import History
+from steersman_cli.backup.history import History, lineage_tag
 from steersman_cli.backup.restic import BackupError, Restic
 from steersman_cli.backup.sources import Sources
 from steersman_common.backups.savedcopies import Holder
 from steersman_common.gate.pruning import Facts, Prune
+from steersman_common.volumes import local
+from steersman_common.volumes.lineage import LINEAGE
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
 from tests.unit.cli.backup.documents import volume
 
+NO_VOLUMES = Mock(get=AsyncMock(side_effect=ApiError("NotFound", "no such volume")))
 
-def save(restic: Restic, number: int, name: str = "data", *, live: bool = False, trash: str = "") -> str:
-    """Save the claim shop/data, whose volume and data ID are `name`."""
+
+def save(
+    restic: Restic, number: int, name: str = "data", *, live: bool = False, trash: str = "", lineage: str = ""
+) -> str:
+    """Save the claim shop/data, whose volume and data ID are `name`. By default, it descends from all earlier copies.
+
+    A given `lineage` is only in the manifest, as version 0.7.0 stored it.
+    """
     manifest, document = manifest_of(number), volume(name)
     manifest.cluster_uid, document["spec"]["claimRef"]["name"] = "first", "data"
-    with catalog.writing(restic, manifest, f"{name}.tar", PROGRESS, "claim=shop/data", f"data={name}") as writer:
+    tags = ["claim=shop/data", f"data={name}"]
+    if not lineage:
+        lineage = " ".join(f"{name}{earlier + 1}" for earlier in range(number))
+        tags.append(lineage_tag(lineage))
+    with catalog.writing(restic, manifest, f"{name}.tar", PROGRESS, *tags) as writer:
         writer.write(b"rows")
-    manifest.volumes = [catalog.SavedVolume(name, "shop/data", "a", writer.part, "no space" * live)]
+    manifest.volumes = [catalog.SavedVolume(name, "shop/data", "a", writer.part, "no space" * live, lineage)]
     manifest.trash = [catalog.TrashedData(trash, "shop/data", trash)] if trash else []
     catalog.finish(restic, manifest, {catalog.OBJECTS: msgspec.json.encode([*json.loads(OBJECTS), document])}, PROGRESS)
     return manifest.id
@@ -60,7 +74,7 @@ async def test_a_restore_uses_a_live_copy_only_if_its_backup_is_named(restic: Re
     async def source(name: str, *, overwrite: bool = False) -> tuple[str, str]:
         warnings: list[str] = []
         backup = catalog.open_backup(restic, name)
-        sources = Sources(VolumeRestorer(Mock(), backup, Mock(warn=warnings.append), overwrite=overwrite))
+        sources = Sources(VolumeRestorer(NO_VOLUMES, backup, Mock(warn=warnings.append), overwrite=overwrite))
         volumes, _ = await sources.of_volume("data", "claim shop/data")
         return volumes.backup.manifest.id, "".join(warnings)
 
@@ -84,9 +98,48 @@ def test_the_period_of_deleted_data_starts_after_the_trash_and_outlasts_a_clock_
     assert (deleted, "last copy of deleted data of claim shop/data" in warnings) == ([old], True)
 
 
+def test_the_backup_before_an_overwrite_outlasts_the_count(restic: Restic) -> None:
+    first, safety = save(restic, 1, lineage="a"), save(restic, 2, lineage="a b")
+    save(restic, 3, lineage="a c")
+    deleted, warnings = prune(restic)
+    assert deleted == [first]
+    assert f"backup {safety} is kept" in warnings
+
+
+async def test_a_restore_passes_over_a_damaged_copy_unless_its_backup_is_named(restic: Restic) -> None:
+    good, damaged = save(restic, 1), save(restic, 2)
+
+    async def restore(name: str) -> str:
+        sources = Sources(VolumeRestorer(NO_VOLUMES, catalog.open_backup(restic, name), Mock()))
+
+        async def attempt() -> str:
+            volumes, saved = await sources.of_volume("data", "claim shop/data")
+            if volumes.backup.manifest.id == damaged:
+                raise catalog.DamagedError(damaged, saved.part.file, "a bad bit")
+            return volumes.backup.manifest.id
+
+        return await sources.passing_over_damage(attempt)
+
+    assert await restore("latest") == good
+    assert [entry.summary.status for entry in History.read(restic).entries] == ["Complete", "Damaged"]
+    with pytest.raises(BackupError, match=f"steer backup restore {good} "):
+        await restore(damaged)
+
+
+async def test_a_lost_volume_is_not_restored_from_the_latest_backup_of_a_rehearsal(restic: Restic) -> None:
+    own, rehearsal = save(restic, 1, lineage="a"), save(restic, 2, lineage="a b")
+    lost = volume("data")
+    lost["metadata"]["annotations"] |= {LINEAGE: "a", local.PROBLEM: local.DATA_MISSING}
+    client = Mock(get=AsyncMock(return_value=lost), list=AsyncMock(return_value=Mock(items=[])))
+    for name, expected in (("latest", own), (rehearsal, rehearsal)):
+        sources = Sources(VolumeRestorer(client, catalog.open_backup(restic, name), Mock()))
+        volumes, _ = await sources.of_volume("data", "claim shop/data")
+        assert volumes.backup.manifest.id == expected
+
+
 def test_the_erasure_asks_the_gate_itself(restic: Restic) -> None:
     only = save(restic, 1)
     history = History.read(restic)
     with pytest.raises(BackupError, match="must be kept"):
-        erasure.erase(restic, history.snapshots, [Prune(only, Facts(history.copies))])
+        erasure.erase(restic, history.snapshots, [Prune(only, Facts(history.copies, None, {}), 0, 0)])
     assert restic.snapshots(catalog.TAG) == history.snapshots

@@ -14,7 +14,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import inventory, lineage, provisioned
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
-from steersman_common.volumes.lineage import Lineage, Relation
+from steersman_common.volumes.lineage import Ancestry, Lineage, Relation
 from steersman_common.volumes.listing import lineage_in
 from steersman_common.volumes.local import LOSS_ACCEPTED
 from tests.integration.volumes.transfers import Frame, Peer, Start, TransferHost
@@ -99,3 +99,18 @@ async def test_a_write_that_cannot_be_recorded_makes_the_lineage_unknown(
     monkeypatch.setattr(lineage, "write_atomically", Mock(side_effect=OSError("No space left on device")))
     lineage.before_write(PersistentVolume.from_dict(original))
     assert relation(host, original, saved) == Relation.UNKNOWN
+
+
+async def test_the_store_learns_new_versions_and_forgets_the_backups_of_replaced_data(
+    host: TransferHost, original: Document
+) -> None:
+    def unrecorded(recorded: Ancestry) -> Ancestry | None:
+        original["metadata"]["annotations"] |= {key: value or "" for key, value in recorded.annotations.items()}
+        return lineage.unrecorded(PersistentVolume.from_dict(original))
+
+    archive, first = await export(host, original)
+    _, second = await export(host, original)
+    assert unrecorded(Ancestry(first.versions, ("b1", "b2"))) == Ancestry(second.versions, ("b1", "b2"))
+    assert unrecorded(Ancestry(second.versions, ("b1", "b2"))) is None
+    await restore(host, original, archive, first)
+    assert unrecorded(Ancestry(second.versions, ("b1", "b2"))) == Ancestry(first.versions)

@@ -58,11 +58,8 @@ def facts_with_defaults(tree):
 
 
 GATE = {name: tree for name, tree in modules("def refusal(") if name.startswith("steersman_common.gate.")}
-STILL_HAS_DEFAULTS = pytest.mark.xfail(strict=True, reason="the facts of pruning still have defaults")
 
 
-@pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=STILL_HAS_DEFAULTS if name.endswith(".pruning") else ()) for name in sorted(GATE)]
-)
+@pytest.mark.parametrize("name", sorted(GATE))
 def test_no_fact_of_the_gate_has_a_default(name):
     assert list(facts_with_defaults(GATE[name])) == []

@@ -4,7 +4,7 @@ survey.py       finds the node's pods and claims, and which claims must stay tog
 repository.py   reads the schedule's repository while backups and prunes may run
 planning.py     chooses a backup and a node for each group of claims
 placing.py      asks the scheduler and the nodes where a group fits
-execution.py    releases the pods and restores the claims
+execution.py    restores the claims and releases the pods
 description.py  describes the plan or the result for the user
 job.py          runs these steps, and reports their progress
 

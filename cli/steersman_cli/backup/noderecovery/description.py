@@ -20,9 +20,11 @@ def describe(recovery: Recovery) -> Plan:
     blocked = recovery.blocked_claims
     described = Plan(
         claims=[_describe_claim(plan, claim) for plan in recovery.groups for claim in plan.group.claims],
-        attachments=[volume_of(attachment) for attachment in recovery.attachments()],
+        attachments=[volume_of(attachment) for attachment in recovery.attachments(blocked)],
         workloads=_workloads(recovery),
         warnings=dict.fromkeys(recovery.warnings),
+        takes_named_backups=True,
+        node_has_returned=recovery.has_returned,
         node_exists=any(node["metadata"]["name"] == recovery.node for node in recovery.objects.nodes),
     )
     for pod in recovery.survey.pods:
@@ -33,7 +35,7 @@ def describe(recovery: Recovery) -> Plan:
 
 
 def _describe_claim(plan: GroupPlan, claim: Claim) -> Plan.Claim:
-    if claim.moved_to:
+    if claim.moved_to and claim.key not in plan.problems:
         return Plan.Claim(name=claim.key, action=DONE, node=claim.moved_to, backup=marker_of(claim.volume).backup)
     described = Plan.Claim(name=claim.key, action=START_EMPTY if claim.key in plan.empty else RESTORE, node=plan.node)
     if plan.backup and (saved := plan.copies.get(claim.key)):

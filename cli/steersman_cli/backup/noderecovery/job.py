@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 from contextlib import ExitStack
 from typing import Final
@@ -62,5 +63,9 @@ async def recover(
             )
         recovery = await planning.make_plan(client, repository, request)
         if not request.dry_run:
-            await Executor(client, recovery, progress).run()
+            try:
+                await Executor(client, recovery, repository, request, progress).run()
+            finally:
+                locks.close()
+                await asyncio.to_thread(repository.record_damage)
     return describe(recovery)

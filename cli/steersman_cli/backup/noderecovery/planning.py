@@ -1,14 +1,15 @@
 """Decides what happens to each claim and pod of a dead node.
 
 A group of claims is recovered completely or not at all. If one claim is blocked, the others and their pods stay on the
-dead node, where they continue if it returns.
+dead node, where they continue if it returns. Once a claim of a group is switched, the rest follow even if the node has
+returned, because the pod could not start otherwise.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from steersman import quantity
@@ -30,7 +31,7 @@ from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import local
-from steersman_common.volumes.data import is_provisioned
+from steersman_common.volumes.data import SWAPPING, State, is_provisioned, volume_state
 from steersman_common.volumes.listing import Listing
 
 UNREACHABLE: Final = "node.kubernetes.io/unreachable"
@@ -60,16 +61,17 @@ class GroupPlan:
         return [claim for claim in self.group.claims if not claim.moved_to]
 
     def block(self, problem: str) -> None:
-        self.problems = dict.fromkeys((claim.key for claim in self.waiting), problem)
+        self.problems = dict.fromkeys((claim.key for claim in self.waiting or self.group.claims), problem)
 
 
 @dataclass(slots=True)
 class Recovery:
-    """The plan for a node."""
+    """The plan for a node. If it `has_returned`, the plan only finishes the groups that were begun."""
 
     node: str
     objects: Objects
     survey: Survey
+    has_returned: bool = False
     groups: list[GroupPlan] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
 
@@ -77,11 +79,14 @@ class Recovery:
     def blocked_claims(self) -> set[str]:
         return {claim.key for plan in self.groups if plan.problems for claim in plan.group.claims}
 
-    def attachments(self) -> list[Document]:
+    def attachments(self, staying_claims: set[str]) -> list[Document]:
         """The node's attachments of CSI volumes, except those of the pods that stay."""
-        blocked = self.blocked_claims
+        if self.has_returned:  # its agent detaches them
+            return []
         pods = [pod for pod in self.objects.pods if pod["spec"].get("nodeName") == self.node]
-        staying = [pod for pod in pods if claims_of(pod) & blocked or controller_of(pod).get("kind") == "DaemonSet"]
+        staying = [
+            pod for pod in pods if claims_of(pod) & staying_claims or controller_of(pod).get("kind") == "DaemonSet"
+        ]
         keys = {key for pod in staying for key in claims_of(pod)}
         needed = {claim["spec"].get("volumeName") for claim in self.objects.claims if claim_key(claim) in keys}
         return [
@@ -102,7 +107,7 @@ def _alive(node: str, evidence: str) -> BackupError:
     drain = shell_command("steer drain {} --ignore-daemonsets", node)
     move = shell_command("steer volume move --from {}", node)
     return BackupError(
-        f"{node} {evidence}, so its data is newer than any backup. If it has just died, repeat the command in 10 "
+        f"{node} {evidence}, so it is not recovered. If it has just died, repeat the command in 10 "
         f"seconds. To empty a running node, run `{drain}`, then `{move}`"
     )
 
@@ -128,22 +133,26 @@ async def make_plan(client: AsyncClient, repository: Repository, request: pb.Rec
     survey = surveying.survey(objects, name)
     if not survey.is_known:
         raise BackupError(f'there is no node "{name}", and no pod or volume is left of it: see `steer get nodes`')
+    listing = await list_volumes(client)
+    recovery = Recovery(name, objects, survey, warnings=[*_check_flags(request, objects, survey)])
     try:
         check_dead(nodes.get(name))
+        if name in nodes and name not in listing.unsearched:
+            raise _alive(name, "is not Ready, but its agent answers")
     except BackupError as error:
-        raise BackupError(". ".join([str(error), *_split_groups(survey, name)])) from None
-    listing = await list_volumes(client)
-    if name in nodes and name not in listing.unsearched:
-        raise _alive(name, "is not Ready, but its agent answers")
-    recovery = Recovery(
-        name, objects, survey, warnings=[*survey.warnings, *_check_start_empty(request, objects, survey)]
-    )
+        if not any(group.must_finish for group in survey.groups):
+            raise BackupError(". ".join([str(error), *_advice_for_running_node(survey, name)])) from None
+        recovery.has_returned = True
+        recovery.survey = survey = _only_begun(survey, name)
+    recovery.warnings += survey.warnings
     bound = {claim_key(claim) for claim in objects.claims if claim["spec"].get("volumeName")}
     placer = Placer(client, listing, name, bound, set(request.start_empty))
     holds = {claim_key(claim): decide(UseClaim(KubeObject.from_dict(claim))) for claim in objects.claims}
     for group in survey.groups:
-        plan = await _choose_data(group, repository, request)
-        plan.problems |= {claim.key: holds[claim.key] for claim in plan.waiting if holds[claim.key]}
+        plan = await choose_data(group, repository, request)
+        for claim in plan.waiting:
+            if holds[claim.key] and not claim.is_held:
+                plan.problems[claim.key] = holds[claim.key]
         if not plan.problems and any(not claim.is_unpinned for claim in plan.waiting):
             try:
                 plan.node = await placer.place(group, _sizes(plan))
@@ -151,19 +160,38 @@ async def make_plan(client: AsyncClient, repository: Repository, request: pb.Rec
                 plan.block(str(error))
         recovery.groups.append(plan)
         recovery.warnings += [*plan.warnings, *_newer_data(plan, listing)]
-    if name in nodes:
+    if name in nodes and not recovery.has_returned:
         recovery.warnings += _tolerating_pods(recovery)
     return recovery
 
 
-def _split_groups(survey: Survey, node: str) -> Iterator[str]:
+def _only_begun(survey: Survey, node: str) -> Survey:
+    groups = [group for group in survey.groups if group.must_finish]
+    keys = {claim.key for group in groups for claim in group.claims}
+    warning = (
+        f"{node} has returned, but an interrupted recovery has switched some claims of a pod already. Only these pods' "
+        f"claims are recovered. Their copies on {node} are kept"
+    )
+    return replace(
+        survey, groups=groups, pods=[pod for pod in survey.pods if claims_of(pod) & keys], warnings=[warning]
+    )
+
+
+def _advice_for_running_node(survey: Survey, node: str) -> Iterator[str]:
     for group in survey.groups:
-        moved = [claim.key for claim in group.claims if claim.moved_to]
-        if 0 < len(moved) < len(group.claims):
+        if moved := [claim.key for claim in group.claims if claim.moved_to]:
             yield (
                 f"An interrupted recovery has moved {', '.join(moved)}, but not its pod's other claims, so that pod "
-                f"cannot start. To finish that recovery, switch {node} off and repeat the command"
+                f"cannot start. `steer volume list` shows how to switch back to the copies on {node}"
             )
+        for claim in group.claims:
+            namespace, _, name = claim.key.partition("/")
+            if claim.is_held and not claim.moved_to:
+                command = shell_command("steer annotate pvc {} {}-", name, SWAPPING, namespace=namespace)
+                yield f"An interrupted recovery still holds {claim.key}. To use its data on {node}, run `{command}`"
+            elif not claim.moved_to and volume_state(claim.volume) == State.LOST:
+                command = shell_command("steer backup restore --claim {}", claim.key)
+                yield f"{node} does not find the data of {claim.key}. If it is gone, run `{command}`"
 
 
 def _tolerating_pods(recovery: Recovery) -> Iterator[str]:
@@ -182,17 +210,18 @@ def _tolerating_pods(recovery: Recovery) -> Iterator[str]:
             )
 
 
-def _check_start_empty(request: pb.RecoverNodeRequest, objects: Objects, survey: Survey) -> Iterator[str]:
-    """Yield a warning for each claim that has left the node, as in a repeated command. Raises BackupError."""
+def _check_flags(request: pb.RecoverNodeRequest, objects: Objects, survey: Survey) -> Iterator[str]:
+    """Yield a warning for each named claim that has left the node, as in a repeated command. Raises BackupError."""
     waiting = {claim.key for group in survey.groups for claim in group.claims if not claim.moved_to}
-    for key in sorted(set(request.start_empty) - waiting):
-        if key not in map(claim_key, objects.claims):
-            choices = ", ".join(sorted(waiting)) or "none"
-            raise BackupError(f"--start-empty: there is no claim {key}. The claims on {request.node}: {choices}")
-        yield f"the claim {key} is not on {request.node}, so it keeps its data despite --start-empty"
+    for flag, keys in (("--start-empty", set(request.start_empty)), ("--backup", set(request.named_backups) - {""})):
+        for key in sorted(keys - waiting):
+            if key not in map(claim_key, objects.claims):
+                choices = ", ".join(sorted(waiting)) or "none"
+                raise BackupError(f"{flag}: there is no claim {key}. The claims on {request.node}: {choices}")
+            yield f"the claim {key} is not on {request.node}, so it keeps its data despite {flag}"
 
 
-async def _choose_data(group: Group, repository: Repository, request: pb.RecoverNodeRequest) -> GroupPlan:
+async def choose_data(group: Group, repository: Repository, request: pb.RecoverNodeRequest) -> GroupPlan:
     plan, wanted = GroupPlan(group), []
     for claim in plan.waiting:
         if not is_provisioned(claim.volume) and not (claim.is_unpinned and claim.key in request.start_empty):
@@ -203,7 +232,14 @@ async def _choose_data(group: Group, repository: Repository, request: pb.Recover
             wanted.append(claim)
     if not wanted:
         return plan
-    copies = await asyncio.to_thread(repository.choose, wanted, request.node, begun_with(group))
+    begun = begun_with(group)
+    named = {request.named_backups[claim.key] for claim in wanted if claim.key in request.named_backups}
+    if len(named) > 1:
+        plan.block(f"--backup names several backups for the claims of one pod: {', '.join(sorted(named))}. Name one")
+        return plan
+    for_all = "" if begun else request.named_backups.get("", "")  # only a claim's own flag may mix backups
+    backup = named.pop() if named else for_all
+    copies = await asyncio.to_thread(repository.choose, wanted, request.node, named=backup, begun=begun)
     plan.backup, plan.copies, plan.warnings = copies.backup, copies.volumes, copies.warnings
     for key, problem in copies.problems.items():
         advice = f"To continue without its data, add {shell_command('--start-empty {}', key)}"
@@ -211,7 +247,7 @@ async def _choose_data(group: Group, repository: Repository, request: pb.Recover
     for key in plan.copies:
         if plan.backup and request.backups.get(key, plan.backup.manifest.id) != plan.backup.manifest.id:
             plan.problems[key] = (
-                f"its best copy is now in backup {plan.backup.manifest.id}, which you have not confirmed"
+                f"its best copy is now in backup {plan.backup.manifest.id}, which you have not confirmed. Repeat the command"
             )
     return plan
 

@@ -11,21 +11,23 @@ from __future__ import annotations
 import json
 import os
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from typing import Final
 
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.backup import catalog, choice
-from steersman_cli.backup.catalog import Backup, SavedVolume
-from steersman_cli.backup.history import History, saved_volume
+from steersman_cli.backup import catalog, choice, verification
+from steersman_cli.backup.catalog import Backup, DamagedError, SavedVolume
+from steersman_cli.backup.choice import Choice
+from steersman_cli.backup.history import History, passing_over, saved_volume
+from steersman_cli.backup.holders import holder_of
 from steersman_cli.backup.noderecovery.survey import Claim
 from steersman_cli.backup.restic import BackupError, LockedError, Restic, ResticError
+from steersman_cli.backup.selection import label
 from steersman_cli.volumes.transfer import Progress
-from steersman_common.backups.savedcopies import Holder, SavedCopy
+from steersman_common.backups.savedcopies import Holder, Quality, SavedCopy
 from steersman_common.text.shell import shell_command
-from steersman_common.volumes.data import data_id
 
 OPEN_TIMEOUT_S: Final = 45.0  # restic itself would retry an unreachable server for 15 minutes
 LOCK_ATTEMPTS: Final = 15
@@ -45,25 +47,6 @@ class Copies:
     problems: dict[str, str] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
     is_unreadable: bool = False
-
-
-def choose_together(copies: Sequence[SavedCopy], holders: Sequence[Holder], backup: str = "") -> dict[str, SavedCopy]:
-    """Return the claims' copies in one backup, or {} if none has them all. `backup` allows only that one.
-
-    It is the newest backup in which `choice.choose` prefers no older copy for any of the claims.
-    """
-    common = [backup] if backup else list(dict.fromkeys(copy.backup for copy in copies))
-    for holder in holders:
-        with_data = {copy.backup for copy in copies if copy.is_restorable and copy.data_id == holder.data_id}
-        common = [each for each in common if each in with_data]
-    while common:
-        candidates = [copy for copy in copies if copy.backup in common]
-        chosen = {holder.claim: choice.choose(candidates, holder).copy for holder in holders}
-        newest = common.pop()
-        agreed = {claim: copy for claim, copy in chosen.items() if copy is not None and copy.backup == newest}
-        if len(agreed) == len(holders):
-            return agreed
-    return {}
 
 
 class Repository:
@@ -90,27 +73,59 @@ class Repository:
         self._locks = locks
         self._history: History | None = None
         self._problem = ""
+        self._damage: list[DamagedError] = []
 
-    def choose(self, claims: Sequence[Claim], node: str, backup: str = "") -> Copies:
-        """Find the data of claims that one backup must have. `backup` allows only that one."""
+    def choose(self, claims: Sequence[Claim], node: str, *, named: str, begun: str) -> Copies:
+        """Find the data of claims that one backup must have.
+
+        That is the backup that the user has `named`, or else the one with which an interrupted recovery has `begun`.
+        """
         if self._status is None:
             return Copies(problems={claim.key: _without_schedule(claim.key, node) for claim in claims})
-        for _ in range(READ_ATTEMPTS):
+        holders = [holder_of(claim.volume) for claim in claims]
+        attempts = 0
+        while True:
             try:
-                self._history = self._history or self._read()
-                return _find(self._history, claims, backup)
+                history = self._read(self._status, holders)
+                copies = passing_over(history.copies, self._damage)
+                foreign = self._foreign(self._status, history)
+                choices = [choice.choose(copies, holder, foreign) for holder in holders]
+                return _find(history, copies, choices, named=named, begun=begun)
+            except DamagedError as error:
+                self.pass_over(error)
             except BackupError as error:
-                problem, self._history = f"the leader cannot read the backups: {error}", None
-        return Copies(problems=dict.fromkeys((claim.key for claim in claims), problem), is_unreadable=True)
+                self._history = None
+                attempts += 1
+                if attempts == READ_ATTEMPTS:
+                    problem = f"the leader cannot read the backups: {error}"
+                    return Copies(problems=dict.fromkeys((claim.key for claim in claims), problem), is_unreadable=True)
 
-    def _read(self) -> History:
-        """Read this cluster's scheduled and manual backups. A copy of the cluster has its UID, but another schedule."""
-        assert self._status is not None
-        restic = self._open(self._status)
-        history = History.read(restic).of_cluster(self._cluster_uid)
-        own = catalog.tags_of({"tags": [self._status.tag]}).get("schedule")
-        foreign = {s["id"] for s in history.snapshots if catalog.tags_of(s).get("schedule", own) != own}
-        return History(restic, history.snapshots, [e for e in history.entries if e.summary.snapshot not in foreign])
+    def pass_over(self, error: DamagedError) -> None:
+        """Do not choose an archive again that has just turned out to be damaged."""
+        self._progress.warn(str(error))
+        self._damage.append(error)
+
+    def record_damage(self) -> None:
+        """Record the damage that was found. Call this after the lock is released."""
+        for error in self._damage:
+            if self._history is not None:
+                verification.record_damage(self._history.restic, error.backup_id, [error.file])
+
+    def _read(self, status: pb.BackupScheduleStatus, holders: Sequence[Holder]) -> History:
+        """Read the scheduled and manual backups, with the lineages of the holders' data."""
+        history = self._history or History.read(self._open(status))
+        data_ids = {holder.data_id for holder in holders}
+        relevant = [entry for entry in history.entries if any(copy.data_id in data_ids for copy in entry.copies)]
+        completed = {entry.summary.id: entry for entry in history.with_lineages(relevant)}
+        self._history = replace(history, entries=[completed.get(entry.summary.id, entry) for entry in history.entries])
+        return self._history
+
+    def _foreign(self, status: pb.BackupScheduleStatus, history: History) -> set[str]:
+        """Return the backups of other clusters and schedules. A copy of the cluster has its UID, but another schedule."""
+        own = catalog.tags_of({"tags": [status.tag]}).get("schedule")
+        of_others = {s["id"] for s in history.snapshots if catalog.tags_of(s).get("schedule", own) != own}
+        backups = [entry.summary for entry in history.entries]
+        return {each.id for each in backups if each.snapshot in of_others or each.cluster_uid != self._cluster_uid}
 
     def _open(self, status: pb.BackupScheduleStatus) -> Restic:
         if self._problem:
@@ -155,28 +170,63 @@ def _without_schedule(claim: str, node: str) -> str:
     )
 
 
-def _find(history: History, claims: Sequence[Claim], backup: str) -> Copies:
-    holders = [Holder(claim.key, data_id(claim.volume), claim.volume["metadata"]["name"]) for claim in claims]
-    choices = {holder.claim: choice.choose(history.copies, holder) for holder in holders}
-    if problems := {key: _no_copy(chosen, history.copies) for key, chosen in choices.items() if chosen.copy is None}:
+def _find(
+    history: History, copies: Sequence[SavedCopy], choices: Sequence[Choice], *, named: str, begun: str
+) -> Copies:
+    if backup := named or begun:
+        together = [copy for chosen in choices if (copy := chosen.copy_in(backup))]
+        problems = {
+            chosen.holder.claim: _not_in(backup, chosen, copies, is_named=bool(named))
+            for chosen in choices
+            if chosen.copy_in(backup) is None
+        }
+    else:
+        together = choice.choose_together(choices)
+        problems = {chosen.holder.claim: _no_copy(chosen, copies) for chosen in choices if chosen.copy is None}
+        if not together and not problems:
+            problems = dict.fromkeys((chosen.holder.claim for chosen in choices), _no_common_backup(choices))
+    if problems:
         return Copies(problems=problems)
-    if not (together := choose_together(history.copies, holders, backup)):
-        return Copies(problems=dict.fromkeys(choices, _no_common_backup(choices, backup)))
-    opened = history.open(together[holders[0].claim].backup)
-    copies = Copies(opened, {key: saved_volume(opened, copy) for key, copy in together.items()})
-    for key, copy in together.items():
-        chosen = choices[key]._replace(other_data=())
+    opened = history.open(together[0].backup)
+    found = Copies(opened)
+    for chosen, copy in zip(choices, together, strict=True):
+        key = chosen.holder.claim
+        found.volumes[key] = saved_volume(opened, copy)
         if chosen.copy is not None and chosen.copy != copy:
-            copies.warnings.append(
-                f"claim {key} comes from backup {copy.backup}, like its pod's other claims. Its own best copy is in "
+            reason = "as --backup says" if named else "like its pod's other claims"
+            found.warnings.append(
+                f"claim {key} comes from backup {copy.backup}, {reason}. Its own best copy is in "
                 f"{choice.describe(chosen.copy)}"
             )
-            chosen = chosen._replace(copy=copy, newest=copy)
-        copies.warnings += choice.warnings(chosen, history.copies, f"claim {key}")
-    return copies
+        if begun not in ("", copy.backup):
+            found.warnings.append(f"claim {key} will not match its pod's other claims, which are from backup {begun}")
+        found.warnings += choice.warnings(chosen._replace(other_data=()), copy, copies, f"claim {key}")
+    if found.warnings and not backup:
+        found.warnings.append(
+            f"to recover claim {choices[0].holder.claim} from another backup, add {_flag(choices[0], 'ID')}"
+        )
+    return found
 
 
-def _no_copy(chosen: choice.Choice, copies: Sequence[SavedCopy]) -> str:
+def _flag(chosen: Choice, backup: str) -> str:
+    return shell_command("--backup {}", f"{chosen.holder.claim}={backup}")
+
+
+def _how_to_choose(chosen: Choice, copy: SavedCopy) -> str:
+    return f"To recover from {choice.describe(copy)}, add {_flag(chosen, copy.backup)}"
+
+
+def _no_copy(chosen: Choice, copies: Sequence[SavedCopy]) -> str:
+    damaged = [copy for copy in copies if copy.quality == Quality.DAMAGED and chosen.holder.owns(copy)]
+    damage = f". Its copy in {choice.backups_of(damaged)} is damaged" if damaged else ""
+    if other := chosen.best_diverged:
+        return (
+            f"no lineage shows that it descends from an intact copy{damage}. The copies in "
+            f"{choice.backups_of(chosen.diverged)} may have data that it never held, such as that of "
+            f"{label(other.volume, other.claim)}. {_how_to_choose(chosen, other)}"
+        )
+    if damaged:
+        return f"no backup has an intact copy of its data{damage}"
     if not chosen.other_data:
         return "no backup has its data"
     earlier = chosen.other_data[0]
@@ -186,8 +236,20 @@ def _no_copy(chosen: choice.Choice, copies: Sequence[SavedCopy]) -> str:
     )
 
 
-def _no_common_backup(choices: Mapping[str, choice.Choice], backup: str) -> str:
-    advice = "To mix backups, restore each claim with `steer backup restore --claim` after `steer delete node`"
-    if backup:
-        return f"its pod's other claims were restored from backup {backup}, which no longer has it. {advice}"
-    return f"no single backup has all of {', '.join(choices)}, which a pod uses together. {advice}"
+def _not_in(backup: str, chosen: Choice, copies: Sequence[SavedCopy], *, is_named: bool) -> str:
+    problem = f"backup {backup} has no intact copy of its data"
+    if not is_named:
+        problem = (
+            f"{problem}. Its pod's other claims were restored from that backup, so another one will not match them"
+        )
+    if chosen.copy is None:
+        return f"{problem}. Otherwise, {_no_copy(chosen, copies)}"
+    return f"{problem}. {_how_to_choose(chosen, chosen.copy)}"
+
+
+def _no_common_backup(choices: Sequence[Choice]) -> str:
+    return (
+        f"no single backup has an ancestor of each of {', '.join(chosen.holder.claim for chosen in choices)}, which a "
+        "pod uses together. Choose a backup with --backup. To mix backups, restore each claim with `steer backup "
+        "restore --claim` after `steer delete node`"
+    )

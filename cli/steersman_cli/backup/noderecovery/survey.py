@@ -21,7 +21,7 @@ from steersman_cli.backup.selection import claim_key
 from steersman_common.backups.savedobjects import controller_of, is_ephemeral_claim
 from steersman_common.pods.references import claim_names
 from steersman_common.volumes import local
-from steersman_common.volumes.data import belongs_to, is_provisioned
+from steersman_common.volumes.data import SWAPPING, belongs_to, is_provisioned
 from steersman_common.volumes.listing import compare
 
 RECOVERY: Final = "steersman.io/recovery"  # annotation of a volume: a `Marker`
@@ -57,12 +57,14 @@ class Claim:
         volume: its PersistentVolume.
         moved_to: the node on which an interrupted recovery has put it already.
         is_unpinned: its volume is a hand-made hostPath without node affinity, so other nodes would use other files.
+        is_held: a recovery of this node keeps pods from starting on it.
     """
 
     key: str
     volume: Document
     moved_to: str = ""
     is_unpinned: bool = False
+    is_held: bool = False
 
 
 @dataclass(slots=True)
@@ -71,6 +73,12 @@ class Group:
 
     claims: list[Claim]
     pods: list[Document] = field(default_factory=list)
+
+    @property
+    def must_finish(self) -> bool:
+        """Whether a recovery has switched some claims, and no pod has started on the others since."""
+        is_begun = any(claim.moved_to for claim in self.claims)
+        return is_begun and all(claim.is_held or claim.moved_to or claim.is_unpinned for claim in self.claims)
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,15 +103,16 @@ def survey(objects: Objects, node: str) -> Survey:
             continue
         home, marker = homes.get(volume["metadata"]["name"], ""), marker_of(volume)
         is_on_node = home == node or (not home and _is_tied_to(volume, node))
+        is_held = annotations_of(document).get(SWAPPING, "").endswith(f"/{node}")
         if is_on_node and "deletionTimestamp" in document["metadata"]:
             warnings.append(
                 f"the claim {key} is being deleted, so it is not restored, and a StatefulSet creates it again empty. "
                 "`steer backup restore` with --claim and --into puts its data into another claim"
             )
         elif is_on_node:
-            claims.append(Claim(key, volume))
+            claims.append(Claim(key, volume, is_held=is_held))
         elif marker.node == node and marker.group:
-            claims.append(Claim(key, volume, moved_to=home))
+            claims.append(Claim(key, volume, moved_to=home, is_held=is_held))
         elif key in in_use and "hostPath" in volume["spec"] and not home and not is_provisioned(volume):
             claims.append(Claim(key, volume, is_unpinned=True))
     names = {

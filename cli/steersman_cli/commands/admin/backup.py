@@ -398,7 +398,7 @@ def restore(
 @duration_option(
     "--keep-deleted",
     default=f"{DELETED_PERIOD_S // 3600}h",
-    text="How much longer to keep an old backup that has the last copy of deleted data.",
+    text="How much longer to keep an old backup that has the last copy of deleted or replaced data.",
 )
 @dry_run_flag("Only print the backups that would be deleted.")
 @repository_options
@@ -408,7 +408,8 @@ def prune(session: Session, /, keep: int, keep_deleted: float, dry_run: bool, ou
     """Delete old backups and free their space. This needs no cluster.
 
     The newest copy and the newest consistent copy of a claim's data are kept while a volume or the trash has that data,
-    even on a dead node. After that, they are kept for --keep-deleted.
+    even on a dead node. After that, they are kept for --keep-deleted. So is a copy from which no later intact copy
+    descends.
 
     \b
     Examples:

@@ -65,6 +65,12 @@ def node() -> None:
     metavar="[NAMESPACE/]CLAIM",
     help="Give this claim an empty volume instead of its data. Can be repeated.",
 )
+@click.option(
+    "--backup",
+    multiple=True,
+    metavar="[[NAMESPACE/]CLAIM=]ID",
+    help="Restore all claims, or this claim and its pod's others, from this backup. Can be repeated.",
+)
 @dry_run_flag("Only show the plan.")
 @yes_option("Do not ask: the machine is off.")
 @duration_option("--timeout", default="2m", text="How long to wait for the new pods to be ready; 0 to not wait.")
@@ -76,6 +82,7 @@ def recover(
     *,
     name: str,
     start_empty: tuple[str, ...],
+    backup: tuple[str, ...],
     dry_run: bool,
     yes: bool,
     timeout: float,
@@ -94,11 +101,15 @@ def recover(
       steer node recover node-2 --dry-run
       steer node recover node-2
       steer node recover node-2 --yes --start-empty shop/cache-0
+      steer node recover node-2 --backup shop/data-db-0=20260314-031700-x7k2
     """
     name = name.removeprefix("node/")
     session.namespace = session.namespace or configuration.load(session.config, session.cluster).namespace
-    claims = [claim if "/" in claim else f"{session.namespace}/{claim}" for claim in start_empty]
-    plan = _run(session, pb.RecoverNodeRequest(node=name, start_empty=claims, dry_run=True))
+    claims = [_claim_key(claim, session.namespace) for claim in start_empty]
+    named = _named_backups(backup, session.namespace)
+    plan = _run(session, pb.RecoverNodeRequest(node=name, start_empty=claims, named_backups=named, dry_run=True))
+    if named and not plan.takes_named_backups:
+        raise click.ClickException("the control plane is too old for --backup: upgrade it")
     has_work = _has_work(plan)
     if output not in DATA_FORMATS or (has_work and not dry_run):
         for line in _plan_lines(plan):
@@ -108,9 +119,11 @@ def recover(
     if has_work and not dry_run:
         print_warnings([] if yes else problems)
         confirm(_question(name, plan), yes=yes)
-        backups = {claim.name: claim.backup for claim in plan.claims if claim.action != DONE}
+        request = pb.RecoverNodeRequest(node=name, start_empty=claims, named_backups=named)
+        if not yes:  # with --yes, an older copy may take the place of one that turns out to be damaged
+            request.backups.update({claim.name: claim.backup for claim in plan.claims if claim.action != DONE})
         with on_interrupt("The recovery continues in the cluster. Repeat the command to see its result."):
-            plan = _merged(plan, _run(session, pb.RecoverNodeRequest(node=name, start_empty=claims, backups=backups)))
+            plan = _merged(plan, _run(session, request))
             problems = [*_problems(plan), *session.run(lambda client: _wait(client, plan.workloads, timeout))]
         for line in (*_outcome(plan), *session.run(lambda client: _next_steps(client, name, plan))):
             print_line(line, err=output in DATA_FORMATS)
@@ -121,6 +134,23 @@ def recover(
     if problems:
         verb = "cannot be" if dry_run or not has_work else "was not"
         raise click.ClickException("\n  ".join([f"{name} {verb} recovered completely:", *problems]))
+
+
+def _claim_key(claim: str, namespace: str) -> str:
+    return claim if "/" in claim else f"{namespace}/{claim}"
+
+
+def _named_backups(values: Sequence[str], namespace: str) -> dict[str, str]:
+    """Return the values of --backup by claim, or by "" for all claims."""
+    named: dict[str, str] = {}
+    for value in values:
+        claim, _, backup = value.rpartition("=")
+        key = _claim_key(claim, namespace) if claim else ""
+        if not backup or named.setdefault(key, backup) != backup:
+            raise click.BadParameter(
+                f"give one ID for {key or 'all claims'}: see `steer backup list`", param_hint="--backup"
+            )
+    return named
 
 
 def _run(session: Session, request: pb.RecoverNodeRequest) -> Plan:
@@ -219,6 +249,8 @@ def _problems(plan: Plan) -> Iterator[str]:
 
 
 def _question(name: str, plan: Plan) -> str:
+    if plan.node_has_returned:
+        return f"Finish the interrupted recovery of {name}?"
     lines = [f"If {name} still runs, for example without its network, its applications will run twice."]
     if any(claim.action == RESTORE for claim in plan.claims):
         lines.append("The restored claims will lack everything that was written after their backup.")
@@ -269,6 +301,11 @@ def _outcome(plan: Plan) -> Iterator[str]:
 
 async def _next_steps(client: AsyncClient, name: str, plan: Plan) -> list[str]:
     lines = [""]
+    if plan.node_has_returned:
+        return [
+            *lines,
+            f"The copies on {name} may have newer data. `steer volume list` shows how to switch back to them.",
+        ]
     with suppress(ApiError):
         if any(member.name == name for member in (await client.cluster_status()).members):
             lines.append(f"{name} is also a control plane member. `steer cluster status` shows how many more may fail.")

@@ -13,10 +13,11 @@ from steersman.v1 import scheduling_pb2
 from steersman_cli.backup.catalog import Manifest, Part, SavedVolume
 from steersman_cli.backup.claims import RESTORED_TO
 from steersman_cli.backup.noderecovery import description, placing, planning
-from steersman_cli.backup.noderecovery.repository import Copies, Repository, choose_together
+from steersman_cli.backup.noderecovery.repository import Copies, Repository
 from steersman_cli.backup.noderecovery.survey import RECOVERY, Objects, survey
 from steersman_cli.backup.restic import BackupError, Restic
-from steersman_common.backups.savedcopies import Holder, Quality, SavedCopy
+from steersman_common.volumes import local
+from steersman_common.volumes.data import SWAPPING
 from steersman_common.volumes.listing import ORPHANED, Listing, Volume
 from tests.unit.cli.backup.documents import document, node, volume
 
@@ -51,8 +52,8 @@ class Cluster:
             self.sizes[f"shop/{name}"] = size
         return stored
 
-    def choose(self, claims, _node, backup) -> Copies:
-        self.begun_with.append(backup)
+    def choose(self, claims, _node, *, named, begun) -> Copies:
+        self.begun_with.append(named or begun)
         keys = [claim.key for claim in claims]
         if missing := [key for key in keys if key not in self.sizes]:
             return Copies(problems=dict.fromkeys(missing, "no backup has its data"))
@@ -236,6 +237,43 @@ async def test_an_interrupted_group_continues_with_its_backup_and_its_node(clust
         await cluster.plan()
 
 
+async def test_a_named_backup_applies_to_its_claims_pod_and_mixes_a_begun_group_only_if_it_names_that(cluster):
+    marker = json.dumps({"node": "a", "backup": "b1", "group": ["shop/data", "shop/wal"]})
+    for name, on in (("data", "c"), ("wal", "a")):
+        cluster.add_claim(name, on=on)["metadata"]["annotations"][RECOVERY] = marker
+    cluster.add_claim("other")
+    await cluster.plan(named_backups={"": "b0"})
+    await cluster.plan(named_backups={"shop/wal": "b0"})
+    assert cluster.begun_with == ["b1", "b0", "b0", ""]
+
+
+async def test_a_group_that_was_begun_is_finished_after_its_node_has_returned_and_nothing_else(cluster):
+    marker = json.dumps({"node": "a", "backup": "b1", "group": ["shop/data", "shop/wal"]})
+    for name, on in (("data", "c"), ("wal", "a")):
+        cluster.add_claim(name, on=on)["metadata"]["annotations"][RECOVERY] = marker
+        cluster.objects.claims[-1]["metadata"]["annotations"] = {SWAPPING: "b1/a"}
+    cluster.add_claim("other")
+    cluster.objects.pods.extend([pod("db", "data", "wal"), pod("second", "other"), pod("web")])
+    cluster.objects.nodes[0] = node("a")
+    assert await cluster.actions() == {"data": "Done c", "wal": "Restore c", "db": "Replace"}
+
+
+async def test_a_returned_node_keeps_a_held_claim_that_was_not_switched(cluster):
+    cluster.add_claim("data")
+    cluster.objects.claims[-1]["metadata"]["annotations"] = {SWAPPING: "b1/a"}
+    cluster.objects.nodes[0] = node("a")
+    with pytest.raises(BackupError, match=f"steer annotate pvc data {SWAPPING}-"):
+        await cluster.plan()
+
+
+async def test_a_running_node_with_a_blank_disk_is_sent_to_the_restore(cluster):
+    cluster.add_claim("data")["metadata"]["annotations"][local.PROBLEM] = local.DATA_MISSING
+    cluster.objects.nodes[0] = node("a")
+    with pytest.raises(BackupError, match="steer backup restore --claim shop/data") as refusal:
+        await cluster.plan()
+    assert "newer" not in str(refusal.value)
+
+
 async def test_a_pod_that_may_return_to_the_dead_node_gets_a_warning(cluster):
     cluster.objects.pods.append(pod("web"))
     cluster.objects.pods[0]["spec"]["tolerations"] = [{"operator": "Exists"}]
@@ -249,27 +287,3 @@ def test_the_claims_of_a_statefulsets_missing_pod_stay_together(cluster):
     spec = {"template": {"spec": {"containers": [{"name": "app"}]}}, "volumeClaimTemplates": templates}
     cluster.objects.workloads.append(document("StatefulSet", "db", spec=spec))
     assert cluster.groups() == [["shop/data-db-0", "shop/wal-db-0"], ["shop/data-db-1", "shop/wal-db-1"]]
-
-
-@pytest.mark.parametrize(
-    ("backups", "pinned", "expected"),
-    [
-        (["xy", "xy"], "", "1"),
-        (["xy", "x"], "", "0"),
-        (["xy", "xY"], "", "0"),
-        (["xY", "xY"], "", "1"),
-        (["xy", "Xy", "xY"], "", "0"),
-        (["x", "y"], "", None),
-        (["xy", "xy"], "0", "0"),
-        (["xy"], "pruned", None),
-    ],
-)
-def test_a_pods_claims_come_from_the_newest_backup_that_suits_all(backups, pinned, expected):
-    """Each letter is a copy of a claim. Capitals are live copies."""
-    copies = [
-        SavedCopy(str(index), "", *[letter.lower()] * 3, Quality.LIVE if letter.isupper() else Quality.CONSISTENT)
-        for index, letters in enumerate(backups)
-        for letter in letters
-    ]
-    chosen = choose_together(copies, [Holder(name, name, name) for name in "xy"], pinned)
-    assert [copy.backup for copy in chosen.values()] == ([expected] * 2 if expected else [])

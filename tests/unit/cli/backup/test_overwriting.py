@@ -7,6 +7,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from steersman_cli.backup import switching
 from steersman_cli.backup.claims import VolumeRestorer
 from steersman_cli.backup.restore import Restorer
 from steersman_cli.backup.sources import Sources
@@ -26,10 +27,13 @@ from steersman_cli.volumes.recovery import VolumeError
 async def test_claims_are_released_only_without_a_mix(monkeypatch, passing_checks, was_held, succeeds, expected):
     log, places = [], [(Mock(), Mock()) for _ in range(passing_checks)]
     commit = AsyncMock(side_effect=lambda: log.append("swap"))
-    set_hold = AsyncMock(side_effect=lambda _, backup: log.append("hold" if backup else "release") or was_held)
+    set_hold = AsyncMock(
+        side_effect=lambda _client, _volume, backup: log.append("hold" if backup else "release") or was_held
+    )
     monkeypatch.setattr(VolumeRestorer, "_check", AsyncMock(side_effect=[*places, VolumeError("a pod has started")]))
     monkeypatch.setattr(VolumeRestorer, "_stage", Mock(return_value=nullcontext(commit)))
-    monkeypatch.setattr(VolumeRestorer, "_set_hold", set_hold)
+    monkeypatch.setattr(VolumeRestorer, "_has_own_copy", AsyncMock(return_value=False))
+    monkeypatch.setattr(switching, "_set_hold", set_hold)
     volumes = VolumeRestorer(AsyncMock(over=Mock()), Mock(), Mock(), overwrite=True)
 
     async def step():
