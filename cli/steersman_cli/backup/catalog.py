@@ -61,6 +61,7 @@ class DamagedError(BackupError):
         super().__init__(f"{file} of backup {backup_id} is damaged ({reason})")
         self.backup_id = backup_id
         self.file = file
+        self.reason = reason
 
 
 class Part(msgspec.Struct, frozen=True, rename="camel"):

@@ -20,6 +20,8 @@ LOST_DATA: Final = re.compile(
 PACK_NAME: Final = re.compile(r"<data/([0-9a-f]{8})")
 LOST_PACK: Final = re.compile(r"pack ([0-9a-f]{8})[0-9a-f]{0,56}: (?:does not exist|unexpected file size)")
 BROKEN_TREE: Final = re.compile(r"error for tree ([0-9a-f]{8})")
+CORRUPT_INDEX: Final = re.compile(r"<index/[0-9a-f]{8,64}>\)?: invalid data returned")
+MANUAL: Final = "docs/operating/repair-backups.md"
 SHORT_ID: Final = 8  # the length to which restic abbreviates IDs
 
 

@@ -402,6 +402,8 @@ class Restic:
                 f"{failure}. Add space there, or delete old backups with `steer backup prune --keep N`, which needs a "
                 "few megabytes itself. Never delete files inside the repository"
             )
+        if damage.CORRUPT_INDEX.search(reason):
+            failure += f". The index is corrupt. Rebuilding it loses no data: see {damage.MANUAL}"
         if NO_SFTP in reason and SSH_MESSAGE not in reason:  # restic loses the message if ssh exits quickly
             failure += ". Check that the server is reachable, that its host key is known, and that it accepts your key"
         return ResticError(failure)
@@ -414,6 +416,7 @@ class Restic:
                 if command in ("cat", "check", "dump") and RETRIES_MISSING_FILE.match(line):
                     messages.append(re.sub(r", retrying after \S+", ":", line))
                     _interrupt(process)
+                    return
                 elif "retrying" in line:
                     self.warn(f"restic: {line}")
                 elif line and not STACK_FRAME.match(line):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import tempfile
 from collections.abc import Collection, Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -25,7 +26,7 @@ from steersman_cli.backup.catalog import (
     Omission,
     tags_of,
 )
-from steersman_cli.backup.damage import SHORT_ID, Findings
+from steersman_cli.backup.damage import MANUAL, SHORT_ID, Findings
 from steersman_cli.backup.restic import BackupError, Restic
 from steersman_cli.volumes.transfer import Progress
 from steersman_common.backups import snapshots
@@ -33,7 +34,6 @@ from steersman_common.process.scratch import scratch_directory
 from steersman_common.text.shell import shell_command
 
 REPOSITORY: Final = "the repository"  # the subject of problems that may not affect the verified backup
-MANUAL: Final = "docs/operating/repair-backups.md"
 
 
 @dataclass(slots=True)
@@ -66,10 +66,12 @@ def verify(restic: Restic, name: str, progress: Progress) -> Verification:
     progress.begin("checking the repository")
     if problem := repository_problem(restic):
         result.repository.append(Omission(REPOSITORY, problem))
+        restic_snapshots = restic.snapshots(catalog.TAG)  # recording damage changes their IDs
+        summary = catalog.select(catalog.summaries(restic_snapshots), summary.id)
     try:
         backup = catalog.open_listed(restic, summary, restic_snapshots)
     except DamagedError as error:
-        result.damaged.append(Omission(CLUSTER_FILE, str(error)))
+        result.damaged.append(Omission(CLUSTER_FILE, error.reason))
     else:
         result.manifest = backup.manifest
         _read(backup, result, progress)
@@ -88,7 +90,7 @@ def _read(backup: Backup, result: Verification, progress: Progress) -> None:
             for chunk in backup.read(part):
                 progress.advance(len(chunk))
         except DamagedError as error:
-            result.damaged.append(Omission(part.file, str(error)))
+            result.damaged.append(Omission(part.file, error.reason))
         except BackupError as error:
             result.unread.append(Omission(part.file, str(error)))
     if STATE in backup.files:
@@ -107,26 +109,25 @@ def check_new_backup(restic: Restic, backup_id: str, progress: Progress) -> None
     restic does not store data again that its index lists, so a new backup inherits the damage of older ones.
     """
     progress.begin("checking the repository")
-    backups = catalog.summaries(restic.unscoped.snapshots(catalog.TAG))
-    if all(backup.status != DAMAGED for backup in backups) and not repository_problem(restic):
-        return
+    if all(backup.status != DAMAGED for backup in catalog.summaries(restic.unscoped.snapshots(catalog.TAG))):
+        with suppress(BackupError):  # `verify` reports it
+            if not restic.check().is_damaged:
+                return
     result = verify(restic, backup_id, progress)
     if result.damaged or result.unread:
-        raise BackupError(f"backup {backup_id} was stored, but cannot be read back. {describe(result)}")
+        raise BackupError(f"backup {backup_id} was stored, but cannot be read back: {describe(result)}")
     for problem in result.repository:
         progress.warn(f"backup {backup_id} is intact, but {problem.what} failed its check: {problem.reason}")
 
 
 def describe(result: Verification) -> str:
     """The first problem of each kind, and what to do."""
-    sentences = [f"{entry.what} failed its check: {entry.reason}" for entry in result.repository]
-    for entries in (result.damaged, result.unread):
+    problems = [f"{entry.what} failed its check: {entry.reason}" for entry in result.repository]
+    for entries, verdict in ((result.damaged, "is damaged"), (result.unread, "could not be read")):
         if entries:
             others = f" (and {len(entries) - 1} more archives)" if len(entries) > 1 else ""
-            sentences.append(f"{entries[0].reason}{others}")
-    if advice := repair_advice(result):
-        sentences.append(advice)
-    return ". ".join(sentences)
+            problems.append(f"{entries[0].what}{others} {verdict}: {entries[0].reason}")
+    return ". ".join(filter(None, ["; ".join(problems), repair_advice(result)]))
 
 
 def repair_advice(result: Verification) -> str:
@@ -137,7 +138,10 @@ def repair_advice(result: Verification) -> str:
 
 
 def repository_problem(restic: Restic) -> str:
-    """Check the repository's structure, which reads no archive. Returns the problem and its repair, or ""."""
+    """Check the repository's structure, which reads no archive. Returns the problem and its repair, or "".
+
+    Archives that the check shows to have lost data are recorded as damaged.
+    """
     try:
         found = restic.check()
         if found.is_damaged:  # the check takes no lock, so a running prune can mislead it
@@ -158,6 +162,8 @@ def _repair(restic: Restic, found: Findings) -> str:
     if not broken:
         return f"snapshots that Steersman did not make have lost data, and `restic check` names them. See {MANUAL}"
     backup_ids = sorted({tags_of(snapshot).get("backup", "") for snapshot in broken})
+    for backup_id in backup_ids:
+        record_damage(restic.unscoped, backup_id, catalog.archives_of(broken, backup_id))
     snapshot_ids = [snapshot["id"][:SHORT_ID] for snapshot in broken]
     command = shell_command("restic -r {} forget {}", restic.display_name, snapshot_ids)
     return (

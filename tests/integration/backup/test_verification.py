@@ -153,6 +153,7 @@ def test_pruning_works_again_after_the_archives_with_lost_data_are_deleted(resti
     run_suggested_command(verification.repository_problem(restic))
     second = save(restic, 2, version=1)
     verification.check_new_backup(restic, second, PROGRESS)
+    assert [entry.summary.status for entry in History.read(restic).entries] == ["Damaged", "Complete"]
     run_suggested_command(verification.repository_problem(restic))
     assert read(restic, first, "users") == rows("users")
     with pytest.raises(DamagedError):
@@ -161,9 +162,20 @@ def test_pruning_works_again_after_the_archives_with_lost_data_are_deleted(resti
     assert read(restic, second, "orders") == rows("orders", 1)
 
 
+def test_a_corrupt_index_names_its_repair_and_marks_no_backup(restic: Restic) -> None:
+    backup_id = save(restic, 1)
+    index = next(Path(restic.repository).glob("index/*"))
+    index.chmod(0o600)
+    corrupt(index)
+    with pytest.raises(BackupError, match="The index is corrupt"):
+        verification.verify(restic, backup_id, PROGRESS)
+    restic.run(*restic.index_repair_command())
+    assert state(restic) == ("Complete", {"orders": "Consistent", "users": "Consistent"})
+
+
 def test_a_new_backup_that_inherits_known_corrupt_data_fails(restic: Restic) -> None:
     first = save(restic, 1)
     corrupt(pack_of_orders(restic))
     verification.verify(restic, first, PROGRESS)
-    with pytest.raises(BackupError, match=r"orders\.tar .* is damaged.*repair-backups\.md"):
+    with pytest.raises(BackupError, match=r"orders\.tar is damaged.*repair-backups\.md"):
         verification.check_new_backup(restic, save(restic, 2), PROGRESS)
