@@ -50,7 +50,12 @@ class _Pruned(NamedTuple):
 
 def _prune(restic: Restic, max_repack_bytes: int | None) -> _Pruned:
     limit = [] if max_repack_bytes is None else [f"--max-repack-size={max_repack_bytes}"]
-    report = restic.run("prune", *limit).decode(errors="replace")
+    return _reported(restic.run("prune", *limit))
+
+
+def _reported(output: bytes) -> _Pruned:
+    """Read the plan that restic prints before it changes anything."""
+    report = output.decode(errors="replace")
     return _Pruned(_size(FREED, report), _size(UNUSED, report))
 
 
@@ -72,30 +77,32 @@ def free_space(restic: Restic) -> None:
         )
     try:
         result = _prune(restic, spare_bytes)
-    except NoSpaceError:
-        result = _prune_in_steps(restic, spare_bytes)
+    except NoSpaceError as error:
+        plan = _reported(error.output)
+        unused = _prune_in_steps(restic, spare_bytes)
+        result = _Pruned(max(0, plan.freed + plan.unused - unused), unused)
     message = f"freed {format_size(result.freed)}"
     if result.unused:
         message += f", and left {format_size(result.unused)} of unused data in partly used files"
     restic.inform(f"{message}. Data that a remaining backup also has is not freed")
 
 
-def _prune_in_steps(restic: Restic, spare_bytes: int | None) -> _Pruned:
-    """Prune a full repository. Each step makes space for the next one."""
-    result = _prune(restic, 0)
+def _prune_in_steps(restic: Restic, spare_bytes: int | None) -> int:
+    """Prune a full repository. Each step makes space for the next one. Returns the unused bytes that stay."""
+    unused = _prune(restic, 0).unused
     step_bytes = FIRST_STEP_BYTES
-    while result.unused:
+    while unused:
         try:
             step = _prune(restic, step_bytes if spare_bytes is None else min(step_bytes, spare_bytes))
         except NoSpaceError:
             _prune(restic, 0)  # deletes the copies that the failed step has left
             raise NoSpaceError(
-                f"{restic.display_name} is too full to free the last {format_size(result.unused)} of unused data, which "
+                f"{restic.display_name} is too full to free the last {format_size(unused)} of unused data, which "
                 f"shares files with data that is in use. Add {format_size(2 * FIRST_STEP_BYTES)} of space there, or "
                 "delete more backups with a smaller --keep, and prune again. Never delete files inside the repository"
             ) from None
-        if step.unused >= result.unused:
+        if step.unused >= unused:
             break
-        result = _Pruned(result.freed + step.freed, step.unused)
+        unused = step.unused
         step_bytes += step.freed
-    return result
+    return unused

@@ -10,9 +10,10 @@ class BackupError(Exception):
 
 
 class ResticError(BackupError):
-    """restic failed. `messages` are the lines of its error output."""
+    """restic failed. `messages` are the lines of its error output, and `output` is what `Restic.run` had read."""
 
     messages: Sequence[str] = ()
+    output: bytes = b""
 
 
 class LostDataError(ResticError):

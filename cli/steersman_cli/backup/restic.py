@@ -179,8 +179,14 @@ class Restic:
         return self._output(arguments)
 
     def _output(self, arguments: Sequence[str], source: IO[bytes] | None = None) -> bytes:
-        with self._process(arguments, source) as (_, output):
-            return output.read()
+        content = b""
+        try:
+            with self._process(arguments, source) as (_, output):
+                content = output.read()
+        except ResticError as error:
+            error.output = content
+            raise
+        return content
 
     def _query(self, arguments: Sequence[str], timeout_s: float) -> bytes:
         with self._process(arguments, timeout_s=timeout_s) as (_, output):
