@@ -233,10 +233,10 @@ def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
     is_pulling = bool(events) and events[-1].reason == "Pulling"  # which follows the mounts and the sandbox
     if failed is not None and not (is_running or is_pulling or claims.is_held(view, pod)):
         if IN_THE_WAY in failed.message:
-            cause = Cause("volume-waits-for-trash", "the trash holds the disk space that its volume must reserve")
-            text = "wait until the trash expires, or erase trash that you no longer need with `steer volume delete`"
+            cause = quoted("volume-waits-for-trash", failed.message)
+            text = "wait, or erase trash that you no longer need. Restore a claim that was deleted by mistake"
             remedy = advise_check(text, "steer volume list", namespace=pod.namespace)
-            return wrong("", cause, remedy).behind("cannot start", finding_of(failed))
+            return wrong("cannot start", cause, remedy)
         quote = wrong(
             "",
             quoted("mount-failed", failed.message),

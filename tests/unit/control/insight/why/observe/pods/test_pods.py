@@ -160,7 +160,7 @@ def test_a_volume_that_waits_for_the_trash_keeps_the_nodes_command() -> None:
     world.event("Pod", "web", "FailedMount", message)
     answer = world.why("Pod", "web")
     assert answer.code == "volume-waits-for-trash"
-    assert "steer volume delete pvc-1" in texts(answer)
+    assert "steer volume delete pvc-1" in answer.details[0].text
 
 
 def test_a_pod_on_a_silent_node_is_not_blamed_itself() -> None:
