@@ -12,20 +12,9 @@ from node.volumes import devicegrowth, diskimage, trashfiles
 from node.volumes.local import LocalPlugin
 from steersman_common.volumes.trash import TrashedVolume
 from tests.integration.volumes.conftest import MIB, Disk, free
+from tests.integration.volumes.devices import DEVICE_MIB, device_with, host_on
 from tests.integration.volumes.trashhost import Host
 from tests.support.patience import until
-
-DEVICE_MIB = 320  # XFS needs 300
-
-
-def device_with(disk: Disk, kind: str) -> Path:
-    if not shutil.which(f"mkfs.{kind}"):
-        pytest.skip(f"mkfs.{kind} is not installed")
-    image = disk.folder / "device.img"
-    image.touch()
-    os.truncate(image, DEVICE_MIB * MIB)
-    run(f"mkfs.{kind}", "-q", str(image))
-    return diskimage.attach(image)
 
 
 def double(disk: Disk, device: Path) -> None:
@@ -79,12 +68,6 @@ def test_the_size_of_an_ext4_file_system_is_read_from_its_superblock(tmp_path: P
     run("mkfs.ext4", "-q", *options, str(tmp_path / "device"), "32M")
     with (tmp_path / "device").open("rb") as device:
         assert devicegrowth.ext_size(device.fileno()) == 32 * MIB
-
-
-def host_on(disk: Disk, kind: str) -> Host:
-    host = Host(disk)
-    run("mount", str(device_with(disk, kind)), str(host.parent))
-    return host
 
 
 @pytest.mark.parametrize("kind", ["xfs", "btrfs"])

@@ -19,7 +19,7 @@ from node.volumes import clones, diskimage, health, imagedata, provisioned
 from node.volumes.transfer import export
 from steersman_common.volumes import local
 from tests.integration.volumes.conftest import MIB, Disk, free
-from tests.integration.volumes.test_filesystems import host_on
+from tests.integration.volumes.devices import host_on
 from tests.integration.volumes.trashhost import THRESHOLD, Host
 
 ROWS = random.Random(1).randbytes(12 * MIB)

@@ -1,0 +1,30 @@
+"""Small disks with a file system of a given kind."""
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+
+from node.host.commands import run
+from node.volumes import diskimage
+from tests.integration.volumes.conftest import MIB, Disk
+from tests.integration.volumes.trashhost import Host
+
+DEVICE_MIB = 320  # XFS needs 300
+
+
+def device_with(disk: Disk, kind: str) -> Path:
+    if not shutil.which(f"mkfs.{kind}"):
+        pytest.skip(f"mkfs.{kind} is not installed")
+    image = disk.folder / "device.img"
+    image.touch()
+    os.truncate(image, DEVICE_MIB * MIB)
+    run(f"mkfs.{kind}", "-q", str(image))
+    return diskimage.attach(image)
+
+
+def host_on(disk: Disk, kind: str) -> Host:
+    host = Host(disk)
+    run("mount", str(device_with(disk, kind)), str(host.parent))
+    return host
