@@ -144,13 +144,21 @@ class SmallDiskLab:
     def _is_block(self, key: str) -> bool:
         return self.client.get(CLAIMS, *reversed(key.split("/")))["spec"]["volumeMode"] == "Block"
 
-    def start(self, key: str, *, may_wait: bool = False, node: str = "", sidecar: Document | None = None) -> bool:
-        """Start a pod on a claim. With `may_wait`, return False at the first sign that the pod cannot start."""
+    def start(
+        self, key: str, *, may_wait: bool = False, node: str = "", sidecar: Document | None = None, second: str = ""
+    ) -> bool:
+        """Start a pod on a claim, and perhaps on a `second` one.
+
+        With `may_wait`, return False at the first sign that the pod cannot start.
+        """
         namespace, name = key.split("/")
         volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": name}}]
         mounts = {"volumeMounts": [{"name": "data", "mountPath": "/data"}]}
         if self._is_block(key):
             mounts = {"volumeDevices": [{"name": "data", "devicePath": "/data"}]}
+        if second:
+            volumes.append({"name": "second", "persistentVolumeClaim": {"claimName": second.partition("/")[2]}})
+            mounts.setdefault("volumeMounts", []).append({"name": "second", "mountPath": "/second"})
         self.stop(key)
         document = pod(name, "trap exit TERM; sleep 9999 & wait", node=node, volumes=volumes, container=mounts)
         for field, items in (sidecar or {}).items():

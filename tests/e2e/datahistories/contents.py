@@ -21,6 +21,7 @@ EMPTY = "(empty)"
 WAITING = "(waits for its data)"  # the objects name data that is not there
 DAMAGED = "damaged"  # begins the description of anything else
 NO_DATA = frozenset((GONE, EMPTY, WAITING))
+REHEARSED = "rehearsed"  # begins the label of a write in a second cluster
 
 FILE_BYTES = 256 << 10
 BLOCK_BYTES = 4096

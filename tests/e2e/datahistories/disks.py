@@ -8,6 +8,8 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
+import time
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -17,6 +19,8 @@ from node.volumes import diskimage
 from steersman_common.volumes.local import DEFAULT_PARENT
 
 DISK_MIB, DISK_INODES = 400, 24_000
+FULL_SHARE = 0.97  # of its bytes or inodes: on such a disk, writes are about to fail
+# Only for setting up situations. No invariant may use it.
 MARGIN_SHARE = 0.0125  # of a disk: a node's own writes leave this much free above its eviction threshold
 
 
@@ -51,6 +55,7 @@ class Disk:
         self.directory = directory
         self.is_mounted = True  # by its node, while that is running
         self.is_crowded = False
+        self._full_at = float("-inf")
         directory.mkdir()
         image = directory.with_suffix(".img")
         features = ("-O", "^has_journal", "-b", "4096", "-m", "0", "-N", str(DISK_INODES))
@@ -66,6 +71,21 @@ class Disk:
     def path_of(self, path: str) -> Path:
         """Where the test finds a path of the disk's node."""
         return self.directory / Path(path).relative_to(DEFAULT_PARENT)
+
+    def used_share(self) -> float:
+        status = os.statvfs(self.directory)
+        return 1 - min(status.f_bavail / status.f_blocks, status.f_favail / status.f_files)
+
+    def was_full(self, since: float) -> bool:
+        """Whether the test has measured the disk as full, since this time of the monotonic clock."""
+        return self._measure() or self._full_at >= since
+
+    def _measure(self) -> bool:
+        """Only the test's own files count. The product must not fill a disk, and then erase trash for that reason."""
+        is_full = self.is_crowded and self.used_share() >= FULL_SHARE
+        if is_full:
+            self._full_at = time.monotonic()
+        return is_full
 
     def headroom(self, margin_share: float = 0) -> tuple[int, int]:
         """How many bytes and inodes can be written before pods are evicted, less a share of the disk."""
@@ -84,6 +104,13 @@ class Disk:
         free_bytes = max(int((1 - share) * self.size), self._eviction.size + headroom_bytes)
         self.crowd(free_bytes - self._eviction.size - int(MARGIN_SHARE * self.size))
 
+    def fill_regardless(self, share: float) -> None:
+        """Add other files until this share of the disk is used, even if pods are then evicted."""
+        free_bytes = int((1 - share) * self.size)
+        with suppress(OSError):  # the file's own metadata may not fit
+            self.crowd(free_bytes - self._eviction.size - int(MARGIN_SHARE * self.size))
+        self._measure()
+
     def crowd(self, spare_bytes: int = DISK_MIB << 20, spare_inodes: int = DISK_INODES) -> None:
         """Add other files until only this much is spare."""
         self.make_room()
@@ -93,8 +120,10 @@ class Disk:
             os.mknod(f"{others}/{number}")
         with (others / "large").open("wb") as file:
             os.posix_fallocate(file.fileno(), 0, max(1, self.spare()[0] - spare_bytes - (16 << 10)))
+        self._measure()
 
     def make_room(self) -> None:
+        self._measure()
         if self.is_crowded:
             shutil.rmtree(self.directory / "other-files")
         self.is_crowded = False

@@ -12,6 +12,7 @@ import os
 import re
 import shlex
 import signal
+import time
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -107,8 +108,8 @@ class History:
         self.block_labels: set[str] = set()  # the data of block volumes
         self.has_schedule = False
         self.kinds = ["local", "directory"]  # of the claims that the user creates
+        cluster.lab.apply(*classes.storage_classes())
         if themes.get("classes"):
-            cluster.lab.apply(*classes.storage_classes())
             self.kinds += ["block", classes.RESERVED, classes.SAFE, classes.HAND_MADE]
         if cluster.lab.topology.storage:
             self.kinds += [classes.SHARED] * 2
@@ -121,7 +122,11 @@ class History:
             each.weight * (themes.get(each.theme, 0) if each.theme else 1) * (URGENCY if each.urgent_if(self) else 1)
             for each in ACTIONS
         ]
-        self.random.choices(ACTIONS, weights)[0].step(self)
+        step, started = self.random.choices(ACTIONS, weights)[0].step, time.monotonic()
+        self.model.action = step.__name__
+        step(self)
+        self.model.read_backups()
+        self._report.action_seconds[step.__name__] += time.monotonic() - started
 
     # --- choices ---
 
@@ -194,12 +199,16 @@ class History:
         others = [copy for copy in self.model.seen.with_data if copy.place != volume.place]
         return any(self.model.origin(copy.contents) == self.model.origin(volume.contents) for copy in others)
 
+    def is_up(self) -> bool:
+        """Whether all nodes run and have their disks, and the repository is in order."""
+        nodes = {*self.cluster.disks, *self.model.seen.ready}
+        is_usable = self.repository.is_readable and not self.repository.is_damaged
+        return is_usable and all(map(self.cluster.is_reachable, nodes))
+
     def is_calm(self) -> bool:
         """Whether nothing outside the cluster gives a command a reason to fail."""
-        disks = self.cluster.disks
-        nodes = {*disks, *self.model.seen.ready}
-        has_room = all(not disk.is_crowded and disk.spare()[0] > ROOMY_BYTES for disk in disks.values())
-        return has_room and all(map(self.cluster.is_reachable, nodes)) and self.repository.is_readable
+        disks = self.cluster.disks.values()
+        return self.is_up() and all(not disk.is_crowded and disk.spare()[0] > ROOMY_BYTES for disk in disks)
 
     # --- commands ---
 
@@ -207,17 +216,23 @@ class History:
         (self.directory / name).write_text(json.dumps(document))
         return self.directory / name
 
-    def execute(self, command: str, kill: int | str = 0, *, is_stuck: bool = False) -> Result:
+    def execute(
+        self, command: str, kill: int | str = 0, *, is_stuck: bool = False, rehearsal: Mapping[str, str] | None = None
+    ) -> Result:
         """Run `steer`, and kill it before the write with this number or name. The caller must then call `judge`.
 
         The user gives up early on a command that may be waiting for a lost node, which `is_stuck` announces.
+        `rehearsal` is the environment for another cluster.
         """
-        self.model.begin(f"steer {command}")
+        self.model.begin(f"{'in the rehearsal: ' * bool(rehearsal)}steer {command}")
         words, clock = shlex.split(command), self.world.workstation_environment()
         is_stuck = is_stuck or bool(self.stranded()) or not all(map(self.cluster.is_reachable, self.cluster.disks))
         result = run(
             words,
-            self.cluster.lab.environment | self.repository.environment | clock | {"COLUMNS": "2000"},
+            self.cluster.lab.environment
+            | self.repository.environment
+            | clock
+            | {"COLUMNS": "2000", **(rehearsal or {})},
             target=f"kill #{kill}" if isinstance(kill, int) else f"kill at {kill}",
             prefix=["env", *(f"{name}={value}" for name, value in clock.items())] if clock else (),
             limit_s=int(PATIENCE_S / 4 if is_stuck else 2 * PATIENCE_S),
@@ -227,9 +242,10 @@ class History:
         self._report.outcomes[" ".join([word for word in words if word.isalpha()][:2])][outcome] += 1
         place = f": {result.points[-1].id}" if outcome == "killed" and result.points else ""
         print(indent(f"{result.output[-2000:]}({outcome}{place})", "      "), flush=True)
-        self.model.hear(result.output)
+        self.model.hear(result.output, f"{outcome}{place}")
         self.model.require("Traceback" not in result.output, "the command crashed")
-        self.advice = [each for each in suggested_commands(result.output) if not READS_ONLY.match(each)]
+        suggested = [] if rehearsal else suggested_commands(result.output)
+        self.advice = [each for each in suggested if not READS_ONLY.match(each)]
         return result
 
     def steer(

@@ -1,9 +1,8 @@
 """The model of a history, and the invariants that are checked after every step.
 
-1. No bytes disappear from the nodes' disks, even if a backup or a dead node has them. The exceptions are a pod that
-   overwrites them, the end of their time in the trash, trash whose space a pod or a reserved volume needs, a deletion
-   that said that they will not be kept, a message that named them and that the user confirmed, a disk that fails, and
-   an outdated copy that a move finds (`steps.volumes.give_up_leftovers`).
+1. No bytes disappear from a backup, or from the nodes' disks even if a backup has them. `promises` has the exceptions.
+   On a disk, the user erases bytes by overwriting them in a pod, by confirming a message that named them, or by moving
+   a volume onto its own outdated copy (`steps.volumes.give_up_leftovers`).
 2. After exit code 0, each claim in the command's scope has the requested bytes. After a failure or a kill, it has its
    old bytes or the requested bytes, or it keeps pods waiting.
 3. No other claim changes, and a new claim is empty. So nobody gets another claim's data.
@@ -20,23 +19,23 @@ from __future__ import annotations
 
 import re
 import time
-from collections import Counter, defaultdict
+from collections import Counter, defaultdict, deque
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
+from textwrap import indent
 
 from steersman_common.volumes.trash import TRASHED
-from tests.e2e.datahistories import classes, database
+from tests.e2e.datahistories import database
 from tests.e2e.datahistories.cluster import SmallDiskLab
-from tests.e2e.datahistories.contents import GONE, NO_DATA, WAITING, shape_of
+from tests.e2e.datahistories.contents import GONE, NO_DATA, REHEARSED, WAITING
 from tests.e2e.datahistories.copies import Copy, Observation
-from tests.e2e.datahistories.disks import MARGIN_SHARE
-from tests.e2e.datahistories.repository import Repository
+from tests.e2e.datahistories.promises import BACKUP_PERIOD_S, Ancestry, Promises, Stored
+from tests.e2e.datahistories.repository import Backup, Repository
 from tests.e2e.raised import eventually
 from tests.support.patience import PATIENCE_S
 
 ERASURE_S = 3.0  # a node measures its disks every second, and then asks the control plane
-PRESSURE_SHARE = 0.01  # of a disk: this close to its eviction threshold, a node may erase trash to spare its pods
-NOT_KEPT = re.compile(r"its data (is|may be) erased")
+RECENT_STEPS = 12  # the report of a fault lists these
 LIVE = re.compile(r"\blive\b", re.IGNORECASE)
 RESTORES = re.compile(r"steer (backup restore|node recover)")
 
@@ -48,6 +47,12 @@ class Report:
     steps: int = 0
     outcomes: dict[str, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
     faults: list[str] = field(default_factory=list)
+    action_steps: Counter[str] = field(default_factory=Counter)
+    action_seconds: Counter[str] = field(default_factory=Counter)
+
+
+def _stored(copy: Copy) -> Stored:
+    return Stored(copy.node, copy.directory, copy.contents)
 
 
 class Model:
@@ -57,35 +62,66 @@ class Model:
         self._cluster, self._repository, self._seed, self._report = cluster, repository, seed, report
         self._step = ""
         self._output = ""
+        self._recent: deque[str] = deque(maxlen=RECENT_STEPS)
+        self._began_at = time.monotonic()
+        self._seen_at = time.monotonic()
+        self._faulty_step = 0
         self.steps = 0
+        self.action = "setup"
+        self.age_s = 0  # how far the cluster's time is ahead of the machine's
         self.seen = cluster.observe()
         self.allowed: dict[str, set[str]] = defaultdict(lambda: {GONE})  # several after a kill: the node may continue
         self.previous: dict[str, str] = {}  # each claim's latest contents, which outlive the claim
         self.last_data: dict[str, str] = {}  # by claim and by directory: the last label that it had
         self.last_claim: dict[str, str] = {}  # by directory
-        self.parents: dict[str, str] = {}  # by label: the contents that it replaced
-        self.ledger = database.Ledger(self.parents)
-        self._given_up: set[tuple[str, str, str]] = set()
-        self._pressed: set[str] = set()  # the nodes on which pods have taken the space of the trash
+        self.ancestry = Ancestry()
+        self.promises = Promises(self.ancestry)
+        self.ledger = database.Ledger(self.ancestry.parents)
 
     def begin(self, step: str) -> None:
         self.steps += 1
         self._report.steps += 1
+        self._report.action_steps[self.action] += 1
         self._step = step
         self._output = ""
-        print(f"[{self._seed}.{self.steps}] {step}", flush=True)
+        self._recent.append(f"{self.steps}. {step}")
+        print(f"[{self._seed}.{self.steps} at {time.monotonic() - self._began_at:.1f} s] {step}", flush=True)
 
-    def hear(self, output: str) -> None:
-        """Take a command's output. If a deletion says that a claim's data will not be kept, the data may go."""
+    def hear(self, output: str, outcome: str) -> None:
         self._output = output
-        for line in filter(NOT_KEPT.search, output.splitlines()):
-            words = re.findall(r"[\w-]+", line)
-            self.give_up(volume for key, volume in self.seen.volumes.items() if key.partition("/")[2] in words)
+        self._recent[-1] += f" ({outcome})"
 
     def require(self, condition: object, fault: str) -> None:
-        if not condition:
-            self._report.faults.append(f"seed {self._seed}, step {self.steps}, {self._step}: {fault}")
-            print(f"FAULT: {self._report.faults[-1]}", flush=True)
+        """Record a fault. The first of each step also has the situation."""
+        if condition:
+            return
+        report = f"seed {self._seed}, step {self.steps} in {self.action}, {self._step}: {fault}"
+        if self._faulty_step != self.steps:
+            report += "\n" + indent(self._situation(), "    ")
+        self._faulty_step = self.steps
+        self._report.faults.append(report)
+        print(f"FAULT: {report}", flush=True)
+
+    def _situation(self) -> str:
+        describe, repository = self.ancestry.describe, self._repository
+        sections = {
+            "last steps": self._recent,
+            "output": self._output[-2000:].splitlines(),
+            "disks": [
+                f"{node}: {disk.used_share():.0%} used, {'' if node in self.seen.reachable else 'not '}reachable"
+                for node, disk in self._cluster.disks.items()
+            ],
+            "volumes, each with the writes that it descends from": [
+                f"{copy.claim or 'no claim'}, {copy.status} {copy.name} on {copy.node}: {describe(copy.contents)}"
+                for copy in self.seen.copies
+            ],
+            "intact copies in backups": [
+                f"{copy.backup}{' of a rehearsal' * (copy.backup in repository.rehearsed)}: "
+                f"{describe(copy.label)}{' (live)' * copy.is_live}"
+                for copy in repository.intact
+            ],
+        }
+        return "\n".join("\n  ".join([f"{title}:", *lines]) for title, lines in sections.items() if lines)
 
     # --- what the model knows ---
 
@@ -97,15 +133,11 @@ class Model:
 
     def descends(self, label: str, ancestor: str) -> bool:
         """Whether data is `ancestor`, or came from it through pods' writes."""
-        while label != ancestor and label in self.parents:
-            label = self.parents[label]
-        return label == ancestor
+        return self.ancestry.descends(label, ancestor)
 
     def origin(self, label: str) -> str:
         """The first write, on an empty volume, from which data descends."""
-        while self.parents.get(label, GONE) not in NO_DATA:
-            label = self.parents[label]
-        return label
+        return self.ancestry.line(label)[-1]
 
     def is_newest(self, copy: Copy) -> bool:
         """Whether no other volume and no backup has these bytes, or later ones."""
@@ -114,11 +146,26 @@ class Model:
         is_superseded = any(self.descends(label, copy.contents) for label in others | self._repository.stored)
         return copy.contents not in NO_DATA and not is_superseded
 
-    def give_up(self, copies: Iterable[Copy]) -> None:
+    def give_up(self, copies: Iterable[Copy], after_s: float = 0) -> None:
         """Let these copies disappear, also some steps later, unless a claim gets them first."""
-        self._given_up |= {(copy.node, copy.directory, copy.contents) for copy in copies}
+        self.promises.end(map(_stored, copies), time.monotonic() + after_s)
 
     # --- the invariants ---
+
+    def read_backups(
+        self, period_s: float = BACKUP_PERIOD_S, rehearsal: Mapping[str, Copy] | None = None
+    ) -> list[Backup]:
+        """Check that the repository has lost nothing, and return its new backups.
+
+        Args:
+            period_s: for how long the user has asked to keep a copy without a descendant.
+            rehearsal: the volume of each claim in the rehearsal that has made the new backups.
+        """
+        new = self._repository.read(rehearsal or self.seen.volumes, is_rehearsal=rehearsal is not None)
+        for copy in self.promises.lost_from_backups(self._repository.intact, time.monotonic() + self.age_s, period_s):
+            kind = "live" if copy.is_live else "consistent"
+            self.require(False, f"the {kind} copy of {copy.label} in {copy.backup} is gone, and no copy replaces it")
+        return new
 
     def judge(
         self,
@@ -141,12 +188,11 @@ class Model:
             self.allowed[key] = self.allowed[key] | {contents, WAITING} if status else {contents}
         for key, alternatives in (may or {}).items():
             self.allowed[key] |= {*alternatives}
-        self._wait_for_erasures()
         before, violations = self.seen, []
 
         def holds() -> bool:
             self.seen = self._cluster.look()
-            violations[:] = [*self._lost_data(before, writer), *self._wrong_claims(free)]
+            violations[:] = [*self._lost_data(before), *self._wrong_claims(free)]
             assert not (pending := self.seen.pending - before.pending), pending
             return not violations
 
@@ -174,6 +220,9 @@ class Model:
             self.require(False, f"{key} has the class {volume.storage_class}, but its volume {promise}")
         if is_written:
             return
+        if volume.contents.startswith(REHEARSED) and volume.contents not in self.last_data.values():
+            is_chosen = any(backup in self._step for backup in self._repository.rehearsed)
+            self.require(is_chosen, f"{key} has got the rows of a rehearsal, although the user did not name its backup")
         if not status and RESTORES.match(self._step) and self._repository.is_only_live(volume.contents):
             self.require(LIVE.search(self._output), f"nothing says that {key} gets a copy of live files")
         if (rows := self.ledger.rows(volume.contents)) is not None and volume.node in self.seen.reachable:
@@ -183,14 +232,7 @@ class Model:
             )
             self.require(not problem, f"the database of {key} is wrong: {problem}")
 
-    def _wait_for_erasures(self) -> None:
-        """If pods are about to be evicted, give the node time to erase its trash."""
-        for node, disk in self._cluster.disks.items():
-            has_trash = any((copy.node, copy.status) == (node, TRASHED) for copy in self.seen.copies)
-            if has_trash and min(disk.headroom(PRESSURE_SHARE)) < 0 and node not in self._pressed:
-                time.sleep(ERASURE_S)
-
-    def _lost_data(self, before: Observation, writer: str) -> list[str]:
+    def _lost_data(self, before: Observation) -> list[str]:
         in_reach = before.reachable | self.seen.reachable
         reachable = {copy.contents for copy in self.seen.with_data if copy.node in in_reach}
         gone = [
@@ -198,28 +240,22 @@ class Model:
             for copy in before.with_data
             if copy.contents not in (reachable if copy.node in before.reachable else self.seen.stored)
         ]
-        for key, volume in self.seen.volumes.items():
-            has_grown = key in before.volumes and volume.size > before.volumes[key].size
-            if volume.storage_class == classes.RESERVED and (key == writer or has_grown):
-                self._note_pressure(volume.node, before, MARGIN_SHARE)
-            elif key == writer:
-                self._note_pressure(volume.node, before, PRESSURE_SHARE)
-        gone = [copy for copy in gone if (copy.node, copy.directory, copy.contents) not in self._given_up]
-        gone = [copy for copy in gone if copy.status != TRASHED or copy.node not in self._pressed]
+        # A node may still carry out what it decided while its disk was full.
+        full = [node for node, disk in self._cluster.disks.items() if disk.was_full(self._seen_at - ERASURE_S)]
+        deleted = {volume.place for key, volume in before.volumes.items() if key not in self.seen.claims}
+        gone = [
+            copy
+            for copy in gone
+            if not self.promises.may_leave_disk(
+                _stored(copy),
+                time.monotonic(),
+                is_trash=copy.status == TRASHED or (copy.place in deleted and not copy.is_retained),
+                full_disks=full,
+            )
+        ]
         hidden = {copy.directory for copy in before.copies if copy.is_hidden}
         written = [copy for copy in self.seen.copies if copy.is_hidden and copy.directory not in hidden]
         return [f"{copy} was erased" for copy in gone] + [f"{copy} is below the mount point" for copy in written]
-
-    def _note_pressure(self, node: str, before: Observation, margin_share: float) -> None:
-        """Record whether a write would have left too little space if the trash had stayed."""
-        present = {copy.directory for copy in self.seen.copies if copy.node == node and copy.size}
-        erased = [c for c in before.copies if (c.node, c.status) == (node, TRASHED) and c.directory not in present]
-        if disk := self._cluster.disks.get(node):
-            spare_bytes, spare_inodes = disk.headroom(margin_share)
-            freed_bytes = sum(copy.size + (128 << 10) for copy in erased)  # with directories and records
-            freed_inodes = sum(shape_of(copy.contents).files + 24 for copy in erased)
-            if spare_bytes < freed_bytes or spare_inodes < freed_inodes:
-                self._pressed.add(node)
 
     def _wrong_claims(self, free: Collection[str] | None) -> list[str]:
         if free is None:
@@ -234,8 +270,5 @@ class Model:
         self.previous |= self.seen.claims
         self.last_data |= self.with_data() | {copy.directory: copy.contents for copy in self.seen.with_data}
         self.last_claim |= {copy.directory: copy.claim for copy in self.seen.copies if copy.claim}
-        self._given_up -= {(copy.node, copy.directory, copy.contents) for copy in self.seen.volumes.values()}
-        disks = self._cluster.disks
-        self._pressed = {
-            node for node in self._pressed if node in disks and min(disks[node].headroom(PRESSURE_SHARE)) < 0
-        }
+        self.promises.renew(map(_stored, self.seen.volumes.values()))
+        self._seen_at = time.monotonic()

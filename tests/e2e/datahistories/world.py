@@ -54,7 +54,7 @@ class World(Events):
                     self.lab.on(node, f"mountpoint {SHARED_PATH}")
             return True
 
-        eventually(has_noticed, "the control plane knows which nodes are running", every=0.5)
+        eventually(has_noticed, "the control plane knows which nodes are running", every=0.3)
 
     # --- nodes and disks ---
 
@@ -68,6 +68,14 @@ class World(Events):
     def power_on(self, node: str) -> None:
         self._boot(self.topology.host(node))
         self.settle()
+
+    def freeze(self, node: str) -> None:
+        """Suspend a node, which can then return much faster than by booting."""
+        hosts.pause(self.topology, self.topology.host(node), paused=True)
+        eventually(lambda: not self.lab.client.get(Node, node).ready, f"{node} is not Ready", every=0.3)
+
+    def thaw(self, node: str) -> None:
+        hosts.pause(self.topology, self.topology.host(node), paused=False)
 
     def _boot(self, host: Host) -> None:
         """Boot a host, and mount its disk before its agent has loaded."""

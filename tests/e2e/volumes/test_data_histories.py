@@ -1,7 +1,7 @@
 """Claims keep their data in generated histories of real commands, while nodes, disks, clocks and the state fail.
 
-`datahistories.model` has the invariants. Each history has a seed and a lab of its own. A seed repeats the choices, but
-not the timing. Histories are not shrunk, because every attempt would take minutes.
+`datahistories.promises` and `datahistories.model` have the invariants. Each history has a seed and a lab of its own.
+A seed repeats the choices, but not the timing. Histories are not shrunk, because every attempt would take minutes.
 
 STEERSMAN_DATA_STEPS is the least number of steps, and STEERSMAN_DATA_SEED the seed of the first history.
 STEERSMAN_DATA_THEMES and STEERSMAN_DATA_ACTIONS are regular expressions that select the themes and the actions.
@@ -10,11 +10,13 @@ STEERSMAN_DATA_FULL=1 adds the themes that take longer or need PostgreSQL or Glu
 - `database`: PostgreSQL writes during backups. Each copy is compared with a ledger of acknowledged rows, and checked
   with `pg_amcheck`.
 - `levels`: Disks are 60% to 88% full, without disk pressure.
+- `full-disks`: A disk is briefly 80% to 100% full. A large reserved claim is deleted and created again.
 - `classes`, `shared`: Data is cloned and restored between local, block, reserved, retained, hand-made and shared
   volumes. Some resizes are impossible.
 - `hand-made`: A hand-made volume uses a trashed directory, whose trash period then ends.
 - `dead-nodes`: A dead node's claims are recovered, created again, restored elsewhere or salvaged from its disk.
-- `schedules`: The cluster makes and prunes its own backups.
+- `schedules`: The cluster makes and prunes its own backups. Nodes are recovered after live backups, restores, a
+  rehearsal in a second cluster, damage and a restore of the state. A node returns during its recovery.
 - `operators`: A custom resource that has its primary in its status is deleted, and the deletion is undone.
 
 Nodes have the eviction thresholds of an installed host. A fault names its seed, and the run continues. Each further
@@ -52,7 +54,19 @@ HISTORY_STEPS = 60
 MOST_ACTIONS = 2000  # of a history: the selected actions may all have nothing to do
 IS_FULL = os.environ.get("STEERSMAN_DATA_FULL") == "1"
 SHARED = "shared"  # a theme without actions: the lab has shared storage
-FULL_THEMES = {"classes", "database", "dead-nodes", "hand-made", "levels", "operators", "schedules", SHARED}
+SAMPLE_IMAGES = ("frontend:v1", "frontend:v2", "store:v1")  # every backup would save them
+LAB_FLAGS = ("--offline", "--node-flag=--eviction-pressure-transition-period=1s")
+FULL_THEMES = {
+    "classes",
+    "database",
+    "dead-nodes",
+    "full-disks",
+    "hand-made",
+    "levels",
+    "operators",
+    "schedules",
+    SHARED,
+}
 
 
 def choose_themes(draw: Random) -> dict[str, float]:
@@ -72,8 +86,9 @@ def run_history(seed: int, length: int, directory: Path, report: Report) -> None
     themes = choose_themes(draw)
     eviction = installed_thresholds(has_images=draw.random() < 0.6)
     print(f"=== STEERSMAN_DATA_SEED={seed}: {themes}, {eviction}", flush=True)
-    flags = ["--offline", eviction.flag, *(["--shared-storage"] if themes.get(SHARED) else [])]
+    flags = [*LAB_FLAGS, eviction.flag, *(["--shared-storage"] if themes.get(SHARED) else [])]
     with raised("j", 1, 2, directory, *flags, store="embedded") as lab:
+        lab.steer("image", "remove", *(f"registry.lab/guestbook/{image}" for image in SAMPLE_IMAGES))
         repository = BACKUP_DIRECTORY / lab.topology.name if themes.get("schedules") else directory / "repository"
         user = History(SmallDiskLab(lab, eviction), directory, repository, seed, themes, report)
         try:
@@ -99,5 +114,7 @@ def test_no_history_of_commands_loses_or_mixes_up_data(tmp_path_factory: pytest.
     while report.steps < STEPS:
         run_history(next(seeds), min(STEPS, HISTORY_STEPS), tmp_path_factory.mktemp("history"), report)
     print(*(f"{command}: {dict(outcomes)}" for command, outcomes in sorted(report.outcomes.items())), sep="\n")
+    for name, seconds in report.action_seconds.most_common():
+        print(f"{name}: {report.action_steps[name]} steps in {seconds:.0f} s")
     print(f"{report.steps} steps in {time.monotonic() - started:.0f} s, {len(report.faults)} faults")
     assert not report.faults, "\n".join(report.faults)

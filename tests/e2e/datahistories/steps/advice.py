@@ -46,7 +46,7 @@ def follow(user: History, command: str) -> None:
     free |= set(SWITCHED.findall(result.output))
     model.judge(result.status, {}, free=None if REPLACES_DATA.search(command) else free)
     if command.startswith("backup"):
-        user.repository.read(model.seen.volumes)
+        model.read_backups()
 
 
 @action(2, urgent_if=lambda user: user.advice)

@@ -7,12 +7,15 @@ from collections.abc import Collection, Mapping
 from steersman_common.volumes.trash import TRASHED
 from tests.e2e.datahistories import classes
 from tests.e2e.datahistories.contents import EMPTY, GONE, NO_DATA, WAITING
+from tests.e2e.datahistories.disks import FULL_SHARE
 from tests.e2e.datahistories.history import History, action
 from tests.e2e.datahistories.model import LIVE
+from tests.e2e.datahistories.promises import BACKUP_PERIOD_S
 from tests.e2e.datahistories.repository import Backup
 from tests.e2e.datahistories.steps import advice, claims, pruning, volumes
 
 NEVER = "0 0 29 2 *"  # a backup that starts by itself would belong to no step
+SET_SCHEDULE = f"backup schedule set '{NEVER}' --keep 1"
 
 
 def _saved_claims(user: History) -> set[str]:
@@ -29,13 +32,19 @@ def back_up(user: History) -> None:
     judge_new(user, user.steer("backup create", writes=25).status)
 
 
+def back_up_now(user: History) -> list[Backup]:
+    """Make a backup without an interruption, and return it if it was finished."""
+    return judge_new(user, user.steer("backup create").status)
+
+
 def judge_new(user: History, status: int) -> list[Backup]:
     """Check the backups that the last command has made, and return them."""
     model = user.model
-    backups = user.repository.read(model.seen.volumes)
+    backups = model.read_backups()
     model.require(any(backup.is_complete for backup in backups) or status, "no complete backup is listed")
     is_healthy = WAITING not in (*model.seen.claims.values(), *(copy.contents for copy in model.seen.copies))
-    is_healthy &= user.is_calm() and not model.seen.held
+    is_healthy &= user.is_up() and not model.seen.held
+    is_healthy &= all(disk.used_share() < FULL_SHARE for disk in user.cluster.disks.values())
     by_hand = {key for key, volume in model.seen.volumes.items() if volume.is_hand_made}  # the user has excluded them
     model.require(status <= 0 or not is_healthy, "the backup failed, although no data is missing")
     for backup in backups:
@@ -57,20 +66,21 @@ def prune(user: History) -> None:
     """The nightly job."""
     back_up(user)
     earlier = [*user.repository.backups.values()]
-    result = user.steer("backup prune --keep 1", writes=10)
-    user.repository.read(user.model.seen.volumes)
-    pruning.judge(user, earlier, result.output)
+    is_impatient = user.chance(0.2)
+    user.steer("backup prune --keep 1" + " --keep-deleted 0s" * is_impatient, writes=10)
+    user.model.read_backups(0 if is_impatient else BACKUP_PERIOD_S)
+    pruning.judge(user, earlier)
 
 
 @action(0.3, "schedules", urgent_if=lambda user: not user.has_schedule)
 def run_schedule(user: History) -> None:
     """A schedule that fails is deleted, because it would try again during later steps."""
     earlier = [*user.repository.backups.values()]
-    result = user.steer("backup schedule run" if user.has_schedule else f"backup schedule set '{NEVER}' --keep 1")
+    result = user.steer("backup schedule run" if user.has_schedule else SET_SCHEDULE)
     user.has_schedule = not result.status
     if result.status:
         user.steer("backup schedule delete")
-    pruning.judge(user, [*earlier, *judge_new(user, result.status)], result.output)
+    pruning.judge(user, [*earlier, *judge_new(user, result.status)])
 
 
 @action(0.15, "repository", urgent_if=lambda user: not user.repository.is_readable)

@@ -17,13 +17,13 @@ from tests.e2e.datahistories.contents import EMPTY, GONE, NO_DATA, PLAIN, SHAPES
 from tests.e2e.datahistories.copies import HAND_MADE_PREFIX, ORPHANED, Copy
 from tests.e2e.datahistories.disks import DISK_MIB
 from tests.e2e.datahistories.history import History, action
-from tests.e2e.datahistories.model import PRESSURE_SHARE
 from tests.e2e.raised import eventually
 from tests.support.patience import PATIENCE_S
 
 # The application's claims: a disk image, and a directory that may hold more than its size.
 CLAIM_KINDS = {"db": ("local", "8Mi"), "files": ("directory", "1Mi")}
 SHAPE_BYTES, SHAPE_INODES = 12 << 20, 1100  # the most that a write of any shape adds to a disk
+PRESSURE_SHARE = 0.01  # of a disk: this close to its eviction threshold, the user frees space after a write
 NEWER = re.compile("newer|other.?copy|other changes", re.IGNORECASE)
 
 
@@ -109,6 +109,19 @@ def require_warning(user: History, key: str, newer: Copy) -> None:
     user.model.require(_warns_of_newer_data(user, key), f"{key} has an old copy, and no warning of {newer}")
 
 
+def require_event(user: History, key: str, word: str, fault: str) -> None:
+    """Require a word in an event of a claim, or of its pod."""
+    namespace, name = key.split("/")
+
+    def is_said() -> bool:
+        events = user.client.list("events", namespace, fields=f"involvedObject.name={name}")
+        return any(word in event["message"] for event in events)
+
+    with suppress(AssertionError):
+        eventually(is_said, "an event", PATIENCE_S / 10, every=0.5)
+    user.model.require(is_said(), fault)
+
+
 def must_start(user: History, key: str) -> bool:
     """Whether nothing gives a claim's pod a reason to wait."""
     model, volume = user.model, user.model.seen.volumes.get(key)
@@ -120,10 +133,15 @@ def must_start(user: History, key: str) -> bool:
         return False
     if key in user.outdated or user.is_outdated(key):
         return False
-    return model.contents(key) != EMPTY or user.is_calm()
+    if model.contents(key) != EMPTY:
+        return True
+    reserved_bytes = _size(user, key) if classes.kind_of(user.claim(key)) == classes.RESERVED else 0
+    return user.is_calm() and all(
+        disk.spare()[0] > reserved_bytes + SHAPE_BYTES for disk in user.cluster.disks.values()
+    )
 
 
-def fill(user: History, key: str) -> None:
+def fill(user: History, key: str, node: str = "") -> None:
     """Start a pod on a claim, and write new bytes if it starts. It may start only on the claim's data."""
     model, volume = user.model, user.model.seen.volumes.get(key)
     if model.contents(key) == GONE:
@@ -134,7 +152,7 @@ def fill(user: History, key: str) -> None:
         c.contents for c in model.seen.copies if c.directory == own_directory and not volume
     }
     is_shared = volume and volume.storage_class == classes.SHARED
-    node = user.random.choice([*filter(user.cluster.is_on, user.cluster.disks)]) if is_shared else ""
+    node = user.random.choice([*filter(user.cluster.is_on, user.cluster.disks)]) if is_shared else node
     model.begin(f"start a pod on {key}{f' on {node}' * bool(node)}")
     is_due = must_start(user, key)
     has_started = user.cluster.start(key, may_wait=not is_due, node=node)
@@ -170,7 +188,8 @@ def overwrite(user: History, key: str, expected: Collection[str], *, stop: bool)
     print(f"      writes {label}", flush=True)
     found = user.cluster.replace_contents(key, label, long_path=user.chance(0.1))
     model.require(found in expected, f"the pod found {found} instead of {' or '.join(sorted(expected))}")
-    model.parents[label] = found
+    if found not in NO_DATA:
+        model.ancestry.parents[label] = found
     if is_block:
         user.block_labels.add(label)
     if stop:
@@ -231,8 +250,7 @@ def _clone(user: History, source: str, kind: str, size: int) -> None:
     if has_started and kind == classes.SHARED:
         fill(user, key)
     if not has_started or user.chance(0.7):
-        user.cluster.stop(key)
-        user.steer(f"delete {named(key)}", {key: GONE})
+        remove(user, key)
 
 
 @action(0.7, urgent_if=lambda user: any(disk.is_crowded for disk in user.cluster.disks.values()))
@@ -276,10 +294,14 @@ def resize_impossibly(user: History) -> None:
         fill(user, key)
     if _size(user, key) == size:
         volume = model.seen.volumes[key]
-        user.cluster.stop(key)
-        user.steer(f"delete {named(key)}", {key: GONE})
+        remove(user, key)
         model.give_up([volume])
         user.steer(f"volume delete {volume.name} --yes")
+
+
+def remove(user: History, key: str) -> None:
+    user.cluster.stop(key)
+    user.steer(f"delete {named(key)}", {key: GONE})
 
 
 @action(1.5)

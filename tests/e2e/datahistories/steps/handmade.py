@@ -30,7 +30,7 @@ def reuse_trashed_directory(user: History) -> None:
     volume = model.seen.volumes[key]
     user.cluster.stop(key)
     user.steer(f"annotate pv {volume.name} {PERIOD}={PERIOD_S}s --overwrite")
-    model.give_up([volume])
+    model.give_up([volume], PERIOD_S - 1)  # the trash counts whole seconds
     expiry = time.monotonic() + PERIOD_S
     user.steer(f"delete {claims.named(key)}", {key: GONE})
     if time.monotonic() > expiry - PERIOD_S / 3 or all(c.name != volume.name for c in user.unclaimed(TRASHED)):

@@ -207,7 +207,7 @@ def fill_disks(user: History) -> None:
 
 @action(1, "levels")
 def delete_on_full_disk(user: History) -> None:
-    """Nothing writes after the deletion, so the trash keeps the data unless the deletion says otherwise."""
+    """Nothing writes after the deletion, so the trash keeps the data."""
     if user.is_calm() and user.chance(0.5):
         claims.fill(user, claims.create(user, "large", "local", LARGE_SIZE))
     if not (key := user.choose(filter(user.is_reachable, user.model.with_data()))):
@@ -285,4 +285,5 @@ def age(user: History) -> None:
         world.settle()
     print(f"      {event()}", flush=True)
     world.settle()
+    user.model.age_s = world.age_s
     user.model.judge(0, {})

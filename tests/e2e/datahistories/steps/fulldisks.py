@@ -1,0 +1,94 @@
+"""Disks that fill beyond their eviction thresholds, and reservations that need the space of the trash."""
+
+from __future__ import annotations
+
+import time
+
+from steersman.types import Node
+from steersman_common.volumes.trash import TRASHED
+from tests.e2e.datahistories import classes
+from tests.e2e.datahistories.contents import EMPTY, GONE
+from tests.e2e.datahistories.disks import DISK_MIB
+from tests.e2e.datahistories.history import History, action
+from tests.e2e.datahistories.model import ERASURE_S
+from tests.e2e.datahistories.steps import backups, claims, hosts, volumes
+from tests.e2e.raised import eventually
+
+PERCENTS = (80, 84, 87, 87, 90, 93, 96, 98, 100)
+TRASH_PERCENTS = (3, 12, 30)  # of a disk
+RESERVED_PERCENTS = (30, 47, 47, 60)
+
+
+def _create_reserved(user: History, percent: int) -> str:
+    """Create a reserved claim with data, and return its key; "" if it does not fit."""
+    key = claims.create(user, "reserved", classes.RESERVED, f"{DISK_MIB * percent // 100}Mi")
+    claims.fill(user, key)
+    if key in user.model.with_data():
+        return key
+    claims.remove(user, key)
+    return ""
+
+
+def _erase_trash(user: History, key: str) -> None:
+    for copy in user.unclaimed(TRASHED):
+        if copy.claim == key and copy.contents != EMPTY:
+            volumes.erase_copy(user, copy, f"volume delete {copy.name} --node {copy.node}")
+
+
+def _wait_until_relieved(user: History) -> None:
+    def is_relieved() -> bool:
+        taints = [taint.key for node in user.client.list(Node) if node.ready for taint in node.spec.taints]
+        return "node.kubernetes.io/disk-pressure" not in taints
+
+    eventually(is_relieved, "no node has disk pressure", every=0.3)
+
+
+@action(1.2, "full-disks")
+def fill_disk_briefly(user: History) -> None:
+    """A temporary file fills a disk that has trash. The user may delete a claim or make a backup meanwhile."""
+    model = user.model
+    hosts.make_room(user)
+    large = _create_reserved(user, user.random.choice(TRASH_PERCENTS)) if user.is_calm() and user.chance(0.5) else ""
+    if large:
+        claims.remove(user, large)
+    elif not user.unclaimed(TRASHED):
+        claims.delete(user)
+    if not (node := user.choose_node({copy.node for copy in user.unclaimed(TRASHED)} & user.cluster.disks.keys())):
+        return
+    percent = user.random.choice(PERCENTS)
+    model.begin(f"a file fills the disk of {node} to {percent}%")
+    user.cluster.stop(*model.seen.claims)
+    user.cluster.disks[node].fill_regardless(percent / 100)
+    time.sleep(ERASURE_S)
+    model.judge(0, {})
+    if user.chance(0.5):
+        user.random.choice([backups.back_up, claims.delete])(user)
+    hosts.make_room(user)
+    _wait_until_relieved(user)
+    _erase_trash(user, large)
+
+
+@action(0.8, "full-disks")
+def recreate_reserved_claim(user: History) -> None:
+    """A large reserved claim is deleted, and its StatefulSet creates it again. It may wait until the trash is erased."""
+    model = user.model
+    hosts.make_room(user)
+    if not user.is_calm() or not (key := _create_reserved(user, user.random.choice(RESERVED_PERCENTS))):
+        return
+    manifest, node = user.claim(key), model.seen.volumes[key].node
+    if user.chance(0.4):
+        user.cluster.start(key)
+        for backup in backups.back_up_now(user):
+            is_roomy = user.cluster.disks[node].spare()[0] > 2 * claims.SHAPE_BYTES
+            is_live = model.contents(key) in backup.live
+            model.require(not (is_live and is_roomy), f"{key} has a live copy, although its data fits on the disk")
+    claims.remove(user, key)
+    claims.recreate(user, manifest)
+    claims.fill(user, key, node)
+    if model.contents(key) == EMPTY and any(copy.claim == key for copy in user.unclaimed(TRASHED)):
+        claims.require_event(user, key, "trash", f"{key} waits, and no event names the trash")
+        _erase_trash(user, key)
+        claims.fill(user, key, node)
+    if model.contents(key) != GONE:
+        claims.remove(user, key)
+    _erase_trash(user, key)
