@@ -194,7 +194,7 @@ def _record(restic: Restic, backup_id: str, files: Collection[str], *, intact_st
     except BackupError as error:
         restic.warn(
             f"backup {backup_id} could not be marked as {'damaged' if files else 'intact'}, so its status in the list "
-            f"is wrong until `{shell_command('steer backup verify {}', backup_id)}` can do that: {error}"
+            f"is wrong until you verify it again: {error}"
         )
 
 
