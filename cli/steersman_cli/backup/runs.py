@@ -92,17 +92,21 @@ def _prepare(directory: Path) -> None:
 
 def recorded(directory: Path, repository: str) -> Iterator[Run]:
     """The processes that use this repository, or may have left a lock in it."""
-    if sys.platform == "win32":
-        return
     with suppress(OSError):
         for path in directory.glob("*.run"):
             with suppress(OSError, msgspec.MsgspecError), path.open("rb") as file:
                 run = msgspec.json.decode(file.read(), type=Run)
-                with suppress(BlockingIOError):
-                    fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-                    run = msgspec.structs.replace(run, has_ended=True)
                 if run.repository == repository:
-                    yield msgspec.structs.replace(run, seen_at=os.fstat(file.fileno()).st_mtime)
+                    has_ended = _is_unlocked(file.fileno())
+                    yield msgspec.structs.replace(run, seen_at=os.fstat(file.fileno()).st_mtime, has_ended=has_ended)
+
+
+def _is_unlocked(descriptor: int) -> bool:
+    if sys.platform != "win32":
+        with suppress(BlockingIOError):
+            fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
+            return True
+    return False
 
 
 def first_seen(directory: Path, lock_id: str) -> float:
