@@ -35,6 +35,9 @@ DNS_GROUP: Final = "steersman.io/dns-group."
 # A label of a hostNetwork pod, "true": a lab publishes the pod's listening ports on the machine's localhost.
 PUBLISH_ON_LOCALHOST: Final = "steersman.io/publish-on-localhost"
 
+# On a pod, a container's name: the container's first start waits until a client is attached.
+WAIT_FOR_ATTACH: Final = "steersman.io/wait-for-attach"
+
 
 def fenced_by_lease(pod: KubeObject) -> bool:
     """Whether a pod asks to be stopped when its node's lease ends."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Any
 
 import grpc.aio
@@ -117,7 +118,8 @@ class Streams:
         await self._serve(start, context, caller, serve_logs)
 
     async def _frames(self, start: Frame, context: Any, caller: Caller) -> None:
-        await self._serve(start, context, caller, serve_frames)
+        await_input_end = start.exec.await_input_end or start.attach.await_input_end
+        await self._serve(start, context, caller, partial(serve_frames, await_input_end=await_input_end))
 
     Exec = Attach = PortForward = NodePage = Volumes = Inspect = _frames
 

@@ -330,26 +330,32 @@ async def serve_logs(duplex: Duplex, context: Any) -> None:
     raise unavailable(BROKEN)
 
 
-async def serve_frames(duplex: Duplex, context: Any) -> None:
+async def serve_frames(duplex: Duplex, context: Any, *, await_input_end: bool) -> None:
     """Serve a client's Exec, Attach or PortForward call from its second frame on. Raises ApiError."""
     await context.send_initial_metadata(())  # tells the client that the agent has connected
-    feeding = asyncio.create_task(_feed(duplex, context))
+    input_ended = asyncio.Event()
+    feeding = asyncio.create_task(_feed(duplex, context, input_ended))
+    feeding.add_done_callback(lambda _: input_ended.set())
     try:
         while (frame := await duplex.receive()) is not None:
             if frame.WhichOneof("frame") == "refused":
                 raise refusal(frame.refused)
             await context.write(frame)
             if frame.WhichOneof("frame") == "exit":
+                if await_input_end:
+                    await input_ended.wait()
                 return
         raise unavailable(BROKEN)
     finally:
         await cancel_all(feeding)
 
 
-async def _feed(duplex: Duplex, context: Any) -> None:
+async def _feed(duplex: Duplex, context: Any, input_ended: asyncio.Event) -> None:
     """Forward the client's input and resize frames. A half-close ends standard input, but not the stream."""
     while (frame := await context.read()) is not grpc.aio.EOF:
         if frame.WhichOneof("frame") in ("stdin", "close_stdin", "resize", "volume_end"):
             await duplex.send(frame)
+        if frame.close_stdin:
+            input_ended.set()
     await asyncio.sleep(HALF_CLOSE_DELAY_S)
     await duplex.send(Frame(close_stdin=True))

@@ -8,7 +8,6 @@ from typing import Final
 
 from control.api.context import ApiContext, ClusterNetwork
 from control.api.metrics.resource import Documents
-from control.api.rest.responses import NODE_SIMULATED
 from control.api.selection import Selection
 from control.api.virtual import Virtual
 from control.ca.identity import Caller
@@ -17,6 +16,7 @@ from control.simulation.kubelets import Kubelets
 from control.simulation.pods.container import LogLine, Run
 from control.testcluster.setup import LOAD_BALANCER_RANGE, NODE_RANGE
 from control.transport.duplex import Duplex, OpenStream
+from steersman._causes import NODE_SIMULATED
 from steersman.clock import rfc3339_micro
 from steersman.document import Document
 from steersman.errors import ApiError, Cause, bad_request

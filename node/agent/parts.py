@@ -383,7 +383,14 @@ class Parts:
             Meter(self.host_stats, self.sampler, config.cgroup_parent, self.clock),
         )
         self.streams = StreamServer(
-            self.runtime, self.workers.find, config.logs_dir, self.clock, self.pages, volume_streams, inspections
+            self.runtime,
+            self.workers.find,
+            config.logs_dir,
+            self.clock,
+            self.pages,
+            volume_streams,
+            inspections,
+            self.pod_host.arrivals,
         )
 
     async def record_mount_points(self) -> None:

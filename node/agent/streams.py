@@ -20,10 +20,13 @@ from node.agent.relay import Peer, relay_attachment, relay_command, relay_connec
 from node.host.connections import DialError, dial
 from node.inspection.server import InspectionError, InspectionServer
 from node.metrics.pages import Pages
+from node.pods.arrivals import Arrivals
 from node.runtime.interface import (
+    Attachment,
     ContainerKey,
     LogOptions,
     NotFound,
+    OutputLost,
     Runtime,
     RuntimeFailure,
     log_directory,
@@ -89,7 +92,9 @@ class StreamServer:
         pages: Pages,
         volumes: VolumeStreams,
         inspections: InspectionServer,
+        arrivals: Arrivals,
     ) -> None:
+        self._arrivals = arrivals
         self._inspections = inspections
         self._volumes = volumes
         self._pages = pages
@@ -149,6 +154,8 @@ class StreamServer:
                         raise RefusedError(400, "BadRequest", f"this agent does not support streams of type {other}")
             except RefusedError as error:
                 await peer.send(error.frame)
+            except OutputLost as error:
+                await peer.send(RefusedError(410, "Expired", error.message).frame)
             except RuntimeFailure as error:
                 await peer.send(RefusedError(500, "InternalError", error.message).frame)
             await peer.finish()
@@ -191,16 +198,28 @@ class StreamServer:
     # --- attach ---
 
     async def _attach(self, start: streams_pb2.AttachStart, peer: Peer) -> None:
-        _, name, state = self._find(start.namespace, start.pod, start.container)
-        if state is None or not isinstance(state.state, Running):
-            raise _not_running(name, state)
-        try:
-            attached = await self._runtime.attach(state.container_id, stdin=start.stdin)
-        except NotFound as error:
-            raise RefusedError(500, "InternalError", f"container {name}: {error.message}") from error
+        pod, name, state = self._find(start.namespace, start.pod, start.container)
+        if self._arrivals.is_awaited(pod.uid, name):
+            try:
+                attached = await self._arrivals.attach(pod.uid, name, stdin=start.stdin)
+            except RuntimeFailure as error:
+                await peer.send(Frame(exit=streams_pb2.ExitStatus(code=126, error=error.message)))
+                return
+        elif start.from_start:
+            raise RefusedError(409, "Conflict", f"container {name} is no longer waiting for a client")
+        else:
+            attached = await self._attach_to_running(name, state, stdin=start.stdin)
         async with attached:
             await relay_attachment(attached, peer, start)
         await peer.send(Frame(exit=streams_pb2.ExitStatus()))
+
+    async def _attach_to_running(self, name: str, state: ContainerLocal | None, *, stdin: bool) -> Attachment:
+        if state is None or not isinstance(state.state, Running):
+            raise _not_running(name, state)
+        try:
+            return await self._runtime.attach(state.container_id, stdin=stdin)
+        except NotFound as error:
+            raise RefusedError(500, "InternalError", f"container {name}: {error.message}") from error
 
     # --- connections to ports ---
 
@@ -253,6 +272,7 @@ class StreamServer:
             since=log_start(request, self._clock.now()),
             stream=log_stream(request),
             timestamps=request.timestamps,
+            complete=request.complete,
         )
         await peer.send(Frame(stdout=b""))  # confirm the request at once, even if the log stays empty
         reading = asyncio.create_task(self._send_lines(path, options, request, peer))

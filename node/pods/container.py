@@ -27,7 +27,7 @@ from dataclasses import replace
 from functools import partial
 
 from node.devices.selection import asks_for_devices
-from node.pods import envfiles, launch, podlogs, sharing, termination
+from node.pods import envfiles, firstclient, launch, podlogs, sharing, termination
 from node.pods.context import PodContext, Stopping
 from node.pods.images import ContainerImages
 from node.pods.instance import RunningInstance
@@ -273,8 +273,11 @@ class ContainerWorker:
         if self.local.container_id and not self._ephemeral:
             await sharing.restore_namespaces(self.pod)
         joined = await sharing.wait_for_owners(self.pod, partial(self._set_waiting, "ContainerCreating"))
-        with self.pod.turns.start_of(spec.name):
-            return await launch.start_instance(self, spec, image, file_values, joined, is_restart=self._consumed)
+        async with firstclient.before_start(self, partial(self._set_waiting, urgent=True)) as client:
+            with self.pod.turns.start_of(spec.name):
+                return await launch.start_instance(
+                    self, spec, image, file_values, joined, client, is_restart=self._consumed
+                )
 
     def _report_volumes(self, image: rt.Image) -> None:
         """Record an exit whose message lists the image's VOLUME directories."""

@@ -15,6 +15,7 @@ from node.devices.allocator import DeviceAllocator
 from node.host.isolation import InThread, in_thread
 from node.host.stalls import Stalls
 from node.metrics import NodeMetrics
+from node.pods.arrivals import Arrivals
 from node.pods.checkpoint import Checkpoint
 from node.pods.credentialproviders import CredentialProvider
 from node.pods.exits import ExitWatch
@@ -123,6 +124,7 @@ class PodHost:
     allocations: Allocations = field(default_factory=Allocations)
     ports: HostPorts = field(default_factory=HostPorts)
     owners: Owners = field(default_factory=Owners)
+    arrivals: Arrivals = field(default_factory=Arrivals)
     rejections: Rejections = field(default_factory=Rejections)
     pressure: set[str] = field(default_factory=set)  # the pressure conditions that the node has now
     shutting_down: bool = False

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from node.pods import healthcheck, plan, sharing
 from node.pods.context import ContainerContext, PodContext, Stopping
 from node.pods.owners import Owner
@@ -33,6 +35,7 @@ async def start_instance(
     image: rt.Image,
     file_values: FileValues,
     joined: dict[NamespaceKind, Owner],
+    client: rt.FirstClient | None,
     *,
     is_restart: bool,
 ) -> rt.Container:
@@ -42,7 +45,7 @@ async def start_instance(
     """
     host = worker.pod.host
     try:
-        return await _start_instance(worker, spec, image, file_values, joined, is_restart=is_restart)
+        return await _start_instance(worker, spec, image, file_values, joined, client, is_restart=is_restart)
     finally:
         has_sub_path = any(mount.sub_path or mount.sub_path_expr for mount in spec.volume_mounts)
         if has_sub_path and not is_cancelled():  # the runtime continues a cancelled start
@@ -55,6 +58,7 @@ async def _start_instance(
     image: rt.Image,
     file_values: FileValues,
     joined: dict[NamespaceKind, Owner],
+    client: rt.FirstClient | None,
     *,
     is_restart: bool,
 ) -> rt.Container:
@@ -94,7 +98,7 @@ async def _start_instance(
             raise Stopping
         began = host.clock.monotonic()
         try:
-            container = await host.runtime.start_container(built)
+            container = await host.runtime.start_container(replace(built, first_client=client))
         except rt.RuntimeFailure as error:
             if error.reason == rt.RUN_CONTAINER_ERROR:  # the container was created, and its process failed
                 local.image, local.image_id = image.name, image.repo_digest

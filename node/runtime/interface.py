@@ -20,6 +20,7 @@ Promises
 
 from __future__ import annotations
 
+import asyncio
 import datetime as dt
 import hashlib
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Sequence
@@ -50,6 +51,13 @@ class RuntimeFailure(Exception):  # noqa: N818 - a failure, of the runtime
         self.message = message
         self.retryable = retryable
         self.cause = cause  # of a failed pull
+
+
+class OutputLost(RuntimeFailure):
+    """A reader did not get all of a container's output."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__("OutputLost", message, retryable=False)
 
 
 class NotFound(RuntimeFailure):
@@ -241,6 +249,7 @@ class ContainerSpec:
     warnings: tuple[tuple[str, str], ...] = field(
         default=(), compare=False
     )  # reasons and messages, for the pod's events
+    first_client: FirstClient | None = field(default=None, compare=False)
 
     @property
     def image_volumes(self) -> list[str]:
@@ -323,7 +332,10 @@ class Attachment(Protocol):
     tty: bool  # the container has a terminal
 
     def output(self) -> AsyncIterator[tuple[Stream, bytes]]:
-        """Yield output until both streams are closed. With a tty, everything is stdout."""
+        """Yield output until both streams are closed. With a tty, everything is stdout.
+
+        Raises OutputLost if the output was cut off.
+        """
         ...
 
     async def write(self, data: bytes) -> None:
@@ -344,6 +356,17 @@ class Attachment(Protocol):
     async def __aenter__(self) -> Self: ...
 
     async def __aexit__(self, *error: object) -> None: ...
+
+
+@dataclass(frozen=True, slots=True)
+class FirstClient:
+    """A client that is attached before a container's process starts.
+
+    The runtime sets `attachment` when the process has started. The client cancels it if it leaves before that.
+    """
+
+    stdin: bool
+    attachment: asyncio.Future[Attachment]
 
 
 class ExecProcess(Attachment, Protocol):
@@ -368,6 +391,7 @@ class LogOptions:
     since: dt.datetime | None = None
     stream: Stream | None = None  # None: both
     timestamps: bool = False  # begin each line with its time: RFC 3339, nanoseconds, UTC
+    complete: bool = False  # raise OutputLost if requested output was discarded
 
 
 # --- the runtime --------------------------------------------------------------------------------------------------

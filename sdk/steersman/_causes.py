@@ -6,6 +6,7 @@ from steersman.errors import ApiError, Cause
 
 COMMAND_NOT_STARTED: Final = "CommandNotStarted"
 CREDENTIAL_REVOKED: Final = "CredentialRevoked"
+NODE_SIMULATED: Final = "NodeSimulated"  # a test cluster cannot serve this stream
 
 
 def has_cause(error: ApiError, reason: str) -> bool:

@@ -112,6 +112,7 @@ async def run(
         stdin=stdin is not None,
         stdout=True,
         stderr=True,
+        await_input_end=stdin is not None,
     )
     duplex = await client.exec(start)
     feeding = asyncio.ensure_future(_feed(duplex, bytes(stdin))) if stdin is not None else None

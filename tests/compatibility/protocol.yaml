@@ -146,7 +146,9 @@ steersman.v1.ApplyRequest.namespace: 3 string
 steersman.v1.ApplyRequest.object: 1 steersman.v1.Object
 steersman.v1.ApplyRequest.options: 2 steersman.v1.WriteOptions
 steersman.v1.ApplyRequest.server_side: 4 bool
+steersman.v1.AttachStart.await_input_end: 9 bool
 steersman.v1.AttachStart.container: 3 string
+steersman.v1.AttachStart.from_start: 8 bool
 steersman.v1.AttachStart.namespace: 1 string
 steersman.v1.AttachStart.pod: 2 string
 steersman.v1.AttachStart.stderr: 6 bool
@@ -334,6 +336,7 @@ steersman.v1.EtcdMember.name: 2 string
 steersman.v1.EtcdMember.problem: 10 string
 steersman.v1.EtcdMember.reachable: 6 bool
 steersman.v1.EtcdMember.version: 7 string
+steersman.v1.ExecStart.await_input_end: 10 bool
 steersman.v1.ExecStart.command: 4 repeated string
 steersman.v1.ExecStart.container: 3 string
 steersman.v1.ExecStart.namespace: 1 string
@@ -513,6 +516,7 @@ steersman.v1.LocalVolume.name: 1 string
 steersman.v1.LocalVolume.problem: 5 string
 steersman.v1.LocalVolume.reason: 7 string
 steersman.v1.LocalVolume.revision: 2 int64
+steersman.v1.LogsRequest.complete: 12 bool
 steersman.v1.LogsRequest.container: 3 string
 steersman.v1.LogsRequest.follow: 4 bool
 steersman.v1.LogsRequest.limit_bytes: 10 int64

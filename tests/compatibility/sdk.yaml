@@ -23,6 +23,7 @@ steersman.annotations.KubeObject: steersman.types.meta.KubeObject
 steersman.annotations.PUBLISH_ON_LOCALHOST: value
 steersman.annotations.ROLLBACK: value
 steersman.annotations.ROLLED_BACK: value
+steersman.annotations.WAIT_FOR_ATTACH: value
 steersman.annotations.fenced_by_lease: (pod)
 steersman.answers: module
 steersman.answers.Answer: 'class View (object, state, answer, cause='''', remedy='''', findings=(), looked_at=(), hidden=(), log=None, revision=0, time='''', undecided=False, problem='''', fix='''', command='''', severity='''', patch=None, managed_by='''', problems=(), notes=(), details=(), code='''', reason='''')'

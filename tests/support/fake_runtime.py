@@ -225,6 +225,8 @@ class FakeRuntime:
                 user=ProcessUser(numeric_id(spec.security.user) or 0, 0, (0, *spec.security.supplemental_groups)),
                 stop_signal=spec.stop_signal or "SIGTERM",
             )
+            if (client := spec.first_client) is not None and not client.attachment.done():
+                client.attachment.set_result(await self.attach(container_id, stdin=client.stdin))
         return self._containers[container_id]
 
     async def update_container(self, container_id: str, resources: Resources) -> None:

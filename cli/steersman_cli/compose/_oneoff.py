@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import copy
-from collections.abc import Collection
+from collections.abc import Callable
 from dataclasses import replace
 
 from steersman.client import AsyncClient
@@ -51,11 +51,9 @@ def pod_of(conversion: Conversion, service: str, *, name: str, stdin: bool) -> D
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata | {"namespace": conversion.namespace}, "spec": spec}
 
 
-async def create(
-    client: AsyncClient, conversion: Conversion, service: str, *, name: str, stdin: bool, local: bool
-) -> str:
+async def create(client: AsyncClient, conversion: Conversion, service: str, pod: Document, *, local: bool) -> str:
     """Create the pod and publish its ports, which are deleted with it. Returns its name. Raises ApiError."""
-    metadata = (await client.create(pod_of(conversion, service, name=name, stdin=stdin)))["metadata"]
+    metadata = (await client.create(pod))["metadata"]
     owner = {"apiVersion": "v1", "kind": "Pod", "name": metadata["name"], "uid": metadata["uid"]}
 
     def owned(api_version: str, kind: str, object_name: str) -> Document:
@@ -75,13 +73,13 @@ async def create(
     return str(metadata["name"])
 
 
-async def wait(client: AsyncClient, namespace: str, name: str, states: Collection[str]) -> Container:
-    """Wait until the pod's container is in one of these states. Raises StartError, ApiError."""
+async def wait(client: AsyncClient, namespace: str, name: str, condition: Callable[[Container], bool]) -> Container:
+    """Wait until the pod's container meets a condition. Raises StartError, ApiError."""
     deadline = asyncio.get_running_loop().time() + START_TIMEOUT_S
     while True:
         container = Container(await client.get(Pod, name, namespace))
         if container.start_error or (container.state == "created" and asyncio.get_running_loop().time() > deadline):
             raise StartError(f"{name} cannot start: {container.start_error or container.delay or container.summary}")
-        if container.state in states:
+        if condition(container):
             return container
         await asyncio.sleep(POLL_S)

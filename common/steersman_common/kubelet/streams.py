@@ -15,6 +15,7 @@ from steersman_common.kubelet.state import ContainerLocal, Waiting
 Stream = Literal["stdout", "stderr"]
 
 STREAMS: dict[str, Stream | None] = {"": None, "All": None, "Stdout": "stdout", "Stderr": "stderr"}
+WAITING_FOR_ATTACH = "WaitingForAttach"  # a container's waiting reason: attaching to it starts it
 _WAITING = {"ErrImagePull": "image can't be pulled", "ImagePullBackOff": "trying and failing to pull image"}
 
 
@@ -28,7 +29,7 @@ class RefusedError(Exception):
 
 def _waiting_error(pod: Pod, name: str, reason: str) -> RefusedError:
     message = f'container "{name}" in pod "{pod.name}" is waiting to start: {_WAITING.get(reason, reason)}'
-    cause = POD_STARTING if reason in ("ContainerCreating", "PodInitializing") else ""
+    cause = POD_STARTING if reason in ("ContainerCreating", "PodInitializing", WAITING_FOR_ATTACH) else ""
     return RefusedError(400, "BadRequest", message, cause)
 
 

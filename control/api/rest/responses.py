@@ -21,6 +21,7 @@ from control.api.audit import note_response
 from control.api.rest import protobuf
 from control.api.rest.negotiation import JSON_TYPE, PLAIN, PROTOBUF_TYPE, YAML_TYPE, Representation, representation_of
 from control.api.rest.request import Request
+from steersman._causes import NODE_SIMULATED
 from steersman.errors import ApiError
 
 # In bytes, as in Kubernetes. Compressing a smaller body takes more time than it saves on a fast network.
@@ -31,7 +32,6 @@ WARNING_LIMIT: Final = 256  # characters per warning, if they do not all fit
 WARNINGS_LIMIT: Final = 4096  # characters in all warnings together, which is as much as proxies allow
 INTERACTIVE_AGENTS: Final = ("curl", "Wget", "Mozilla/5.0")
 CACHE_CONTROL: Final = "no-cache, private"
-NODE_SIMULATED: Final = "NodeSimulated"  # the cause of an error about a stream that a test cluster cannot serve
 
 
 class Response:

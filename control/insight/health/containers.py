@@ -13,7 +13,7 @@ from steersman.types.core import Container, ContainerStateTerminated, ContainerS
 from steersman_common.pods.containeroptions import valid_options_of
 
 PULL_FAILURES: Final = frozenset(("ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull"))
-STARTING: Final = frozenset(("", "ContainerCreating", "PodInitializing"))  # nothing is wrong yet
+STARTING: Final = frozenset(("", "ContainerCreating", "PodInitializing", "WaitingForAttach"))  # nothing is wrong yet
 SHUTDOWN_CODES: Final = (0, 137, 143)  # a container ends with one of these when its node shuts down
 CRASH_LOOP_RESET_S: Final = 600  # after a run this long, a restart is not part of a crash loop, as in Kubernetes
 STABLE_AFTER_S: Final = 10  # a restarted container has recovered when it outlives its previous run by this long

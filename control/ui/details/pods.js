@@ -5,7 +5,7 @@ import { plural } from '../format.js'
 import { Age, Mark, Section } from '../parts.js'
 import { Facts, Tree, code, link, pairs, reference } from './facts.js'
 
-const STARTING = [undefined, 'ContainerCreating', 'PodInitializing']
+const STARTING = [undefined, 'ContainerCreating', 'PodInitializing', 'WaitingForAttach']
 
 // status: of a pod. A template has none.
 export function PodSpec({ spec, status, namespace }) {

@@ -16,6 +16,7 @@ is created. They are under `<state>/idmapped/<id>`, away from any directory that
 
 from __future__ import annotations
 
+import asyncio
 import os
 from collections.abc import Sequence
 from dataclasses import replace
@@ -48,7 +49,7 @@ from node.runtime.oci.devices import host_devices, named_devices
 from node.runtime.oci.handlers import Handlers
 from node.runtime.oci.seccomp import SeccompProfiles
 from node.runtime.stdio import attachments, standby
-from node.runtime.stdio.logs import LogWriter
+from node.runtime.stdio.logs import HOLD_S, LogWriter
 
 GC_ROOT = "containerd.io/gc.root"
 VOLUMES = "volumes"  # the subdirectory of a container's home for the image's VOLUME directories
@@ -141,8 +142,12 @@ class ContainerCreator:
                 layers = selinux.labelled_root(layers, labels.file)
             if spec.log_path:
                 await in_thread(lambda: self._logs.open(container_id, spec.log_path, fifos, keep_first=spec.stdin_once))
-            with explained(RUN_CONTAINER_ERROR, error_prefix):
-                return Process(await self._start_task(container_id, spec, layers, fifos), user)
+            if spec.stdin_once:
+                asyncio.get_running_loop().call_later(HOLD_S, self._logs.stop_holding, container_id)
+            home = self.homes / container_id
+            async with attachments.from_start(self._client, container_id, home, self._logs, spec.first_client):
+                with explained(RUN_CONTAINER_ERROR, error_prefix):
+                    return Process(await self._start_task(container_id, spec, layers, fifos), user)
         except OSError as error:
             raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"{error_prefix}: {error}") from error
         finally:

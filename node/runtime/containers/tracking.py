@@ -203,6 +203,7 @@ class Containers:
             log.warning("cannot save the container's exit record %s", fields(container=container.id, why=str(error)))
         if entry.execs:
             await asyncio.wait(entry.execs, timeout=EXEC_EXIT_S)
+        await self._logs.release(container.id, DRAIN_S)
         try:
             await removal.delete_task(self._client, container.id)
         except grpc.aio.AioRpcError as error:

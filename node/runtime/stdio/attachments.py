@@ -5,7 +5,7 @@ EOF when a client disconnects or the agent exits. As in Kubernetes, a client's E
 `stdin_once`, the first client's EOF closes the container's input instead (CloseIO).
 
 The log writer (`logs`) sends each client a copy of all output from the time it attached. With `stdin_once`, the first
-client also gets the earlier output.
+client also gets the earlier output. A client that is attached `from_start` gets everything.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ from typing import Self
 
 from node.host.isolation import in_thread
 from node.runtime.client import Containerd
-from node.runtime.interface import NotFound, Stream
+from node.runtime.interface import FirstClient, NotFound, Stream
 from node.runtime.stdio.inputs import Stdin
-from node.runtime.stdio.logs import Tap
+from node.runtime.stdio.logs import LogWriter, Tap
 
 STDIN_ONCE_FILE = "stdin-once"  # marker beside the FIFO, so that a restarted agent knows the setting
 DETACH_DELAY_S = 1.0  # after a client's EOF, output continues for this long, so that its last line gets a reply
@@ -48,6 +48,27 @@ async def attach(client: Containerd, container_id: str, home: Path, tap: Tap, *,
             raise NotFound(f"container {container_id} not found") from error
         raise
     return Attached(tap, input_, once=STDIN_ONCE_FILE in files, tty="stderr" not in files)
+
+
+@contextlib.asynccontextmanager
+async def from_start(
+    client: Containerd, container_id: str, home: Path, logs: LogWriter, first: FirstClient | None
+) -> AsyncIterator[None]:
+    """Attach a client, if there is one, to the container that the block starts."""
+    tap = logs.tap(container_id) if first is not None else None
+    if first is None or tap is None:
+        yield
+        return
+    attached = await attach(client, container_id, home, tap, stdin=first.stdin)
+    is_taken = False
+    try:
+        yield
+        if not first.attachment.done():  # otherwise the client has left
+            first.attachment.set_result(attached)
+            is_taken = True
+    finally:
+        if not is_taken:
+            await attached.close()
 
 
 class Attached:

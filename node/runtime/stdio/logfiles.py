@@ -11,7 +11,7 @@ from contextlib import ExitStack, suppress
 from io import FileIO
 from pathlib import Path
 
-from node.runtime.stdio.logs import MAX_FILES, rotated
+from node.runtime.stdio.logs import MAX_FILES, loss_marker, rotated
 
 BLOCK_BYTES = 256 << 10  # much more than the longest record, and parsed within a few milliseconds
 
@@ -50,6 +50,7 @@ class Cursor:
         self._path = path
         self.files = _open_all(path)
         self.offset = 0
+        self.has_skipped = False  # files were rotated away before this cursor could open them
 
     def read(self) -> tuple[bytes, bool]:
         """Return the next block, and whether it is the last one of the open files."""
@@ -79,6 +80,8 @@ class Cursor:
         files = _open_all(self._path)
         inodes = [inode_of(file) for file in files]
         known = inodes.index(newest) + 1 if newest in inodes else 0
+        if newest is not None and not known and loss_marker(self._path, "expired").exists():
+            self.has_skipped = True
         for file in files[:known]:
             file.close()
         self.files += files[known:]

@@ -13,13 +13,15 @@ from collections.abc import AsyncGenerator, Generator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
-from node.runtime.interface import LogOptions, NotFound
+from node.runtime.interface import LogOptions, NotFound, OutputLost
 from node.runtime.stdio.logfiles import Cursor
 from node.runtime.stdio.loglines import Lines
-from node.runtime.stdio.logs import LogWriter
+from node.runtime.stdio.logs import MAX_FILE_BYTES, MAX_FILES, LogWriter, loss_marker
 from node.runtime.stdio.logseek import TimeIndex, seek_tail
+
+_KEPT: Final = f"a node keeps the last {MAX_FILES * MAX_FILE_BYTES >> 20} MiB of a container's output"
 
 
 class _Turn(NamedTuple):
@@ -65,7 +67,10 @@ class LogReader:
     def _turns(self, path: Path, options: LogOptions, *, follow: bool) -> Generator[_Turn, None, None]:
         """Serve one client. This runs in the thread."""
         lines = Lines(options)
+        wants_all = options.complete and options.tail_lines is None and options.since is None
         with closing(Cursor(path)) as cursor:
+            misses_start = wants_all and loss_marker(path, "expired").exists()
+            reports_drops = wants_all or (options.complete and not loss_marker(path, "dropped").exists())
             if not cursor.files and not follow:
                 raise NotFound(f"log file {path} not found")
             if options.tail_lines is not None:
@@ -77,10 +82,18 @@ class LogReader:
                 output, is_at_end = _next_output(cursor, lines)
                 if is_at_end and follow and cursor.open_newer():
                     is_at_end = False
+                if options.complete and cursor.has_skipped:
+                    yield _Turn(output)
+                    raise OutputLost(f"the container wrote faster than its log was read, and {_KEPT}")
                 if is_at_end and not may_grow:
                     break
                 yield _Turn(output, must_wait=is_at_end)
-        yield _Turn(output + lines.flush(), is_last=True)
+        yield _Turn(output + lines.flush())
+        if misses_start:
+            raise OutputLost(f"its beginning was rotated away, because {_KEPT}")
+        if reports_drops and loss_marker(path, "dropped").exists():
+            raise OutputLost("the node could not write a part of it: check the free space on the node's disk")
+        yield _Turn(is_last=True)
 
 
 def _next_output(cursor: Cursor, lines: Lines) -> tuple[bytes, bool]:

@@ -18,10 +18,12 @@ terminal does, so buffers are bounded and nothing is dropped. Backpressure ends 
 remaining output fits into its pipe.
 
 With `stdin_once`, as in `kubectl run -i`, the client attaches after the container has started, and must not miss its
-first output. So the first tap also gets the earlier output, unless that exceeds `EARLY_OUTPUT_BYTES`.
+first output. So the first tap also gets the earlier output. For `HOLD_S`, the missing client applies backpressure like
+a slow one. After that, the earlier output is kept only up to `EARLY_OUTPUT_BYTES`.
 
 A file that would grow past 10 MiB is renamed to `<log path>.1`, that one to `.2`, and so on to `.4`. When the disk is
-full, output is counted and thrown away: containers must not stop because their log cannot be kept.
+full, output is counted and thrown away: containers must not stop because their log cannot be kept. Each kind
+of loss leaves an empty file beside the log (`loss_marker`), so that readers can report it.
 """
 
 from __future__ import annotations
@@ -34,18 +36,21 @@ import fcntl
 import logging
 import os
 import select
+import termios
 import threading
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import BinaryIO
+from typing import BinaryIO, Literal
 
 from node.runtime import metrics
-from node.runtime.interface import Stream
+from node.runtime.interface import OutputLost, Stream
 from steersman.clock import Clock
 from steersman_common.process.logs import fields
 
 log = logging.getLogger("node.runtime.stdio.logs")
+
+Loss = Literal["expired", "dropped"]  # by rotation, or because it could not be written
 
 MAX_FILE_BYTES = 10 << 20  # kubelet's containerLogMaxSize
 MAX_FILES = 5  # includes the current file, like the kubelet's containerLogMaxFiles
@@ -54,6 +59,7 @@ PIPE_BYTES = 1 << 20  # buffers output while no agent runs; the kernel's default
 READ_BYTES = 64 << 10  # read from one FIFO before moving on to the next
 TAP_BYTES = 1 << 20  # unread output of one attached client at which the container is blocked
 EARLY_OUTPUT_BYTES = 64 << 10  # kept for the first client; a container that wrote more is not interactive
+HOLD_S = 10.0  # kubectl attaches within a second; if no client comes, the container is blocked for at most this long
 
 
 def timestamp(when: dt.datetime) -> str:
@@ -62,10 +68,10 @@ def timestamp(when: dt.datetime) -> str:
 
 
 def frame(data: bytes, stream: Stream, time: str) -> bytes:
-    """Format raw output as CRI log lines. As in containerd, a carriage return before a line feed is dropped."""
+    """Format raw output as CRI log lines. Readers get the same bytes back."""
     full = f"{time} {stream} F ".encode()
     part = f"{time} {stream} P ".encode()
-    *lines, rest = data.replace(b"\r\n", b"\n").split(b"\n")
+    *lines, rest = data.split(b"\n")
     out: list[bytes] = []
     for line in lines:
         while len(line) > MAX_PART_BYTES:
@@ -83,6 +89,11 @@ def rotated(path: Path, number: int) -> Path:
     return path if number == 0 else path.with_name(f"{path.name}.{number}")
 
 
+def loss_marker(path: Path, loss: Loss) -> Path:
+    """Return the file that exists if a log has lost output in this way."""
+    return path.with_name(f"{path.name}.{loss}")
+
+
 def _open_private(path: str, flags: int) -> int:
     """Open a log file with a mode that hides the container's output from the host's other users."""
     return os.open(path, flags, 0o640)
@@ -96,6 +107,7 @@ class LogFile:
         self._max_bytes, self._max_files = max_bytes, max_files
         self._file: BinaryIO | None = None
         self._size = 0
+        self._unmarked: set[Loss] = set()
         with contextlib.suppress(OSError):
             self._open()
 
@@ -107,6 +119,21 @@ class LogFile:
 
     def write(self, data: bytes) -> None:
         """Append whole lines. Raises OSError."""
+        try:
+            self._append(data)
+        except OSError:
+            self._unmarked.add("dropped")
+            raise
+        finally:
+            self._mark_loss()
+
+    def _mark_loss(self) -> None:
+        for loss in list(self._unmarked):
+            with contextlib.suppress(OSError):  # the next write tries again
+                loss_marker(self.path, loss).touch(0o640)
+                self._unmarked.remove(loss)
+
+    def _append(self, data: bytes) -> None:
         file = self._file or self._open()
         if self._size and self._size + len(data) > self._max_bytes:
             file = self._rotate()
@@ -119,6 +146,9 @@ class LogFile:
         self._size += written
 
     def _rotate(self) -> BinaryIO:
+        if rotated(self.path, self._max_files - 1).exists():
+            self._unmarked.add("expired")
+            self._mark_loss()
         for number in range(self._max_files - 1, 0, -1):
             with contextlib.suppress(FileNotFoundError):
                 rotated(self.path, number - 1).rename(rotated(self.path, number))
@@ -140,6 +170,7 @@ class Tap:
         self._loop = asyncio.get_running_loop()
         self._chunks: asyncio.Queue[tuple[Stream, bytes] | None] = asyncio.Queue()
         self.backlog = 0  # bytes queued but not yet consumed; guarded by the writer's lock
+        self.is_cut = False  # the tap ends before the container's output does
 
     def feed(self, chunk: tuple[Stream, bytes] | None) -> None:
         """Queue a chunk of output, or None to mark the end. The writer's thread calls this."""
@@ -147,10 +178,12 @@ class Tap:
             self._loop.call_soon_threadsafe(self._chunks.put_nowait, chunk)
 
     async def output(self) -> AsyncIterator[tuple[Stream, bytes]]:
-        """Yield the container's output until it ends."""
+        """Yield the container's output until it ends. Raises OutputLost."""
         while (chunk := await self._chunks.get()) is not None:
             self._writer.taken(self._output, self, len(chunk[1]))
             yield chunk
+        if self.is_cut:
+            raise OutputLost("the node stopped reading the container's output, because its agent or its disk stopped")
 
     def close(self) -> None:
         """Stop receiving output. Idempotent."""
@@ -172,6 +205,27 @@ class _Output:
     ending: bool = False  # the container has exited, so no backpressure applies
     # Buffered for the first tap, or None if nothing will be replayed.
     early_output: list[tuple[Stream, bytes]] | None = None
+    early_bytes: int = 0
+    holding: bool = False  # the early output is kept whatever its size
+    is_terminal: bool = False
+
+    @property
+    def backlog(self) -> int:
+        """The bytes that the slowest client has not taken yet, including a first client that is still expected."""
+        held = self.early_bytes if self.early_output is not None else 0
+        return max([held, *(tap.backlog for tap in self.taps)])
+
+    def limit_early_output(self) -> None:
+        if not self.holding and self.early_bytes > EARLY_OUTPUT_BYTES:
+            self.early_output = None
+
+    def cut_taps(self) -> None:
+        for tap in self.taps:
+            tap.is_cut = True
+
+
+def _has_unread_bytes(fd: int) -> bool:
+    return any(fcntl.ioctl(fd, termios.FIONREAD, bytes(4)))
 
 
 def _open_and_close_writer(fd: int) -> None:
@@ -215,12 +269,14 @@ class LogWriter:
     def open(self, container_id: str, log_path: str, fifos: dict[Stream, Path], *, keep_first: bool = False) -> None:
         """Start or resume copying a container's output to its log file. Blocks on the disk, and raises OSError.
 
-        `keep_first` keeps the early output for the first tap.
+        `keep_first` keeps the early output for the first tap, and holds the container back until `stop_holding`.
         """
         with contextlib.ExitStack() as opened:
             output = _Output(container_id, LogFile(Path(log_path), self._max_bytes, self._max_files))
             opened.callback(output.file.close)
             output.early_output = [] if keep_first else None
+            output.holding = keep_first
+            output.is_terminal = "stderr" not in fifos
             for stream, fifo in fifos.items():
                 # Do not wait for a writer. No hang-up is reported until a writer has opened and closed the FIFO.
                 fd = os.open(fifo, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
@@ -236,6 +292,29 @@ class LogWriter:
                 self._by_fd.update(dict.fromkeys(output.open, output))
                 self._by_id[container_id] = self._by_path[log_path] = output
                 opened.pop_all()
+
+    def stop_holding(self, container_id: str) -> None:
+        """Let a container continue whose first client has not come."""
+        with self._lock:
+            output = self._by_id.get(container_id)
+            if output is not None and not self._stopping:
+                output.holding = False
+                output.limit_early_output()
+                self._resume(output)
+
+    async def release(self, container_id: str, timeout: float) -> None:
+        """Take the output that clients have held back from a container that has exited. Call it before deleting the task.
+
+        The deletion gives the shim only two seconds to write its last output into the FIFO, and then discards it.
+        """
+        with self._lock:
+            output = self._by_id.get(container_id)
+            if output is None or not (output.taps or output.paused or output.holding):
+                return
+        if not await self.drained(container_id, timeout):
+            with self._lock:
+                if any(map(_has_unread_bytes, output.open)):
+                    output.cut_taps()
 
     async def drained(self, container_id: str, timeout: float) -> bool:
         """Wait until a container's output has ended and is in the log file. Return False after `timeout` seconds."""
@@ -300,7 +379,7 @@ class LogWriter:
 
     def _resume(self, output: _Output) -> None:
         """Resume reading paused FIFOs once the taps have caught up. The caller holds the lock."""
-        if output.paused and (output.ending or all(tap.backlog < TAP_BYTES // 2 for tap in output.taps)):
+        if output.paused and (output.ending or output.backlog < TAP_BYTES // 2):
             for fd in output.paused:
                 self._epoll.register(fd, select.EPOLLIN)
             output.paused.clear()
@@ -391,8 +470,9 @@ class LogWriter:
                 loop.call_soon_threadsafe(event.set)
 
     def _write(self, output: _Output, stream: Stream, data: bytes) -> None:
+        text = data.replace(b"\r\n", b"\n") if output.is_terminal else data  # the terminal added the carriage returns
         try:
-            output.file.write(frame(data, stream, timestamp(self._clock.now())))
+            output.file.write(frame(text, stream, timestamp(self._clock.now())))
             output.failing = False
             metrics.LOG_BYTES.inc(len(data))
         except OSError as error:
@@ -411,12 +491,12 @@ class LogWriter:
         """
         if output.early_output is not None:
             output.early_output.append((output.open[fd], data))
-            if sum(len(chunk) for _, chunk in output.early_output) > EARLY_OUTPUT_BYTES:
-                output.early_output = None
+            output.early_bytes += len(data)
+            output.limit_early_output()
         for tap in output.taps:
             tap.backlog += len(data)
             tap.feed((output.open[fd], data))
-        if not output.ending and any(tap.backlog > TAP_BYTES for tap in output.taps):
+        if not output.ending and output.backlog > TAP_BYTES:
             self._epoll.unregister(fd)
             output.paused.add(fd)
 
@@ -439,6 +519,8 @@ class LogWriter:
 
     def _forget(self, output: _Output) -> None:
         """Close a container's FIFOs and wake its waiters."""
+        with self._lock:
+            output.cut_taps()  # an output that has ended has no taps
         for fd in list(output.open):
             self._on_stream_end(output, fd)
         with self._lock:

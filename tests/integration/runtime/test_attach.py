@@ -6,7 +6,7 @@ import contextlib
 import pytest
 
 from node.host.connections import DialError, dial
-from node.runtime.interface import NotFound
+from node.runtime.interface import FirstClient, NotFound
 from node.runtime.stdio.logs import TAP_BYTES
 from tests.support.patience import PATIENCE_S
 
@@ -100,6 +100,24 @@ async def test_a_slow_client_holds_the_container_back_and_loses_nothing(bench):
             async for _, data in attached.output():
                 got += len(data)
     assert got == size
+
+
+async def test_a_first_client_gets_the_output_of_a_container_that_has_exited(bench):
+    client = FirstClient(False, asyncio.get_running_loop().create_future())
+    await bench.ended("printf", r"a\r\n\0", first_client=client)
+    async with client.attachment.result() as attached:
+        assert await rest_of(attached) == b"a\r\n\0"
+
+
+async def test_a_container_that_exits_with_full_pipes_loses_nothing(bench):
+    client = FirstClient(False, asyncio.get_running_loop().create_future())
+    script = "dd if=/dev/zero bs=4096 2>/dev/null & sleep 0.8; grep wchar /proc/$(pidof dd)/io >&2"
+    await bench.ended("sh", "-c", script, first_client=client)
+    output = {"stdout": b"", "stderr": b""}
+    async with client.attachment.result() as attached:
+        async for stream, data in attached.output():
+            output[stream] += data
+    assert len(output["stdout"]) >= int(output["stderr"].split()[1])
 
 
 async def test_a_client_that_leaves_without_reading_holds_nobody_back(bench):

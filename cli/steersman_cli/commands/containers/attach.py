@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+from typing import Any
+
 import click
 
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
+from steersman.transport import Duplex
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.commands.containers.logs import show_log
@@ -14,6 +18,7 @@ from steersman_cli.framework.options import container_option, option_group
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.terminal import run_stream
+from steersman_common.text.shell import shell_command
 
 new_container_options = option_group(
     click.option(
@@ -74,8 +79,45 @@ def attach(
     session.run(work)
 
 
-async def attach_to(client: AsyncClient, pod: Pod, container: str, *, stdin: bool, terminal: bool, quiet: bool) -> None:
-    """Relay the streams of a running container until its output ends."""
+class OutputCutError(click.ClickException):
+    """The stream failed, so output may be missing."""
+
+    def __init__(self, pod: Pod, cause: ApiError) -> None:
+        state = shell_command("steer get pod -n {} {}", pod.namespace, pod.name)
+        super().__init__(
+            f"the output of {pod.name} is incomplete: {cause.message}. "
+            f"Before you repeat the command, check with `{state}` whether it is still running"
+        )
+
+
+@dataclass(slots=True)
+class _Attachment:
+    """A stream that notes whether any output has arrived."""
+
+    duplex: Duplex
+    has_output: bool = False
+
+    async def send(self, frame: Any) -> None:
+        await self.duplex.send(frame)
+
+    async def receive(self) -> Any:
+        frame = await self.duplex.receive()
+        self.has_output |= frame is not None and bool(frame.stdout or frame.stderr)
+        return frame
+
+    def cancel(self) -> None:
+        self.duplex.cancel()
+
+
+async def attach_to(
+    client: AsyncClient, pod: Pod, container: str, *, stdin: bool, terminal: bool, quiet: bool, from_start: bool = False
+) -> None:
+    """Relay the streams of a container until its output ends.
+
+    Raises:
+        ApiError: the stream failed before any output.
+        OutputCutError: the stream failed later.
+    """
     containers = (*pod.spec.containers, *pod.spec.init_containers, *pod.spec.ephemeral_containers)
     spec = next((candidate for candidate in containers if candidate.name == container), None)
     if terminal and spec is not None and not spec.tty:
@@ -90,10 +132,18 @@ async def attach_to(client: AsyncClient, pod: Pod, container: str, *, stdin: boo
         stdout=True,
         stderr=not terminal,
         tty=terminal,
+        from_start=from_start,
+        await_input_end=stdin and not terminal,
     )
-    if stdin and terminal and not quiet:
+    if stdin and terminal and not (quiet or from_start):
         click.echo("If you don't see a command prompt, try pressing enter.", err=True)
-    await run_stream(await client.attach(start), stdin=stdin, terminal=terminal)
+    attachment = _Attachment(await client.attach(start))
+    try:
+        await run_stream(attachment, stdin=stdin, terminal=terminal)
+    except ApiError as error:
+        if attachment.has_output:
+            raise OutputCutError(pod, error) from error
+        raise
 
 
 async def follow(client: AsyncClient, pod: Pod, container: str, *, stdin: bool, terminal: bool, quiet: bool) -> None:

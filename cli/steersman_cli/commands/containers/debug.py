@@ -196,6 +196,8 @@ def container_of(command: list[str], options: dict[str, Any]) -> Document:
         "stdin": options["stdin"],
         "tty": options["tty"],
     }
+    if options["stdin"] and not options["tty"] and options.get("attach") is not False:
+        container["stdinOnce"] = True  # otherwise the end of a piped input would detach us from the remaining output
     if options["image"]:
         container["image"] = options["image"]
     if command:

@@ -66,6 +66,7 @@ def exec_(session: Session, /, stdin: bool, terminal: bool, both: bool, words: t
             stdout=True,
             stderr=not terminal,
             tty=terminal,
+            await_input_end=stdin and not terminal,
         )
         code = await run_stream(await client.exec(start), stdin=stdin, terminal=terminal)
         if code:

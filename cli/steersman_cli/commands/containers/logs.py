@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 from typing import Any
 
 import click
@@ -12,6 +11,7 @@ from steersman._client.reads import Reads
 from steersman.errors import ApiError
 from steersman.types.core import Pod
 from steersman.v1 import streams_pb2 as pb
+from steersman_cli.commands.containers.logoutput import LogOutput
 from steersman_cli.commands.containers.podcontainers import container_of, pod_target, pod_timeout_option, pods_of
 from steersman_cli.framework.errors import print_errors
 from steersman_cli.framework.options import container_option, ignored_option
@@ -94,11 +94,12 @@ async def _logs(session: Session, client: Reads, what: tuple[str, ...], options:
             f"you are attempting to follow {len(sources)} log streams, but maximum allowed concurrency is {limit}, "
             "use --max-log-requests to increase the limit"
         )
+    output = LogOutput()
 
     async def show(pod: Pod, name: str) -> None:
         prefix = f"[pod/{pod.name}/{name}] " if options["prefix"] or options["all_pods"] else ""
         try:
-            await _copy_log(client, _logs_request(pod, name, options), prefix)
+            await _copy_log(client, _logs_request(pod, name, options), output, prefix)
         except ApiError as error:
             if not options["ignore_errors"]:
                 raise
@@ -130,23 +131,10 @@ def _logs_request(pod: Pod, container: str, options: dict[str, Any]) -> pb.LogsR
 
 
 async def show_log(client: Reads, pod: Pod, container: str) -> None:
-    """Stream a container's whole log until the container exits."""
-    await _copy_log(client, pb.LogsRequest(namespace=pod.namespace, pod=pod.name, container=container, follow=True), "")
+    """Stream a container's whole log until the container exits. Raises ApiError if a part of it is gone."""
+    request = pb.LogsRequest(namespace=pod.namespace, pod=pod.name, container=container, follow=True, complete=True)
+    await _copy_log(client, request, LogOutput(), "")
 
 
-async def _copy_log(client: Reads, request: pb.LogsRequest, prefix: str) -> None:
-    out = sys.stdout.buffer
-    start_of_line = True
-    async for response in client.transport.stream("Streams", "Logs", request):
-        data = response.data
-        if prefix:
-            lines = data.split(b"\n")
-            head = prefix.encode()
-            data = (head if start_of_line else b"") + (b"\n" + head).join(
-                lines[:-1] + ([lines[-1]] if lines[-1] else [])
-            )
-            start_of_line = not lines[-1]
-            if start_of_line:
-                data += b"\n"
-        out.write(data)
-        out.flush()
+async def _copy_log(client: Reads, request: pb.LogsRequest, output: LogOutput, prefix: str) -> None:
+    await output.copy(client.transport.stream("Streams", "Logs", request), prefix)

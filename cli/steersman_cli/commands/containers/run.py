@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import re
+import sys
+from collections.abc import Callable
+from contextlib import redirect_stdout
 from typing import Any, Final
 
 import click
@@ -12,12 +15,13 @@ from click.core import ParameterSource
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.types import Pod
-from steersman_cli.commands.containers.attach import follow, new_container_options
-from steersman_cli.commands.containers.logs import show_log
+from steersman_cli.commands.containers import fromstart
+from steersman_cli.commands.containers.attach import new_container_options
 from steersman_cli.commands.objects.delete import Deletion, cascade_option, effective_grace, grace_option
 from steersman_cli.commands.objects.generators import meta
 from steersman_cli.commands.objects.writes import WriteOptions, write_options
 from steersman_cli.commands.workloads.expose import service_of
+from steersman_cli.framework.errors import print_errors
 from steersman_cli.framework.options import list_option, parse_pairs
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.overrides import overridden, overrides_option
@@ -118,6 +122,8 @@ def run(session: Session, /, words: tuple[str, ...], write_flags: WriteOptions, 
         )
     name, *command = words
     pod = overridden(pod_of(name, command, options), options["overrides"])
+    if attach:
+        fromstart.delay_start(pod)
     documents = [pod]
     if options["expose"]:
         documents.insert(0, service_of(name, [(options["port"], "")], pod["metadata"]["labels"]))
@@ -162,17 +168,17 @@ async def _attach_until_exit(session: Session, client: AsyncClient, name: str, o
     """Relay the pod's streams until it ends; return its exit code if it is not restarted."""
     try:
         async with asyncio.timeout(options["pod_running_timeout"]):
-            pod = await _wait_for_pod(session, client, name, or_running=True)
+            pod = await _wait_for_pod(session, client, name, fromstart.is_ready)
     except TimeoutError:
         raise click.ClickException("timed out waiting for the condition") from None
-    container = pod.spec.containers[0].name
-    if pod.finished:
-        await show_log(client, pod, container)
-    else:
-        await follow(client, pod, container, stdin=options["stdin"], terminal=options["tty"], quiet=options["quiet"])
+    try:
+        await fromstart.relay(client, pod, stdin=options["stdin"], terminal=options["tty"], quiet=options["quiet"])
+    except fromstart.CannotStartError as error:
+        print_errors(error)
+        return fromstart.START_FAILED
     if options["restart"] != "Never" or options["leave_stdin_open"]:
         return 0
-    pod = await _wait_for_pod(session, client, name, or_running=False)
+    pod = await _wait_for_pod(session, client, name, lambda pod: pod.finished)
     ended = pod.status.container_statuses[0].state.terminated if pod.status.container_statuses else None
     if ended is None or not ended.exit_code:
         return 0 if pod.status.phase == "Succeeded" else 1
@@ -180,13 +186,12 @@ async def _attach_until_exit(session: Session, client: AsyncClient, name: str, o
     return int(ended.exit_code)
 
 
-async def _wait_for_pod(session: Session, client: AsyncClient, name: str, *, or_running: bool) -> Pod:
-    """Wait until the pod has finished or, with `or_running`, is running."""
+async def _wait_for_pod(session: Session, client: AsyncClient, name: str, condition: Callable[[Pod], bool]) -> Pod:
     async for event in client.watch(Pod, session.namespace, fields=f"metadata.name={name}"):
         pod: Pod = event.object
         if event.type == "DELETED":
             raise click.ClickException(f'pod "{name}" was deleted')
-        if pod.finished or (or_running and pod.status.phase == "Running"):
+        if condition(pod):
             return pod
     raise AssertionError("the watch ended unexpectedly")
 
@@ -207,4 +212,5 @@ async def _delete_objects(
         missing_is_fine=True,
         quiet=options["quiet"],
     )
-    await deletion.run(session, client, selected)
+    with redirect_stdout(sys.stderr):  # standard output belongs to the container
+        await deletion.run(session, client, selected)

@@ -8,7 +8,6 @@ import re
 import shlex
 import sys
 from collections.abc import Sequence
-from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
 
@@ -17,13 +16,12 @@ import click
 from steersman._causes import COMMAND_NOT_STARTED, has_cause
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
-from steersman.transport import Duplex
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.commands.apps.compose import imagevolumes
 from steersman_cli.commands.apps.compose.images import build_services
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, index_option
+from steersman_cli.commands.containers import fromstart
 from steersman_cli.compose import _oneoff, _transfer
-from steersman_cli.compose._states import Container
 from steersman_cli.compose.containers import command_in
 from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
 from steersman_cli.framework.options import option_group
@@ -98,6 +96,7 @@ def exec_in(invocation: Invocation, /, service: str, command: tuple[str, ...], *
             stdout=True,
             stderr=not terminal,
             tty=terminal,
+            await_input_end=stdin and not terminal,
         )
         try:
             return await run_stream(await client.exec(start), stdin=stdin, terminal=terminal)
@@ -164,14 +163,19 @@ def run(invocation: Invocation, /, service: str, command: tuple[str, ...], **fla
         await runner.up(conversion, project, [service], START_TIMEOUT_S, options)
         await runner.check_mounts(conversion, service)
         stdin = flags["interactive"] and not flags["detach"]
-        name = await _oneoff.create(client, conversion, service, name=flags["name"], stdin=stdin, local=local)
+        pod = _oneoff.pod_of(conversion, service, name=flags["name"], stdin=stdin)
+        if not flags["detach"]:
+            fromstart.delay_start(pod)
+        name = await _oneoff.create(client, conversion, service, pod, local=local)
         try:
-            container = await _oneoff.wait(client, conversion.namespace, name, ("running", "exited"))
             if flags["detach"]:
+                await _oneoff.wait(client, conversion.namespace, name, lambda each: each.state in ("running", "exited"))
                 print_outcome(flags["output"], {"name": name}, name)
                 return 0
-            await _relay(client, container, stdin=stdin, terminal=terminal)
-            return (await _oneoff.wait(client, conversion.namespace, name, ("exited",))).exit_code or 0
+            ready = await _oneoff.wait(client, conversion.namespace, name, lambda each: fromstart.is_ready(each.pod))
+            await fromstart.relay(client, ready.pod, stdin=stdin, terminal=terminal, quiet=True)
+            exited = await _oneoff.wait(client, conversion.namespace, name, lambda each: each.state == "exited")
+            return exited.exit_code or 0
         except asyncio.CancelledError:  # Ctrl-C, which Docker passes on to the container
             flags["rm"] = True
             raise
@@ -210,53 +214,6 @@ def _port(text: str) -> dict[str, str]:
     if (match := _PORT.fullmatch(text)) is None:
         raise click.BadParameter(f"{text!r} is not [ADDRESS:]PORT:CONTAINER_PORT[/udp]", param_hint="--publish")
     return {key: value for key, value in match.groupdict().items() if value}
-
-
-@dataclass(slots=True)
-class _Attachment:
-    """A stream that notes whether any output has arrived."""
-
-    duplex: Duplex
-    has_output: bool = False
-
-    async def send(self, frame: Any) -> None:
-        await self.duplex.send(frame)
-
-    async def receive(self) -> Any:
-        frame = await self.duplex.receive()
-        self.has_output |= frame is not None and bool(frame.stdout or frame.stderr)
-        return frame
-
-    def cancel(self) -> None:
-        self.duplex.cancel()
-
-
-async def _relay(client: AsyncClient, container: Container, *, stdin: bool, terminal: bool) -> None:
-    """Relay a container's standard streams from its start. If it has already exited, print its log instead."""
-    pod = container.pod
-    container_ref: dict[str, Any] = {
-        "namespace": pod.namespace,
-        "pod": pod.name,
-        "container": pod.spec.containers[0].name,
-    }
-    if stdin and container.state == "running":
-        start = pb.AttachStart(**container_ref, stdin=True, stdout=True, stderr=not terminal, tty=terminal)
-        attachment = _Attachment(await client.attach(start))
-        try:
-            await run_stream(attachment, stdin=True, terminal=terminal)
-        except ApiError as error:
-            # If the container exits meanwhile, either the attach is refused or sending the input fails.
-            if attachment.has_output or error.reason not in ("InternalError", "BadRequest"):
-                raise
-        else:
-            return
-
-    async def copy(stream: str, out: Any) -> None:
-        async for response in client.logs(pb.LogsRequest(**container_ref, follow=True, stream=stream)):
-            out.write(response.data)
-            out.flush()
-
-    await asyncio.gather(copy("Stdout", sys.stdout.buffer), copy("Stderr", sys.stderr.buffer))
 
 
 @click.command()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
-import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -17,9 +16,11 @@ from steersman.clock import rfc3339
 from steersman.errors import ApiError
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.commands.apps.compose.invocation import Invocation
+from steersman_cli.commands.containers.logoutput import LogOutput
 from steersman_cli.compose._states import Container
 from steersman_cli.framework.output import print_warnings
 from steersman_cli.framework.units import WHOLE_SECONDS
+from steersman_common.process.cancellation import cancel_all
 
 POLL_S: Final = 0.5  # interval between checks for new containers
 LAST_LINES_S: Final = 0.5  # how long to wait for more output from running containers when `up` ends
@@ -37,9 +38,15 @@ class LogStyle:
 
 
 class LogFollower:
-    """Prints the logs of services, also of containers that start or restart later."""
+    """Prints the logs of services, also of containers that start or restart later.
+
+    Attributes:
+        incomplete: the containers whose logs could not be printed in full. Each has had a warning.
+    """
 
     def __init__(self, invocation: Invocation, client: AsyncClient, services: Sequence[str], style: LogStyle) -> None:
+        self.incomplete: list[str] = []
+        self._output = LogOutput()
         self._invocation = invocation
         self._client = client
         self._services = services
@@ -55,10 +62,10 @@ class LogFollower:
         """Follow the existing containers from now on."""
         await self._start_readers(tail=0)
 
-    async def follow(self) -> None:
-        """Print logs until cancelled."""
+    async def follow(self, *, until_failure: bool = False) -> None:
+        """Print logs until cancelled or, with `until_failure`, until a log is incomplete."""
         tail = self._style.tail
-        while True:
+        while not (until_failure and self.incomplete):
             await self._start_readers(tail)
             tail = -1
             await asyncio.sleep(POLL_S)
@@ -69,8 +76,15 @@ class LogFollower:
         await asyncio.gather(*self._ended)
         if self._readers:
             await asyncio.wait(self._readers.values(), timeout=LAST_LINES_S)
-        for reader in self._readers.values():
-            reader.cancel()
+        await cancel_all(*self._readers.values())
+
+    def check_complete(self) -> None:
+        """Raise click.ClickException if output is missing."""
+        if self.incomplete:
+            raise click.ClickException(
+                f"the log of {', '.join(self.incomplete)} is incomplete. "
+                "To print only its recent lines, use `steer compose logs` with --tail or --since"
+            )
 
     async def _start_readers(self, tail: int) -> None:
         self._ended = []
@@ -107,17 +121,18 @@ class LogFollower:
             since_time=style.since_time,
             since_seconds=style.since_seconds,
             tail_lines=tail if tail >= 0 else None,
+            complete=True,
         )
         width = max(map(len, self._services)) + len("-1")
-        prefix = f"{label:{width}}  | ".encode() if style.prefix else b""
+        prefix = f"{label:{width}}  | " if style.prefix else ""
         try:
-            async for response in self._client.logs(request):
-                lines = response.data.removesuffix(b"\n").split(b"\n") if response.data else ()
-                sys.stdout.buffer.write(b"".join(prefix + line + b"\n" for line in lines))
-                sys.stdout.buffer.flush()
+            await self._output.copy(self._client.logs(request), prefix)
         except ApiError as error:
             if error.reason != "NotFound":  # the pod was removed meanwhile
-                print_warnings([f"cannot read the log of {label}: {error.message}"])
+                print_warnings([f"cannot read the whole log of {label}: {error.message}"])
+                self.incomplete.append(label)
+        if prefix:
+            self._output.end_line()
 
 
 @click.command()
@@ -167,7 +182,8 @@ def logs(
 
     async def work(client: AsyncClient) -> None:
         follower = LogFollower(invocation, client, selected, style)
-        await (follower.follow() if follow else follower.print_once())
+        await (follower.follow(until_failure=True) if follow else follower.print_once())
+        follower.check_complete()
 
     invocation.run(work)
 

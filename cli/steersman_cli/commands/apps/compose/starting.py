@@ -231,10 +231,14 @@ async def _attached(
     for name, code in codes.items():
         say(f"service/{name} exited with code {code}")
     if cause is None:
-        return codes.get(flags["exit_code_from"], 0)
-    say("Stopping the services.")
-    await stop_services(invocation, client, selected)
-    return codes.get(flags["exit_code_from"] or cause.service, 128 + 15)  # default to the exit code for SIGTERM
+        code = codes.get(flags["exit_code_from"], 0)
+    else:
+        say("Stopping the services.")
+        await stop_services(invocation, client, selected)
+        code = codes.get(flags["exit_code_from"] or cause.service, 128 + 15)  # default to the exit code for SIGTERM
+    if code == 0:
+        follower.check_complete()
+    return code
 
 
 @click.command()

@@ -16,6 +16,7 @@ from steersman_common.annotations import EVENT_CAUSE
 OF_NODE: Final = "The node "  # starts the message of an eviction that is not about the pod's own limits
 # The advice for a fault in the pod's own spec, by the start of its status.reason. Other reasons concern the node.
 ADVICE: Final = {
+    "NotAttached": "run the command again, and keep its client running",
     "Evicted": "raise that limit, or make the program write less",
     "DeadlineExceeded": "increase activeDeadlineSeconds, or make the pod finish sooner",
     "SysctlForbidden": "remove the sysctl, or allow it on each node (docs/operating/hardening.md#unsafe-sysctls)",

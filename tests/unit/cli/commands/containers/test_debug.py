@@ -31,6 +31,7 @@ def test_a_container_is_as_the_options_say() -> None:
         "command": ["sh"],
         "env": [{"name": "A", "value": "1"}],
         "stdin": True,
+        "stdinOnce": True,
         "tty": False,
         "terminationMessagePolicy": "File",
         "securityContext": {"capabilities": {"add": ["SYS_PTRACE"]}},

@@ -32,8 +32,8 @@ def test_lines_are_written_in_the_form_of_cri_logs():
     )
 
 
-def test_only_a_carriage_return_that_ends_a_line_is_dropped():
-    assert frame(b"a\r\nb\rc\n", "stdout", TIME) == f"{TIME} stdout F a\n{TIME} stdout F b\rc\n".encode()
+def test_carriage_returns_are_kept():
+    assert read_back(frame(b"a\r\nb\rc\r\n\r", "stdout", TIME)) == b"a\r\nb\rc\r\n\r"
 
 
 def test_times_have_nine_digits_and_compare_as_text():
@@ -49,7 +49,7 @@ def test_long_lines_are_split_and_joined():
     assert read_back(framed) == line + b"\n"
 
 
-@given(st.lists(st.binary(max_size=40).map(lambda data: data.replace(b"\r", b"").replace(b"\x0b", b"")), max_size=10))
+@given(st.lists(st.binary(max_size=40), max_size=10))
 def test_output_cut_anywhere_is_read_back_as_it_was(chunks):
     assert read_back(b"".join(frame(chunk, "stdout", TIME) for chunk in chunks)) == b"".join(chunks)
 
@@ -69,7 +69,7 @@ def test_files_are_rotated_and_the_oldest_goes(tmp_path):
         file.write(b"%d" % number * 49 + b"\n")
     file.close()
     contents = {path.name: path.read_bytes()[:1] + path.read_bytes()[50:51] for path in (tmp_path / "pod").iterdir()}
-    assert contents == {"0.log": b"89", "0.log.1": b"67", "0.log.2": b"45"}
+    assert contents == {"0.log": b"89", "0.log.1": b"67", "0.log.2": b"45", "0.log.expired": b""}
 
 
 def test_a_disk_that_runs_full_within_a_line_leaves_no_half_of_it(tmp_path):
@@ -209,6 +209,7 @@ async def test_of_a_container_that_has_written_much_nothing_is_kept(writer, tmp_
     fifo, path = tmp_path / "stdout", tmp_path / "0.log"
     os.mkfifo(fifo)
     writer.open("c1", str(path), {"stdout": fifo}, keep_first=True)
+    writer.stop_holding("c1")
     with fifo.open("wb", buffering=0) as out:
         out.write(b"x" * EARLY_OUTPUT_BYTES + b"\nend\n")
         await follow(writer, path, until=b"end\n")
