@@ -118,7 +118,7 @@ _ALL = (
         ("python -m tests.e2e.volumes.volumefaults",),
         budget_min=1,
     ),
-    Suite("data", "The advice of the commands that handle data, returning nodes, and the trash", budget_min=2.5),
+    Suite("data", "The advice of the commands that handle data, returning nodes, and the trash", budget_min=1.5),
     Suite("interruptions", "Backups and restores that are interrupted", budget_min=2),
     Suite(
         "why",

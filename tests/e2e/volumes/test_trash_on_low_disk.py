@@ -103,6 +103,7 @@ def test_a_recreated_claim_spares_the_data_of_the_deleted_one(lab: Lab, size: st
     volume = put_into_trash(lab, "reserved", size)
     create(lab, "db", "reserved", size)
     assert volume in advised_command(lab)
+    lab.steer("delete", "pod/db", "pvc/db")  # as the manual says, or the empty claim takes the rest of the disk
     assert restored_rows(lab, volume) == "rows"
 
 
