@@ -106,7 +106,7 @@ def test_a_copy_from_before_an_overwrite_is_taken_only_if_it_is_named(cluster: L
     lab.steer("backup", "create")
     first, safety = (backup["id"] for backup in backups(lab))
     lab.steer("scale", "statefulset", "db", "--replicas", "0")
-    lab.wait_count("default", "", 0)
+    eventually(lambda: not lab.pods("default"), "the pod has stopped")
     lab.steer("backup", "restore", first, "--namespace", "default", "--overwrite")
     power_off(lab)
     lab.steer("scale", "statefulset", "db", "--replicas", "1")
@@ -121,7 +121,7 @@ def test_a_copy_from_before_an_overwrite_is_taken_only_if_it_is_named(cluster: L
 def test_a_running_node_that_has_lost_its_data_gets_it_from_the_advised_restore(cluster: Lab) -> None:
     lab = cluster
     lab.steer("scale", "statefulset", "db", "--replicas", "0")
-    lab.wait_count("default", "", 0)
+    eventually(lambda: not lab.pods("default"), "the pod has stopped")
     volume = lab.client.get("pv", lab.client.get("pvc", "data-db-0", "default")["spec"]["volumeName"])
     path = volume["spec"]["local"]["path"]
     lab.on(DEAD, f"umount {path}; rm {path}.img")
