@@ -18,8 +18,8 @@ from typing import Final
 
 from steersman.clock import rfc3339
 from steersman.document import Document
-from steersman_cli.backup import catalog, deletedage, erasure
-from steersman_cli.backup.catalog import COMPLETE, DAMAGED, ID_TIME, PARTIAL, Summary, tags_of
+from steersman_cli.backup import catalog, deletedage, erasure, verification
+from steersman_cli.backup.catalog import COMPLETE, DAMAGED, ID_TIME, PARTIAL, DamagedError, Summary, tags_of
 from steersman_cli.backup.history import Entry, History
 from steersman_cli.backup.holders import Storage, awaited_backups
 from steersman_cli.backup.restic import BackupError, LockedError, NoSpaceError, Restic
@@ -123,6 +123,8 @@ def _check_before_deleting(history: History, successors: Mapping[str, set[str]])
     except (LockedError, NoSpaceError):
         raise
     except BackupError as error:
+        if isinstance(error, DamagedError):  # the next pruning then keeps the copies that this one was to replace
+            verification.record_damage(history.restic, error.backup_id, [error.file])
         raise BackupError(f"{error}. No backup was deleted. `steer backup verify ID` shows which are intact") from None
 
 

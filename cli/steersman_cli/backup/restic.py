@@ -45,6 +45,7 @@ PROBE_TIMEOUT_S: Final = 45.0
 NO_SPACE: Final = re.compile(
     "no space left|not enough space|(quota|storage cap) exceeded|insufficient storage", re.IGNORECASE
 )
+TEMPORARY_FILE: Final = re.compile("restic-(temp-pack|check-cache)-")
 REMOTE: Final = re.compile("(sftp|s3|rest|swift|b2|azure|gs|rclone):")
 LOCKED: Final = "repository is already locked"
 UNLOCK_HINT: Final = "the `unlock` command can be used to remove stale locks"
@@ -403,6 +404,8 @@ class Restic:
                 "was killed, its lock expires after 30 minutes. Do not run `restic unlock` while any process uses the "
                 "repository, because it can remove a running backup's lock"
             )
+        if NO_SPACE.search(reason) and TEMPORARY_FILE.search(reason):
+            return NoSpaceError(f"{failure}. That is a temporary file: free space there, or set TMPDIR to another disk")
         if NO_SPACE.search(reason):
             return NoSpaceError(
                 f"{failure}. Add space there, or delete old backups with `steer backup prune --keep N`, which needs a "

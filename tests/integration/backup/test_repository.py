@@ -143,6 +143,19 @@ def test_a_full_repository_can_be_read_and_pruned(restic: Restic, tmp_path: Path
         subprocess.run(["umount", disk], check=True)
 
 
+def test_a_full_temporary_directory_is_not_blamed_on_the_repository(
+    restic: Restic, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (disk := tmp_path / "temporary").mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", disk], check=True)
+    try:
+        monkeypatch.setenv("TMPDIR", str(disk))
+        with pytest.raises(BackupError, match="set TMPDIR to another disk"):
+            save(restic, 1, 1 << 20)
+    finally:
+        subprocess.run(["umount", disk], check=True)
+
+
 def test_a_prune_says_when_a_full_repository_keeps_unused_data(restic: Restic, tmp_path: Path) -> None:
     (disk := tmp_path / "disk").mkdir()
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=12m", "tmpfs", disk], check=True)
