@@ -14,7 +14,7 @@ from tests.e2e.datahistories.model import ERASURE_S
 from tests.e2e.datahistories.steps import backups, claims, hosts, volumes
 from tests.e2e.raised import eventually
 
-PERCENTS = (80, 84, 87, 87, 90, 93, 96, 98, 100)
+PERCENTS = (80, 84, 87, 87, 90, 93, 95, 97, 100)
 TRASH_PERCENTS = (3, 12, 30)  # of a disk
 RESERVED_PERCENTS = (30, 47, 47, 60)
 
