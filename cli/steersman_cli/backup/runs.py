@@ -22,9 +22,6 @@ import msgspec
 
 from steersman.clock import SystemClock
 
-if sys.platform != "win32":
-    import fcntl
-
 KEEP_S: Final = 7 * 24 * 3600  # longer than the usual time between two backups
 
 
@@ -55,6 +52,8 @@ class Record:
         self._path = ""
         self._started_at = now()
         if sys.platform != "win32" and directory is not None:
+            import fcntl  # noqa: PLC0415 - Windows lacks it
+
             with suppress(OSError):
                 _prepare(directory)
                 descriptor, self._path = tempfile.mkstemp(".run", dir=directory)
@@ -103,6 +102,8 @@ def recorded(directory: Path, repository: str) -> Iterator[Run]:
 
 def _is_unlocked(descriptor: int) -> bool:
     if sys.platform != "win32":
+        import fcntl  # noqa: PLC0415 - Windows lacks it
+
         with suppress(BlockingIOError):
             fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
             return True
