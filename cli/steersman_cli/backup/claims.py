@@ -97,8 +97,13 @@ class VolumeRestorer:
         candidates = placement.schedulable(nodes)
         return nodes[candidates[saved_nodes.index(home) % len(candidates)]]
 
-    async def _node_for(self, saved: SavedVolume) -> Node:
-        return self._destination({node.name: node for node in (await self.client.list(Node)).items}, saved.node)
+    async def _node_for(self, saved: SavedVolume, claim: Document) -> Node:
+        """Choose the node for a claim's new volume. A second claim need not wait for the original's node."""
+        nodes = {node.name: node for node in (await self.client.list(Node)).items}
+        home = nodes.get(saved.node)
+        if home is not None and not home.ready and not self.target and claim_key(claim) != saved.claim:
+            del nodes[home.name]
+        return self._destination(nodes, saved.node)
 
     async def _send(
         self, saved: SavedVolume, volume: Document, node: Node, *, is_own_copy: bool = False, moves: bool = False
@@ -398,7 +403,7 @@ class VolumeRestorer:
 
     async def reservation(self, saved: SavedVolume, claim: Document) -> Document:
         """The merge patch that makes an unbound claim wait for a saved volume's data. It cannot be taken back."""
-        await self._node_for(saved)  # fail before a claim is created or changed
+        await self._node_for(saved, claim)  # fail before a claim is created or changed
         await self._settings(saved, claim)
         return {
             "metadata": {"annotations": {RESTORING: self.backup.manifest.id, SWAPPING: None}},
@@ -410,7 +415,7 @@ class VolumeRestorer:
         claim = await self.client.get(CLAIMS, name, namespace)
         self._check_mode(saved, claim)
         if not claim["spec"].get("volumeName"):
-            node_to_try = await self._node_for(saved)
+            node_to_try = await self._node_for(saved, claim)
             trial, _ = await self._new_volume(saved, claim, _new_name(), node_to_try)
             await transfer.check_destination(self.client, node_to_try.name, trial)
             claim = await self.client.patch(CLAIMS, name, await self.reservation(saved, claim), namespace)
@@ -455,7 +460,7 @@ class VolumeRestorer:
                 f"the claim names the volume {name}, which is in the trash and may have newer data than the backup: see "
                 "`steer volume list`. To use the backup instead, delete the claim and repeat the command"
             )
-        node = await self._node_for(saved)
+        node = await self._node_for(saved, claim)
         volume, warnings = await self._new_volume(saved, claim, name, node)
         for warning in warnings:
             self.progress.warn(warning)

@@ -116,6 +116,7 @@ def test_a_copy_from_before_an_overwrite_is_taken_only_if_it_is_named(cluster: L
     assert safety in plan.stderr
     lab.steer(*RECOVER, "--backup", f"wal-db-0={safety}")
     assert rows(lab) == ["ruined", "ruined"]
+    assert "on node-1" in lab.steer("backup", "restore", first, "--claim", "data-db-0", "--into", "second")
 
 
 def test_a_running_node_that_has_lost_its_data_gets_it_from_the_advised_restore(cluster: Lab) -> None:
