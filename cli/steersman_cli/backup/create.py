@@ -26,7 +26,7 @@ from steersman.version import VERSION
 from steersman_cli.backup import ancestry, catalog, images, room, verification
 from steersman_cli.backup.catalog import Manifest, Omission, SavedVolume
 from steersman_cli.backup.consistency import Reading, Users, live_reasons
-from steersman_cli.backup.history import lineage_tag
+from steersman_cli.backup.history import CLUSTER_ID_TAG, lineage_tag
 from steersman_cli.backup.holders import read_trash
 from steersman_cli.backup.hooks import BUDGET_S, Budget, Hooks
 from steersman_cli.backup.restic import BackupError, Restic, ResticError
@@ -73,6 +73,7 @@ class Creator:
     max_freeze_s: int
     drill_namespace: str = ""
     hook_budget_s: float = BUDGET_S
+    _cluster_id: str = ""
     _readings: list[Reading] = field(default_factory=list)
 
     async def run(self) -> tuple[Manifest, int]:
@@ -138,7 +139,9 @@ class Creator:
                 )
 
     async def _state(self, manifest: Manifest) -> dict[str, bytes]:
-        if (await self.client.members()).etcd:
+        members = await self.client.members()
+        self._cluster_id = members.cluster_id
+        if members.etcd:
             manifest.skipped.append(Omission("the control plane's state", "it is in etcd: use `etcdctl snapshot save`"))
             return {}
         with tempfile.TemporaryDirectory(dir=scratch_directory()) as directory:
@@ -232,7 +235,7 @@ class Creator:
                 lineage = export.lineage(volume.name)
                 if not volume.node:
                     lineage = await ancestry.of_shared_copy(self.client, volume.document, self.progress.warn)
-                tags = [f"data={volume.data_id}", lineage_tag(lineage)]
+                tags = [f"data={volume.data_id}", lineage_tag(lineage), f"{CLUSTER_ID_TAG}={self._cluster_id}"]
                 if volume.claim:
                     tags.append(f"claim={volume.claim}")
                 with catalog.writing(self.restic, manifest, f"{volume.name}.tar", self.progress, *tags) as writer:

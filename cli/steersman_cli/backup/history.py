@@ -29,6 +29,7 @@ from steersman_common.volumes.lineage import Lineage
 READERS: Final = 4  # how many backups are opened at once; each restic needs about 100 MiB
 NO_VOLUMES: Final = (catalog.CLUSTER_FILE, images.FILE)
 LINEAGE_TAG: Final = "lineage"
+CLUSTER_ID_TAG: Final = "cluster-id"
 
 
 class Entry(NamedTuple):
@@ -160,4 +161,5 @@ def _entry(restic: Restic, summary: Summary, snapshots: Sequence[Document]) -> E
             copies, has_lineages = copies_in(backup), True
             damaged |= {part.file for part in backup.manifest.parts if part.file not in backup.snapshots}
     copies = [copy._replace(quality=Quality.DAMAGED) if f"{copy.volume}.tar" in damaged else copy for copy in copies]
-    return Entry(summary, copies, has_lineages)
+    cluster_id = next(filter(None, (tags_of(snapshot).get(CLUSTER_ID_TAG) for snapshot in snapshots)), "")
+    return Entry(summary, [copy._replace(cluster_id=cluster_id) for copy in copies], has_lineages)

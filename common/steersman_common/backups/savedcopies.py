@@ -34,6 +34,7 @@ class SavedCopy(NamedTuple):
         is_accepted: whether the claim accepted live copies when this live copy was made.
         is_shared: whether this live copy is of a shared volume, whose writes cannot be stopped.
         versions: its lineage, which ends with its own version; empty if it is unknown.
+        cluster_id: the ID of the control plane that saved it, which a restore of the state changes; "" if it is unknown.
     """
 
     backup: str
@@ -45,6 +46,7 @@ class SavedCopy(NamedTuple):
     is_accepted: bool = False
     is_shared: bool = False
     versions: tuple[str, ...] = ()
+    cluster_id: str = ""
 
     @property
     def is_consistent(self) -> bool:

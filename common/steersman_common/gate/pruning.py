@@ -6,7 +6,8 @@ stay for a period, because the deletion may have been a mistake.
 
 The same period protects every copy from which no intact copy descends: it may have the only rows of a branch that a
 recovery or an overwrite has left behind. A consistent copy needs a consistent descendant, and a copy without a lineage
-has none.
+has none. A descendant from a restored cluster does not count: that may be a rehearsal, whose data the original must
+not get.
 
 The copies that stay depend only on all copies together. So a caller may ask about many backups, and then delete every
 one that is allowed.
@@ -59,19 +60,21 @@ def last_copies(copies: Sequence[SavedCopy]) -> list[SavedCopy]:
 
 def without_descendant(copies: Sequence[SavedCopy]) -> list[SavedCopy]:
     """Return the copies that no intact copy of at least their quality descends from."""
-    continued: set[str] = set()
-    continued_consistently: set[str] = set()
+    descendants = defaultdict[str, set[tuple[str, bool]]](
+        set
+    )  # by version: their cluster IDs, and if they are consistent
     for copy in copies:
         if copy.is_restorable:
-            continued.update(copy.versions[:-1])
-        if copy.is_consistent:
-            continued_consistently.update(copy.versions[:-1])
-    ends = []
-    for copy in copies:
-        versions = continued_consistently if copy.is_consistent else continued
-        if copy.quality != Quality.DAMAGED and not (copy.versions and copy.versions[-1] in versions):
-            ends.append(copy)
-    return ends
+            for version in copy.versions[:-1]:
+                descendants[version].add((copy.cluster_id, copy.is_consistent))
+
+    def is_replaced(copy: SavedCopy) -> bool:
+        return bool(copy.versions) and any(
+            copy.cluster_id in ("", cluster_id) and (is_consistent or not copy.is_consistent)
+            for cluster_id, is_consistent in descendants[copy.versions[-1]]
+        )
+
+    return [copy for copy in copies if copy.quality != Quality.DAMAGED and not is_replaced(copy)]
 
 
 @dataclass(frozen=True)
@@ -169,7 +172,9 @@ class Prune:
         abandoned = self._own(self.facts.of_abandoned_changes)
         kinds = {
             "the last copy of deleted data of {}": self._own(self.facts.of_deleted_data),
-            "changes of {} that no later intact copy has": [copy for copy in abandoned if copy.versions],
+            "a copy of {} that no later intact copy of the same cluster descends from": [
+                copy for copy in abandoned if copy.versions
+            ],
             "a copy of {} without a lineage, whose changes later copies may lack": [
                 copy for copy in abandoned if not copy.versions
             ],

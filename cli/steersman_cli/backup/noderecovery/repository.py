@@ -220,10 +220,11 @@ def _no_copy(chosen: Choice, copies: Sequence[SavedCopy]) -> str:
     damaged = [copy for copy in copies if copy.quality == Quality.DAMAGED and chosen.holder.owns(copy)]
     damage = f". Its copy in {choice.backups_of(damaged)} is damaged" if damaged else ""
     if other := chosen.best_diverged:
+        origin = "" if other.claim == chosen.holder.claim else f", such as that of {label(other.volume, other.claim)}"
         return (
             f"no lineage shows that it descends from an intact copy{damage}. The copies in "
-            f"{choice.backups_of(chosen.diverged)} may have data that it never held, such as that of "
-            f"{label(other.volume, other.claim)}. {_how_to_choose(chosen, other)}"
+            f"{choice.backups_of(chosen.diverged)} may have data that it never held{origin}. "
+            f"{_how_to_choose(chosen, other)}"
         )
     if damaged:
         return f"no backup has an intact copy of its data{damage}"

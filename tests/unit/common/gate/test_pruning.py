@@ -82,7 +82,7 @@ def test_a_branch_that_a_recovery_left_behind_stays_for_the_period() -> None:
     copies = [copy("a"), copy("ab", Quality.LIVE), copy("abc", Quality.LIVE), copy("ad")]
     assert kept(copies, [HOLDER], age_s=DELETED_PERIOD_S - 1) == "cd"
     assert kept(copies, [HOLDER]) == "d"
-    assert "that no later intact copy has" in decide(request("c", Facts(copies, [HOLDER], {})))
+    assert "that no later intact copy" in decide(request("c", Facts(copies, [HOLDER], {})))
 
 
 def test_an_overwritten_branch_keeps_its_consistent_copy_beside_a_live_one() -> None:
@@ -101,6 +101,11 @@ def test_a_copy_without_a_lineage_stays_for_the_period() -> None:
 
 def test_a_volumes_last_ancestor_stays_although_a_rehearsal_descends_from_it() -> None:
     assert kept([copy("a"), copy("ab"), copy("abc")], [HOLDER._replace(ancestry=Ancestry(("a", "b")))]) == "bc"
+
+
+def test_a_rehearsals_pruning_keeps_the_originals_last_copy_for_the_period() -> None:
+    copies = [copy("a", cluster_id="first"), copy("ab", cluster_id="first"), copy("abc", cluster_id="restored")]
+    assert kept(copies, [HOLDER], age_s=0) == "bc"
 
 
 def test_a_clock_that_jumps_back_and_forth_takes_at_most_one_step_off_the_period() -> None:
