@@ -113,7 +113,10 @@ async def restore(
     existing = await or_none(client.get(CLAIMS, claim_name, target.name))
     if existing is not None and existing["spec"].get("volumeName") != volume.name:
         check_not_restoring(existing)
-        raise VolumeError(f"the claim {key} already exists. Choose a new name with --claim")
+        raise VolumeError(
+            f"the claim {key} already exists. Choose a new name with --claim. If that claim has no data that you need, you "
+            f"can instead stop its workload, delete it, and restore {volume.name} by that name"
+        )
     if existing is not None and "deletionTimestamp" in existing["metadata"]:
         raise VolumeError(f"the claim {key} is being deleted. Wait until it is gone, or choose a new name with --claim")
     if existing is None:

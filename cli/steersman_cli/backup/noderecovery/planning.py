@@ -31,8 +31,9 @@ from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import local
+from steersman_common.volumes.builder import path_of
 from steersman_common.volumes.data import SWAPPING, State, is_provisioned, volume_state
-from steersman_common.volumes.listing import Listing
+from steersman_common.volumes.listing import ORPHANED, Listing
 
 UNREACHABLE: Final = "node.kubernetes.io/unreachable"
 
@@ -276,9 +277,20 @@ def _sizes(plan: GroupPlan) -> dict[str, int]:
 
 
 def _newer_data(plan: GroupPlan, listing: Listing) -> Iterator[str]:
-    if plan.backup is not None:
-        for key in plan.copies:
-            yield from newer_data(plan.backup, listing, *key.split("/"))
+    """Yield a warning for each other copy that may have more than the backup."""
+    if plan.backup is None:
+        return
+    places = {(plan.node, str(path_of(claim.volume))) for claim in plan.waiting if claim.key in plan.copies}
+    renamed = [copy for copy in listing.volumes if copy.status == ORPHANED and (copy.node, copy.path) in places]
+    for copy in renamed:
+        if copy.document.get("uid") != "":  # otherwise an interrupted recovery has left it
+            yield (
+                f"{copy.node} has an orphaned copy of claim {copy.claim}, which may have newer data than the backup. The "
+                "recovery keeps it under a new name, which `steer volume list` shows afterwards"
+            )
+    others = replace(listing, volumes=[volume for volume in listing.volumes if volume not in renamed])
+    for key in plan.copies:
+        yield from newer_data(plan.backup, others, *key.split("/"))
 
 
 def volume_of(attachment: Document) -> str:

@@ -153,6 +153,7 @@ async def test_an_orphaned_copy_on_every_node_blocks_only_an_empty_start(cluster
     cluster.add_claim("data")
     cluster.listing.volumes.extend(Volume("data", ORPHANED, node, "/volumes/data") for node in "bc")
     assert await cluster.actions() == {"data": "Restore b"}
+    assert "under a new name" in (await cluster.plan()).warnings[0]
     assert await cluster.actions(start_empty=["shop/data"]) == {"data": "Blocked"}
 
 

@@ -234,7 +234,10 @@ def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
     if failed is not None and not (is_running or is_pulling or claims.is_held(view, pod)):
         if IN_THE_WAY in failed.message:
             cause = quoted("volume-waits-for-trash", failed.message)
-            text = "wait, or erase trash that you no longer need. Restore a claim that was deleted by mistake"
+            text = (
+                "wait, or erase trash that you no longer need. If the earlier claim was deleted by mistake, stop the "
+                "workload, delete the new claim, and give the trashed volume's name to `steer volume restore`"
+            )
             remedy = advise_check(text, "steer volume list", namespace=pod.namespace)
             return wrong("cannot start", cause, remedy)
         quote = wrong(
