@@ -168,9 +168,7 @@ def backups_of(copies: Sequence[SavedCopy]) -> str:
 
 def _doubt(choice: Choice, copy: SavedCopy, subject: str) -> str:
     if copy.versions and choice.holder.ancestry.versions and copy not in choice.candidates:
-        return (
-            f"{subject} does not descend from the copy in backup {copy.backup}, which may have data that it never held"
-        )
+        return f"{subject} is not known to descend from the copy in backup {copy.backup}, which may have data that it never held"
     return (
         f"no lineage shows that {subject} descends from the copy in backup {copy.backup}, as with the backups and "
         "volumes of earlier versions. Check that it is the right one"

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from steersman.document import Document
-from steersman_cli.backup import catalog, images
+from steersman_cli.backup import ancestry, catalog, images
 from steersman_cli.backup.catalog import DAMAGED, Backup, DamagedError, SavedVolume, Summary, tags_of
 from steersman_cli.backup.restic import BackupError, Restic
 from steersman_cli.backup.selection import of_kind
@@ -81,8 +81,9 @@ class History:
         except BackupError as error:
             self.restic.warn(f"the lineage of the copies in backup {entry.summary.id} cannot be read: {error}")
             return entry
-        versions = {saved.name: Lineage.parse(saved.lineage).versions for saved in manifest.volumes}
-        return Entry(entry.summary, [copy._replace(versions=versions.get(copy.volume, ())) for copy in entry.copies])
+        saved = {volume.name: volume for volume in manifest.volumes}
+        copies = [_with_lineage(copy, saved[copy.volume]) if copy.volume in saved else copy for copy in entry.copies]
+        return Entry(entry.summary, copies)
 
     def open(self, backup_id: str) -> Backup:
         if backup_id not in self._opened:
@@ -118,8 +119,13 @@ def copies_in(backup: Backup) -> list[SavedCopy]:
     copies = []
     for saved in manifest.volumes:
         copy = SavedCopy(manifest.id, manifest.time, saved.name, saved.claim, data_ids.get(saved.name, saved.name))
-        copies.append(_with_liveness(copy._replace(versions=Lineage.parse(saved.lineage).versions), saved.liveness))
+        copies.append(_with_liveness(_with_lineage(copy, saved), saved.liveness))
     return copies
+
+
+def _with_lineage(copy: SavedCopy, saved: SavedVolume) -> SavedCopy:
+    lineage = ancestry.after_restore(saved)
+    return copy._replace(versions=lineage.versions) if saved.lineage else copy._replace(root=lineage.text)
 
 
 def _with_liveness(copy: SavedCopy, liveness: str) -> SavedCopy:

@@ -224,6 +224,7 @@ class Restorer:
     async def claim(self, namespace: str, name: str, into: str) -> Outcome:
         """Restore the data of one claim, into a claim that is named `into` ("name" or "namespace/name")."""
         await self._warn_of_newer_data(namespace, name)
+        self._sources.is_for_second_claim = into not in ("", name, f"{namespace}/{name}")
         return await self._sources.passing_over_damage(partial(self._claim, namespace, name, into))
 
     async def _claim(self, namespace: str, name: str, into: str) -> Outcome:
@@ -302,6 +303,7 @@ class Restorer:
                 f"{self._sources.older_backups(name)}"
             )
         into = into or name
+        self._sources.is_for_second_claim = into != name
         existing = await or_none(self._client.get("namespaces", into))
         if existing is not None and existing["metadata"].get("deletionTimestamp"):
             raise BackupError(f"the namespace {into} is being deleted: wait until it is gone, or use --into")

@@ -77,6 +77,7 @@ class Sources:
 
     Attributes:
         used: the copies that have been chosen so far.
+        is_for_second_claim: whether the data goes to other claims than the saved ones.
     """
 
     def __init__(self, volumes: VolumeRestorer) -> None:
@@ -84,6 +85,7 @@ class Sources:
         self._warnings: set[str] = set()
         self._damage: list[DamagedError] = []
         self.used: list[UsedCopy] = []
+        self.is_for_second_claim = False
 
     @cached_property
     def _history(self) -> History:
@@ -211,9 +213,12 @@ class Sources:
         own = next(copy for copy in reversed(copies) if copy.volume == saved.name)
         chosen = choice.choose(copies, Holder.at(own))
         if self._backup.is_default and (current := await self._diverged_volume(own, copies)):
-            problem = f"{what} does not descend from its copy in the latest backup, {own.backup}"
-            if current.status == MISSING:
-                return await self._of_older(choice.choose(copies, holder_of(current.document)), what, problem)
+            problem = f"{what} is not known to descend from its copy in the latest backup, {own.backup}"
+            for_volume = choice.choose(copies, holder_of(current.document))
+            # The volume may have data because this restore is being repeated.
+            is_in_place = for_volume.copy is not None and not (self._volumes.overwrite or self.is_for_second_claim)
+            if current.status == MISSING or is_in_place:
+                return await self._of_older(for_volume, what, problem)
             self._warn(f"{problem}. That copy may be from before an overwrite, or of a rehearsal")
         if chosen.copy is None or not own.is_restorable:
             return await self._of_older(chosen, what, f"the copy of {what} in backup {own.backup} is damaged")

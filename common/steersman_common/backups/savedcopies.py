@@ -34,6 +34,7 @@ class SavedCopy(NamedTuple):
         is_accepted: whether the claim accepted live copies when this live copy was made.
         is_shared: whether this live copy is of a shared volume, whose writes cannot be stopped.
         versions: its lineage, which ends with its own version; empty if it is unknown.
+        root: if its lineage is unknown, the version with which that of a volume starts when this copy is restored.
         cluster_id: the ID of the control plane that saved it, which a restore of the state changes; "" if it is unknown.
     """
 
@@ -46,6 +47,7 @@ class SavedCopy(NamedTuple):
     is_accepted: bool = False
     is_shared: bool = False
     versions: tuple[str, ...] = ()
+    root: str = ""
     cluster_id: str = ""
 
     @property
@@ -91,7 +93,7 @@ class Holder(NamedTuple):
         for copy in reversed(copies):
             if copy.data_id != self.data_id:
                 continue
-            is_ancestor = bool(copy.versions) and copy.versions[-1] in versions
+            is_ancestor = (copy.versions[-1] if copy.versions else copy.root) in versions
             if not (is_ancestor or ancestors) and copy.backup in self.ancestry.backups and copy.volume == self.volume:
                 # The record may not have its version yet. But it may have moved on without it, after a restored state.
                 is_ancestor = not (recorded and copy.versions) or recorded[-1] in copy.versions

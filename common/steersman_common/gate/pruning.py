@@ -59,7 +59,10 @@ def last_copies(copies: Sequence[SavedCopy]) -> list[SavedCopy]:
 
 
 def without_descendant(copies: Sequence[SavedCopy]) -> list[SavedCopy]:
-    """Return the copies that no intact copy of at least their quality descends from."""
+    """Return the copies that no intact copy of at least their quality descends from.
+
+    That includes damaged copies, because a repair of the repository may heal them.
+    """
     descendants = defaultdict[str, set[tuple[str, bool]]](
         set
     )  # by version: their cluster IDs, and if they are consistent
@@ -70,11 +73,11 @@ def without_descendant(copies: Sequence[SavedCopy]) -> list[SavedCopy]:
 
     def is_replaced(copy: SavedCopy) -> bool:
         return bool(copy.versions) and any(
-            copy.cluster_id in ("", cluster_id) and (is_consistent or not copy.is_consistent)
+            copy.cluster_id in ("", cluster_id) and (is_consistent or copy.quality == Quality.LIVE)
             for cluster_id, is_consistent in descendants[copy.versions[-1]]
         )
 
-    return [copy for copy in copies if copy.quality != Quality.DAMAGED and not is_replaced(copy)]
+    return [copy for copy in copies if not is_replaced(copy)]
 
 
 @dataclass(frozen=True)

@@ -126,10 +126,13 @@ async def test_a_restore_passes_over_a_damaged_copy_unless_its_backup_is_named(r
         await restore(damaged)
 
 
-async def test_a_lost_volume_is_not_restored_from_the_latest_backup_of_a_rehearsal(restic: Restic) -> None:
+@pytest.mark.parametrize("problem", [local.DATA_MISSING, ""], ids=["first run", "repeated"])
+async def test_a_lost_volume_is_not_restored_from_the_latest_backup_of_a_rehearsal(
+    restic: Restic, problem: str
+) -> None:
     own, rehearsal = save(restic, 1, lineage="a"), save(restic, 2, lineage="a b")
     lost = volume("data")
-    lost["metadata"]["annotations"] |= {LINEAGE: "a", local.PROBLEM: local.DATA_MISSING}
+    lost["metadata"]["annotations"] |= {LINEAGE: "a", local.PROBLEM: problem}
     client = Mock(get=AsyncMock(return_value=lost), list=AsyncMock(return_value=Mock(items=[])))
     for name, expected in (("latest", own), (rehearsal, rehearsal)):
         sources = Sources(VolumeRestorer(client, catalog.open_backup(restic, name), Mock()))

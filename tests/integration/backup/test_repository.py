@@ -119,8 +119,9 @@ def test_damage_stops_pruning(restic: Restic) -> None:
         os.pwrite(file.fileno(), b"bit rot", 1000)
     with pytest.raises(BackupError, match="No backup was deleted"):
         pruning.prune(restic, 1, NOW, dry_run=False, current={})
+    assert [backup.status for backup in catalog.inventory(restic)[1]] == ["Complete", "Damaged"]
     pack.unlink()
-    with pytest.raises(BackupError, match="No backup was deleted"):
+    with pytest.raises(BackupError, match="missing"):
         pruning.prune(restic, 1, NOW, dry_run=False, current={})
     assert is_readable(restic, old.id)
 

@@ -218,7 +218,12 @@ def _how_to_choose(chosen: Choice, copy: SavedCopy) -> str:
 
 def _no_copy(chosen: Choice, copies: Sequence[SavedCopy]) -> str:
     damaged = [copy for copy in copies if copy.quality == Quality.DAMAGED and chosen.holder.owns(copy)]
-    damage = f". Its copy in {choice.backups_of(damaged)} is damaged" if damaged else ""
+    damage = ""
+    if damaged:
+        damage = (
+            f". Its copy in {choice.backups_of(damaged)} is recorded as damaged. After a repair of the repository, "
+            "`steer backup verify ID` clears that record"
+        )
     if other := chosen.best_diverged:
         origin = "" if other.claim == chosen.holder.claim else f", such as that of {label(other.volume, other.claim)}"
         return (

@@ -103,6 +103,7 @@ def test_a_copy_without_a_lineage_does_not_beat_an_older_ancestor() -> None:
 def test_the_safety_copy_is_not_chosen_after_an_overwrite_from_a_backup_without_a_lineage() -> None:
     holder = HOLDER._replace(ancestry=Ancestry(("root",)))
     assert chosen(copy("a", versions=()), copy("x"), holder=holder)[0] == "a"
+    assert chosen(copy("a", versions=(), root="root"), copy("x", versions=(), root="other"), holder=holder)[0] == "a"
 
 
 def test_the_backup_of_a_restored_state_stops_counting_when_the_volume_goes_on_without_it() -> None:

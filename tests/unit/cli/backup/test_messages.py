@@ -23,7 +23,7 @@ from steersman_common.volumes.listing import Listing
 
 def restorer(monkeypatch: pytest.MonkeyPatch, *times: str) -> Restorer:
     """Restores from a backup of 2026-01-02. The repository has backups at `times`, which are also their IDs."""
-    saved = catalog.SavedVolume("v", "shop/data", "node-1", Mock())
+    saved = catalog.SavedVolume("v", "shop/data", "node-1", Mock(sha256="0"))
     volumes = Mock(client=Mock(), overwrite=False)
     monkeypatch.setattr(restore, "visible_listing", AsyncMock(return_value=Listing([], {})))
     monkeypatch.setattr(restore.verification, "claim_and_volume", AsyncMock(return_value=(None, None)))

@@ -89,8 +89,8 @@ def test_an_overwritten_branch_keeps_its_consistent_copy_beside_a_live_one() -> 
     assert kept([copy("a"), copy("ab"), copy("abc", Quality.LIVE), copy("ad")], [HOLDER], age_s=0) == "bcd"
 
 
-def test_a_damaged_descendant_replaces_nothing() -> None:
-    assert kept([copy("a"), copy("ab"), copy("abc", Quality.DAMAGED), copy("ad")], [HOLDER], age_s=0) == "bd"
+def test_a_damaged_descendant_replaces_nothing_and_stays_in_case_it_is_repaired() -> None:
+    assert kept([copy("a"), copy("ab"), copy("abc", Quality.DAMAGED), copy("ad")], [HOLDER], age_s=0) == "bcd"
 
 
 def test_a_copy_without_a_lineage_stays_for_the_period() -> None:
