@@ -3,7 +3,7 @@
 An agent of 0.5.0 or older does not record writes. It rewrites the description of each volume that it serves, and
 so drops the lineage. After a rollback, a lineage is therefore unknown and never wrong.
 
-Shared volumes have no lineage, because no node sees all writes. All functions block.
+No node keeps the lineage of a shared volume, because none sees all writes. All functions block.
 """
 
 from __future__ import annotations

@@ -24,6 +24,7 @@ from steersman.undoing import Step
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import trash
 from steersman_common.volumes.data import SWAPPING
+from steersman_common.volumes.listing import compare
 from steersman_common.volumes.local import PROVISIONED_BY, node_of
 
 MayPatch = Callable[[Timeline], bool]
@@ -130,6 +131,8 @@ def _reconnect(
     elif may_patch(timeline) and timeline.key not in plan:
         if volume.spec.local is not None and (error := _node_error(view, node_of(volume))):
             yield entry.with_step(error=error)
+        elif warning := _hand_made_warning(view, volume):
+            yield entry.with_step(warnings=(*entry.step.warnings, warning))
         step = Step(object=timeline.reference, action="change", fields=("spec.claimRef.uid",))
         yield Inverse(timeline.key, step, volume.uid, patch={"spec": {"claimRef": {"uid": None}}})
     else:
@@ -169,6 +172,16 @@ def _node_error(view: View, name: str) -> str:
     if not name or (node is not None and node.ready):
         return ""
     return f"its data is on {name}, which is not {'Ready' if node else 'in the cluster'}: see `steer volume list`"
+
+
+def _hand_made_warning(view: View, volume: PersistentVolume) -> str:
+    """Return a warning if a hand-made volume's affinity ties it to a node that is not Ready, or ""."""
+    if not view.may_list(Node, ""):
+        return ""
+    for located in compare([volume.to_dict()], [node.to_dict() for node in view.list(Node)], {}):
+        if problem := _node_error(view, located.node):
+            return f"the volume {volume.name} is bound again, but {problem}"
+    return ""
 
 
 def _without_data(entry: Inverse, cause: str) -> Inverse:

@@ -159,6 +159,18 @@ async def test_a_claim_gets_its_hand_made_volume_back_with_any_policy(world: Und
 
 
 @simulated
+async def test_a_hand_made_volume_on_a_lost_node_comes_back_with_a_warning(world: UndoCluster) -> None:
+    on_node = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["gone"]}]}
+    spec = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "local": {"path": "/srv/rows"}}
+    spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [on_node]}}
+    await world.apply(manifest("PersistentVolume", "disk", spec=spec))
+    await world.apply(manifest("PersistentVolumeClaim", "rows", spec=CLAIM | {"storageClassName": ""}))
+    result = await world.undo(await world.delete(CLAIMS, "rows"))
+    assert result.done, result
+    assert "its data is on gone" in "".join(warning for step in result.steps for warning in step.warnings)
+
+
+@simulated
 async def test_a_deleted_hand_made_volume_is_not_called_erased(world: UndoCluster) -> None:
     await add_hand_made_volume(world, "Delete")
     claim_deletion, volume_deletion = (
