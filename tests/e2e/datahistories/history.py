@@ -101,6 +101,7 @@ class History:
         self.applications = Applications()
         self.snapshots: list[Snapshot] = []
         self.advice: list[str] = []  # the commands that the last command suggested
+        self.interrupted: set[str] = set()  # the commands whose last run was killed
         self.recovered: set[str] = set()  # the claims that got a trashed or orphaned volume since their last backup
         self.explained: set[str] = set()  # the stranded claims about which the user has asked
         self.outdated: dict[str, str] = {}  # the claims that a snapshot has given an older copy, with their newer data
@@ -262,5 +263,8 @@ class History:
         self.model.judge(result.status, wants or {}, may)
         if not result.status and not all(map(self.is_reachable, filled)):
             self.model.require("warning" in result.output.lower(), UNCONFIRMED)
+        self.interrupted.discard(command)
+        if result.status == -signal.SIGKILL:
+            self.interrupted.add(command)
         is_repeated = result.status == -signal.SIGKILL and self.chance(0.5)
         return self.steer(command, wants, may) if is_repeated else result

@@ -353,9 +353,12 @@ def undo(user: History) -> None:
     previous, key = dict(model.previous), user.choose(model.previous)
     user.cluster.stop(*model.seen.claims)
     wants = {key: previous[key]} if model.contents(key) == GONE and previous[key] not in NO_DATA else {}
+    command = f"undo {named(key)} --yes"
+    if command in user.interrupted:  # it finishes that undo, which may be the one that deleted the claim
+        wants = {}
     may = {other: {GONE, WAITING, contents} for other, contents in previous.items() if other not in wants}
     trash = [copy for copy in model.seen.copies if (copy.status, copy.claim) == (TRASHED, key)]
     trashed = {copy.contents for copy in trash if user.cluster.is_reachable(copy.node)}
-    result = user.steer(f"undo {named(key)} --yes", wants, may, writes=3)
+    result = user.steer(command, wants, may, writes=3)
     if result.status > 0 and wants.get(key) in trashed:
         model.require(model.contents(key) != WAITING, "the claim waits for data that is in the trash")
