@@ -290,7 +290,14 @@ def test_a_copy_ends_with_a_killed_agent(tmp_path: Path, monkeypatch: pytest.Mon
     command_line = Path("/proc", (tmp_path / "pid").read_text().strip(), "cmdline")
     os.kill(agent, signal.SIGKILL)
     os.waitpid(agent, 0)
-    wait_until(lambda: not command_line.exists() or not command_line.read_bytes(), "the copy has ended")
+
+    def has_ended() -> bool:
+        try:
+            return not command_line.read_bytes()
+        except (FileNotFoundError, ProcessLookupError):
+            return True
+
+    wait_until(has_ended, "the copy has ended")
 
 
 async def test_an_optional_reservation_spares_the_trash(host: Host) -> None:
