@@ -148,7 +148,12 @@ def test_released_backups_and_trash_restore_whole(
         lab.steer("backup", "create", *flags)
         old_steer("backup", "restore", "-n", "shop", "--overwrite", *flags)
         eventually(lambda: len(lab.client.list("trashedvolumes").items) == 3, "the replaced data is in the trash")
-        assert len(json.loads(lab.steer("backup", "prune", "--keep=1", "-o", "json", *flags))["deleted"]) == 1
+
+        def prune(*more: str) -> int:
+            return len(json.loads(lab.steer("backup", "prune", "--keep=1", "-o", "json", *more, *flags))["deleted"])
+
+        has_lineage = version not in ("0.3.0", "0.4.0", "0.5.0")  # otherwise no later copy is known to descend from it
+        assert (prune(), prune("--keep-deleted=0s")) == ((1, 0) if has_lineage else (0, 1))
 
         def descriptions() -> str:
             files = lab.topology.directory.glob("hosts/*/state/volumes/.pvc-*.json")
@@ -159,7 +164,7 @@ def test_released_backups_and_trash_restore_whole(
         assert "versions" in descriptions()
         lab.command("stop")
         old_steer("lab", "start", "--name", lab.topology.name)
-        if version in ("0.3.0", "0.4.0", "0.5.0"):
+        if not has_lineage:
             eventually(lambda: "versions" not in descriptions(), "the released agents have dropped the lineages")
         assert in_volumes(lab, "copy", DESCRIBE) == saved
 
