@@ -21,7 +21,7 @@ from steersman_common.volumes.local import DEFAULT_PARENT
 DISK_MIB, DISK_INODES = 400, 24_000
 FULL_SHARE = 0.955  # of its bytes or inodes. Less than 18 MiB are then free, so writes are about to fail
 # Only for setting up situations. No invariant may use it.
-MARGIN_SHARE = 0.0125  # of a disk: a node's own writes leave this much free above its eviction threshold
+MARGIN_SHARE = 0.01  # of a disk: a node's own writes leave about this much free above its eviction threshold
 
 
 class Thresholds(NamedTuple):
