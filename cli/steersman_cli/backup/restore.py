@@ -167,12 +167,15 @@ class Restorer:
             return all([await step() for step in (*first, *steps)])
         pairs: list[tuple[SavedVolume, Document]] = []
 
+        def needs_hold() -> bool:
+            return len(pairs) + len(first) > 1
+
         async def prepare() -> None:
             pairs.clear()
             for name, what, target in targets:
                 if source := await self._sources.of_volume(name, what):
                     pairs.append((source[1], target))
-            await stack.enter_async_context(volumes.prepared(pairs, hold=len(pairs) + len(first) > 1))
+            await stack.enter_async_context(volumes.prepared(pairs, hold=needs_hold()))
 
         async with AsyncExitStack() as stack:
             try:
@@ -189,7 +192,7 @@ class Restorer:
                         await switching.release(self._client, volume)
                     return True
         for claim in (volume["spec"].get("claimRef") for _, volume in pairs):
-            if claim and len(pairs) + len(first) > 1:
+            if claim and needs_hold():
                 reason = swapping_message(claim["namespace"], claim["name"], self._backup.manifest.id)
                 self._progress.warn(f"pods cannot start: {reason}")
         return False

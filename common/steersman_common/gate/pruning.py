@@ -63,9 +63,8 @@ def without_descendant(copies: Sequence[SavedCopy]) -> list[SavedCopy]:
 
     That includes damaged copies, because a repair of the repository may heal them.
     """
-    descendants = defaultdict[str, set[tuple[str, bool]]](
-        set
-    )  # by version: their cluster IDs, and if they are consistent
+    # By version: the cluster ID of each descendant, and whether it is consistent.
+    descendants = defaultdict[str, set[tuple[str, bool]]](set)
     for copy in copies:
         if copy.is_restorable:
             for version in copy.versions[:-1]:

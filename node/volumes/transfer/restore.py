@@ -25,7 +25,7 @@ from steersman_common.gate import decide
 from steersman_common.gate.erasing import Overwrite
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.archives import BLOCK_FILE
-from steersman_common.volumes.local import DIRECTORY, IMAGE, RESERVED, SIZE, WATCHED
+from steersman_common.volumes.local import DIRECTORY, IMAGE, SIZE, WATCHED
 from steersman_common.volumes.room import NoRoomError
 
 
@@ -40,7 +40,7 @@ class Target:
         self.directory = directory
         self.allowance = allowance
         self._is_block, self._size = provisioned.is_block(volume), provisioned.size_of(volume)
-        self._is_reserved = volume.metadata.annotations.get(SIZE) == RESERVED
+        self._is_reserved = provisioned.requires_reservation(volume)
         self._image = directory / BLOCK_FILE if self._is_block else staging.image_at(directory)
 
     def check_room(self) -> None:

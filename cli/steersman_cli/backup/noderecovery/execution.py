@@ -57,9 +57,8 @@ class Executor:
         self._request = request
         self._node = recovery.node
         self._progress = progress
-        self._staying = {
-            claim.key for plan in recovery.groups for claim in plan.group.claims
-        }  # whose pods stay for now
+        # The claims whose pods must stay on the node until their group is switched.
+        self._staying = {claim.key for plan in recovery.groups for claim in plan.group.claims}
         self._detached: set[str] = set()
 
     async def run(self) -> None:

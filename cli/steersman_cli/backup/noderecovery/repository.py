@@ -132,7 +132,7 @@ class Repository:
             raise BackupError(self._problem)
         self._progress.begin(f"reading the backups in {status.schedule.repository}")
         try:
-            restic = replace(self._prepare(), scope="")
+            restic = self._prepare().unscoped
             if restic.directory and not os.path.exists(restic.directory / "config"):  # noqa: PTH110 - never raises
                 raise BackupError(f"the repository is missing from {restic.directory}. Mount it on every control host")
             if json.loads(restic.read_config(OPEN_TIMEOUT_S))["id"] != status.repository_id:
