@@ -1,4 +1,4 @@
-"""The steps of `steer cluster init` and `steer cluster join`. All checks come before the first change."""
+"""The steps of `steer cluster init`, and those that `steer cluster join` shares. All checks come before the first change."""
 
 from __future__ import annotations
 
@@ -13,15 +13,14 @@ from control.ca.certificates import ca_hash, pem_blocks
 from control.ca.files import PkiFolder
 from control.ca.rotation import cluster_identity
 from control.member.joining import has_log, lost_log_message
-from installer import agent, bootstrap, founding, member, preflight, reachability, release, system, units, userconfig
+from installer import agent, founding, member, preflight, reachability, release, system, units, userconfig
 from installer.flags import Flags
 from installer.host import Host, InstallError
 from installer.hostfacts import Requirements
 from installer.settings import RANGES, Settings, check_not_reserved, host_family
 from installer.units import AGENT, MEMBER
-from node.controlplane import credentials
 from steersman import Client
-from steersman.clock import SystemClock, parse_time
+from steersman.clock import SystemClock
 from steersman_cli.machine.jointokens import JoinToken
 from steersman_common.network.ipfamilies import canonical, family_of, host_of
 from steersman_common.text.shell import shell_command
@@ -58,7 +57,7 @@ class Plan:
     settings: Settings
 
 
-def _own_name_and_address(host: Host, options: Options, inherited: Flags, server: str) -> tuple[str, str]:
+def own_name_and_address(host: Host, options: Options, inherited: Flags, server: str) -> tuple[str, str]:
     """Choose this host's name and address. Raises InstallError if the options contradict the installed units."""
     member_flags, agent_flags = (units.installed_flags(host.layout, unit) or Flags() for unit in (MEMBER, AGENT))
     name = member_flags.get("--name") or agent_flags.get("--name")
@@ -81,7 +80,7 @@ def make_plan(
     check_not_reserved((*options.control_flags.names, *options.node_flags.names, *options.unset))
     layout = host.layout
     inherited_member, inherited_agent = Flags.parse(shared.control_flags), Flags.parse(shared.node_flags)
-    name, address = _own_name_and_address(host, options, inherited_member, host_of(servers[0]) if servers else "")
+    name, address = own_name_and_address(host, options, inherited_member, host_of(servers[0]) if servers else "")
     installed_member, installed_agent = (units.installed_flags(layout, unit) for unit in (MEMBER, AGENT))
     if options.runs_pods is False and installed_agent is not None:
         raise InstallError(f"this host already runs pods: to keep new pods away, run `steer cordon {name}`")
@@ -148,7 +147,7 @@ def check(host: Host, plan: Plan, cluster_ahead_s: float = 0.0) -> None:
     host.progress(f"checked this host: {plan.name}, at {plan.address}")
 
 
-def _prepare(host: Host, plan: Plan) -> None:
+def prepare(host: Host, plan: Plan) -> None:
     """Install a release and prepare the system. An installed host keeps its release until `steer cluster upgrade`."""
     if host.layout.unit(MEMBER).exists() or host.layout.unit(AGENT).exists():
         directory = release.in_use(host) or release.install_running(host)
@@ -167,8 +166,8 @@ def init(host: Host, options: Options) -> dict[str, Any]:
     layout = host.layout
     if layout.unit(AGENT).exists() and not layout.unit(MEMBER).exists():
         raise InstallError("this host is a node of a cluster: run `steer cluster uninstall` before you create another")
-    keys = _existing_keys(host) or _new_keys(host)
-    cluster_name = options.cluster_name or _recorded_cluster(host).partition(" ")[0] or DEFAULT_CLUSTER
+    keys = existing_keys(host) or _new_keys(host)
+    cluster_name = options.cluster_name or recorded_cluster(host).partition(" ")[0] or DEFAULT_CLUSTER
     shared = replace(Settings.read(host) or Settings(""), cluster=f"{cluster_name} {cluster_identity(keys['ca.crt'])}")
     plan = make_plan(host, options, shared, [], ca_hash(pem_blocks(keys["ca.crt"])[0]), control=True)
     assert plan.member is not None
@@ -183,7 +182,7 @@ def init(host: Host, options: Options) -> dict[str, Any]:
     system.install_required(host, runs_pods=plan.agent is not None)
     initial_cluster = f"{plan.name}={plan.member.get('--raft-listen')}"
     member.set_first_start(host, plan.member, initial_cluster=initial_cluster, servers=peers)
-    _install_member(host, plan, keys)
+    install_member(host, plan, keys)
     if must_rejoin:
         host.progress(f"{layout.member_data} has no Raft log: joining the cluster through {', '.join(peers)}")
         member.join(host, plan.member, peers, options.timeout_s)
@@ -193,7 +192,7 @@ def init(host: Host, options: Options) -> dict[str, Any]:
     with member.connect(host, [member.grpc_address(plan.member)]) as client:
         if any(other.name == plan.name and other.role == other.LEARNER for other in client.members().members):
             member.join(host, plan.member, [member.grpc_address(plan.member)], options.timeout_s)  # resume the join
-        result = _finish_control_host(host, plan, client, options.timeout_s)
+        result = finish_control_host(host, plan, client, options.timeout_s)
         for key, control, ttl_s in (("join", False, NODE_TOKEN_TTL_S), ("joinControl", True, CONTROL_TOKEN_TTL_S)):
             created = client.create_join_token(ttl_seconds=ttl_s, control=control, description="steer cluster init")
             token = JoinToken(created.ca_hash, created.token)
@@ -202,11 +201,11 @@ def init(host: Host, options: Options) -> dict[str, Any]:
     return result
 
 
-def _recorded_cluster(host: Host) -> str:
+def recorded_cluster(host: Host) -> str:
     return host.layout.cluster_file.read_text().strip() if host.layout.cluster_file.exists() else ""
 
 
-def _existing_keys(host: Host) -> dict[str, bytes]:
+def existing_keys(host: Host) -> dict[str, bytes]:
     pki = PkiFolder(host.layout.pki)
     return pki.shared_files() if pki.ca_certificate.exists() else {}
 
@@ -225,32 +224,32 @@ def _new_keys(host: Host) -> dict[str, bytes]:
     return keys
 
 
-def _install_member(host: Host, plan: Plan, keys: dict[str, bytes]) -> None:
+def install_member(host: Host, plan: Plan, keys: dict[str, bytes]) -> None:
     assert plan.member is not None
     member.install_keys(host, keys)
     plan.settings.write(host, member.USER)  # from here on, a repeated join needs no valid token
-    _prepare(host, plan)
+    prepare(host, plan)
     open_ports = "--no-manage-firewall" not in plan.settings.node_flags
     member.configure(host, plan.member, plan.settings, open_ports=open_ports)
 
 
-def _finish_control_host(host: Host, plan: Plan, client: Client, timeout_s: float) -> dict[str, Any]:
+def finish_control_host(host: Host, plan: Plan, client: Client, timeout_s: float) -> dict[str, Any]:
     """Start the agent, and configure the users."""
     assert plan.member is not None
     if plan.agent is not None:
         token = ""
         if agent.needs_token(host, plan.name):
             token = client.create_join_token(ttl_seconds=CONTROL_TOKEN_TTL_S, uses=1, description=plan.name).token
-        _start_agent(host, plan, token, timeout_s)
+        start_agent(host, plan, token, timeout_s)
         agent.label_control_host(host, client, plan.name)
     members = client.members()
     member.warn_if_even(host, members.voters)
     server = member.server_url(plan.member)
     written = userconfig.add(host, plan.settings.cluster.split()[0], plan.member, members)
-    return _result(plan) | {"server": server, "configFiles": list(map(str, written))}
+    return summary(plan) | {"server": server, "configFiles": list(map(str, written))}
 
 
-def _start_agent(host: Host, plan: Plan, token: str, timeout_s: float) -> None:
+def start_agent(host: Host, plan: Plan, token: str, timeout_s: float) -> None:
     assert plan.agent is not None
     agent.configure(host, plan.agent, token)
     agent.apply(host, plan.agent, timeout_s)
@@ -258,59 +257,6 @@ def _start_agent(host: Host, plan: Plan, token: str, timeout_s: float) -> None:
     reachability.check_tunnel(host)
 
 
-def _result(plan: Plan) -> dict[str, Any]:
+def summary(plan: Plan) -> dict[str, Any]:
     roles = [role for role, flags in (("member", plan.member), ("node", plan.agent)) if flags is not None]
     return {"cluster": plan.settings.cluster.split()[0], "name": plan.name, "address": plan.address, "roles": roles}
-
-
-def join(host: Host, options: Options, server: str, token: JoinToken, *, control: bool) -> dict[str, Any]:
-    """Add this host to a cluster, or apply changed options if it has joined before. Raises InstallError.
-
-    A host that has joined needs no valid token, so the same command can be repeated after its token has expired.
-    """
-    server = bootstrap.resolve(server)
-    name, _ = _own_name_and_address(host, options, Flags(), host_of(server))
-    keys, identity = _existing_keys(host), agent.identity(host)
-    trusted = [*map(ca_hash, pem_blocks(keys.get("ca.crt", b"")))]
-    trusted += [f"sha256:{known}" for known in credentials.known_hashes(identity)] if identity else []
-    if trusted and token.ca_hash not in trusted:
-        raise InstallError(
-            f"this host belongs to another cluster ({_recorded_cluster(host)}): run `steer cluster uninstall` first"
-        )
-    control = control or bool(keys)
-    if not control and (options.control_flags or options.tls_sans or options.runs_pods is False):
-        raise InstallError("the options of a control host need --control")
-    shared, cluster_ahead_s = Settings.read(host), 0.0
-    servers = founding.join_servers(host) if server in founding.join_servers(host) else [server]
-    is_new = shared is None if control else agent.needs_token(host, name)
-    if is_new:
-        offer = bootstrap.prepare_join(server, token, name, control=control, has_joined=identity is not None)
-        if not offer.settings and control:
-            raise InstallError(f"{server} was not installed by `steer cluster init` or Ansible: add the member by hand")
-        cluster = _recorded_cluster(host) if trusted else f"{DEFAULT_CLUSTER} {cluster_identity(offer.ca_pem)}"
-        shared = Settings.decode(offer.settings) if offer.settings else Settings(cluster)
-        servers = list(offer.members) or servers
-        cluster_ahead_s = (parse_time(offer.time) - SystemClock().now()).total_seconds()
-    plan = make_plan(
-        host, options, shared or Settings(_recorded_cluster(host)), servers, token.ca_hash, control=control
-    )
-    if is_new:
-        address, port = credentials.split_address(server)
-        bootstrap.check_ports(
-            address, member.ports(plan.member) if plan.member and member.has_raft(plan.member) else [port]
-        )
-    check(host, plan, cluster_ahead_s)
-    member_flags = plan.member or member.own_flags(host.layout, plan.name, plan.address)
-    reachability.check_outbound(host, member_flags, servers, control=control)
-    system.install_required(host, runs_pods=plan.agent is not None)
-    if plan.member is None:
-        _prepare(host, plan)
-        _start_agent(host, plan, token.secret if is_new else "", options.timeout_s)
-        return _result(plan)
-    keys = keys or dict(bootstrap.prepare_join(server, token, name, control=True, has_joined=True, take_keys=True).keys)
-    member.set_first_start(host, plan.member, servers=servers)
-    _install_member(host, plan, keys)
-    member.join(host, plan.member, servers, options.timeout_s)
-    with member.connect(host, [member.grpc_address(plan.member)]) as client:
-        reachability.check_inbound(host, client, plan.name)
-        return _finish_control_host(host, plan, client, options.timeout_s)

@@ -152,12 +152,12 @@ def join(server: str, control: bool, token_file: str, output: str, **given: Any)
     if server.startswith(jointokens.PREFIX):
         raise click.UsageError("give a control host's address as the argument, and the token on standard input")
     with this_host() as host:
-        from installer import setup
+        from installer import join as joining
 
         with click.open_file(token_file, encoding="utf-8-sig", errors="replace") as file:
             text = click.prompt("Join token", hide_input=True, err=True) if file.isatty() else file.read()
         token = jointokens.JoinToken.parse(text)
-        result = setup.join(host, setup_options(given), server, token, control=control)
+        result = joining.join(host, setup_options(given), server, token, control=control)
     print_result(
         host,
         result,

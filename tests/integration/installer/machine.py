@@ -30,6 +30,7 @@ from control.ca import files
 from control.ca.certificates import ca_hash
 from control.member.joining import has_log
 from installer import (
+    join,  # noqa: F401 - imported once, before the forks
     packing,
     setup,
     uninstall,  # noqa: F401 - imported once, before the forks

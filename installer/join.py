@@ -1,0 +1,72 @@
+"""The steps of `steer cluster join`. All checks come before the first change."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from control.ca.certificates import ca_hash, pem_blocks
+from control.ca.rotation import cluster_identity
+from installer import agent, bootstrap, founding, member, reachability, setup, system
+from installer.flags import Flags
+from installer.host import Host, InstallError
+from installer.settings import Settings
+from installer.setup import Options
+from node.controlplane import credentials
+from steersman.clock import SystemClock, parse_time
+from steersman_cli.machine.jointokens import JoinToken
+from steersman_common.network.ipfamilies import host_of
+
+
+def join(host: Host, options: Options, server: str, token: JoinToken, *, control: bool) -> dict[str, Any]:
+    """Add this host to a cluster, or apply changed options if it has joined before. Raises InstallError.
+
+    A host that has joined needs no valid token, so the same command can be repeated after its token has expired.
+    """
+    server = bootstrap.resolve(server)
+    name, _ = setup.own_name_and_address(host, options, Flags(), host_of(server))
+    keys, identity = setup.existing_keys(host), agent.identity(host)
+    trusted = [*map(ca_hash, pem_blocks(keys.get("ca.crt", b"")))]
+    trusted += [f"sha256:{known}" for known in credentials.known_hashes(identity)] if identity else []
+    if trusted and token.ca_hash not in trusted:
+        raise InstallError(
+            f"this host belongs to another cluster ({setup.recorded_cluster(host)}): run `steer cluster uninstall` first"
+        )
+    control = control or bool(keys)
+    if not control and (options.control_flags or options.tls_sans or options.runs_pods is False):
+        raise InstallError("the options of a control host need --control")
+    shared, cluster_ahead_s = Settings.read(host), 0.0
+    servers = founding.join_servers(host) if server in founding.join_servers(host) else [server]
+    is_new = shared is None if control else agent.needs_token(host, name)
+    if is_new:
+        offer = bootstrap.prepare_join(server, token, name, control=control, has_joined=identity is not None)
+        if not offer.settings and control:
+            raise InstallError(f"{server} was not installed by `steer cluster init` or Ansible: add the member by hand")
+        cluster = (
+            setup.recorded_cluster(host) if trusted else f"{setup.DEFAULT_CLUSTER} {cluster_identity(offer.ca_pem)}"
+        )
+        shared = Settings.decode(offer.settings) if offer.settings else Settings(cluster)
+        servers = list(offer.members) or servers
+        cluster_ahead_s = (parse_time(offer.time) - SystemClock().now()).total_seconds()
+    plan = setup.make_plan(
+        host, options, shared or Settings(setup.recorded_cluster(host)), servers, token.ca_hash, control=control
+    )
+    if is_new:
+        address, port = credentials.split_address(server)
+        bootstrap.check_ports(
+            address, member.ports(plan.member) if plan.member and member.has_raft(plan.member) else [port]
+        )
+    setup.check(host, plan, cluster_ahead_s)
+    member_flags = plan.member or member.own_flags(host.layout, plan.name, plan.address)
+    reachability.check_outbound(host, member_flags, servers, control=control)
+    system.install_required(host, runs_pods=plan.agent is not None)
+    if plan.member is None:
+        setup.prepare(host, plan)
+        setup.start_agent(host, plan, token.secret if is_new else "", options.timeout_s)
+        return setup.summary(plan)
+    keys = keys or dict(bootstrap.prepare_join(server, token, name, control=True, has_joined=True, take_keys=True).keys)
+    member.set_first_start(host, plan.member, servers=servers)
+    setup.install_member(host, plan, keys)
+    member.join(host, plan.member, servers, options.timeout_s)
+    with member.connect(host, [member.grpc_address(plan.member)]) as client:
+        reachability.check_inbound(host, client, plan.name)
+        return setup.finish_control_host(host, plan, client, options.timeout_s)
