@@ -52,6 +52,7 @@ import sys
 if __name__ == "__main__":
     sys.exit(main())
 """
+SCRIPTS: Final = "../../../bin/"  # from site-packages, as in a package's list of files
 ARCHITECTURES: Final = ("x86_64", "aarch64")
 GLIBC_MINORS: Final = range(17, 35)  # up to Rocky Linux 9's, the oldest of the supported systems
 
@@ -202,13 +203,19 @@ def _copy_package(package: Distribution, site: Path) -> None:
             f"the package {package.name} has no list of files: install Steersman in a virtual environment"
         )
     for file in package.files:
-        if _is_needed(file.parts) and Path(file.locate()).exists():
+        source = Path(file.locate())
+        if source.exists() and _is_needed(str(file), source):
             (site / file).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy2(file.locate(), site / file)
+            shutil.copy2(source, site / file)
 
 
-def _is_needed(parts: tuple[str, ...]) -> bool:
-    return ".." not in parts and "tests" not in parts[1:3]
+def _is_needed(name: str, source: Path | zipfile.Path) -> bool:
+    """Return whether a release needs a package's file. `name` is relative to site-packages."""
+    parts = Path(name).parts
+    if name == f"{SCRIPTS}{parts[-1]}":
+        with source.open("rb") as file:
+            return file.read(2) != b"#!"  # a script names the builder's Python, and Steersman runs none
+    return ".." not in parts and "tests" not in parts[1:3] and not parts[0].endswith(".data")
 
 
 def _download_dependencies(site: Path, target: Platform, lock_file: Path) -> None:
@@ -242,12 +249,25 @@ def check_locked() -> None:
 
 
 def _unpack_wheel(wheel: Path, site: Path) -> None:
+    """Put a wheel's files where pip would, and correct its list of files, by which `steer` finds Docker Compose."""
     with zipfile.ZipFile(wheel) as archive:
         for entry in archive.infolist():
-            entry.filename = re.sub(r"^[^/]+\.data/(purelib|platlib)/", "", entry.filename)
-            parts = Path(entry.filename).parts
-            if not entry.is_dir() and _is_needed(parts) and not parts[0].endswith(".data"):
-                Path(archive.extract(entry, site)).chmod(0o755 if entry.external_attr >> 16 & 0o111 else 0o644)
+            name = _installed_names(entry.filename)
+            if entry.is_dir() or name.startswith("/") or not _is_needed(name, zipfile.Path(archive, entry.filename)):
+                continue
+            content = archive.read(entry)
+            if name.endswith(".dist-info/RECORD"):
+                content = _installed_names(content.decode()).encode()
+            is_program = name.startswith(SCRIPTS) or entry.external_attr >> 16 & 0o111
+            (site / name).parent.mkdir(parents=True, exist_ok=True)
+            (site / name).write_bytes(content)
+            (site / name).chmod(0o755 if is_program else 0o644)
+
+
+def _installed_names(lines: str) -> str:
+    """Translate the name at the start of each line from a wheel's layout to a path relative to site-packages."""
+    lines = re.sub(r"(?m)^[^/\n]+\.data/(purelib|platlib)/", "", lines)
+    return re.sub(r"(?m)^[^/\n]+\.data/scripts/", SCRIPTS, lines)
 
 
 def convert(archive: Path, directory: Path, target: Platform) -> None:
@@ -257,8 +277,10 @@ def convert(archive: Path, directory: Path, target: Platform) -> None:
     with tempfile.TemporaryDirectory(dir=directory) as unpacked:
         run("tar", "-xzf", archive, "-C", unpacked)
         source_site = source.platform.site_packages(Path(unpacked))
-        for package in source_site.glob("steersman*"):
-            shutil.copytree(package, site / package.name, ignore=shutil.ignore_patterns("__pycache__"))
+        for bytecode in list(source_site.glob("steersman*/**/__pycache__")):
+            shutil.rmtree(bytecode)
+        for path in list(source_site.glob("steersman*")):
+            path.rename(site / path.name)
     if not (site / "steersman_cli").exists():  # Steersman 0.3 and earlier
         (directory / "bin" / "steer").write_text(LAUNCHER.format("from steersman.cli.__main__ import main"))
     lock_file = site / "steersman_servers" / "installer" / LOCK_FILE.name
