@@ -39,6 +39,7 @@ from operator import attrgetter
 from net.ipam import gateway
 from net.view import HostNetwork
 from steersman.types import Node
+from steersman_common.network import nat, podencryption
 from steersman_common.network.ipfamilies import IPV4, IPV6, Family, Network, canonical, family_of, parse_network
 from steersman_common.network.podencryption import PublicKeys, published_keys
 
@@ -53,7 +54,7 @@ POD_NAME_DIGITS = 12  # with the prefix 15 characters: the kernel's limit for a 
 VNI = 7
 VXLAN_PORT = 8472  # the kernel's own default, open in many firewalls; IANA's is 4789
 VXLAN_OVERHEAD = 30  # bytes after the outer IP header: UDP 8, VXLAN 8, inner Ethernet 14
-WIREGUARD_PORTS = (8473, 8474)  # not 51820, which a VPN on the host may use
+WIREGUARD_PORTS = podencryption.WIREGUARD_PORTS
 WIREGUARD_OVERHEAD = 40  # bytes after the outer IP header: UDP 8, WireGuard's header 16 and authentication tag 16
 IPV6_FORWARDING = "ipv6/conf/all/forwarding"
 IPV6_MIN_MTU = 1280
@@ -223,7 +224,7 @@ class Forwarding:
 
 @dataclass(frozen=True, slots=True)
 class WireGuardPeer:
-    """A peer of a WireGuard link. `endpoint` is not compared, because the kernel follows a peer that moves."""
+    """A peer of a WireGuard link. `endpoint` is only the first, and not compared: see `net.encryption.endpoints`."""
 
     link: str
     public_key: str
@@ -251,6 +252,7 @@ class Peer:
     link: str = TUNNEL
     second_cidr: str = ""  # its IPv6 pod range in a dual-stack cluster
     second_address: str = ""  # its IPv6 address, if `address` is IPv4
+    endpoints: tuple[str, ...] = ()  # where its WireGuard may answer, the likeliest first; by default at `address`
 
     def cidr(self, family: Family) -> str:
         """Return the node's pod range of a family, or ""."""
@@ -267,7 +269,14 @@ def peer_of(node: Node) -> Peer | None:
     if not address or family_of(address) is not family_of(cidr):
         return None
     second_address = canonical(IPV6.first(node.internal_ips[1:]))
-    return Peer(cidr, address, published_keys(node), second_cidr=IPV6.first(others), second_address=second_address)
+    return Peer(
+        cidr,
+        address,
+        published_keys(node),
+        second_cidr=IPV6.first(others),
+        second_address=second_address,
+        endpoints=nat.Addresses.of(node).endpoints,
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -338,7 +347,9 @@ def desired(
     addresses = {host.host_ip}
     for name in sorted(peers):
         peer = peers[name]
-        if name == host.node_name or peer.address in addresses or family_of(peer.address) is not underlay.family:
+        # WireGuard tells nodes apart by their keys, so nodes in different LANs may have the same private address.
+        is_ambiguous = peer.link == TUNNEL and peer.address in addresses
+        if name == host.node_name or is_ambiguous or family_of(peer.address) is not underlay.family:
             continue
         cidrs = [cidr for cidr in map(peer.cidr, bridge_ips) if cidr]
         if all(claimed.add(ipaddress.ip_network(cidr)) for cidr in cidrs):
@@ -433,8 +444,9 @@ def _path_to(peer: Peer, sources: Mapping[str, str]) -> list[Item]:
         return items
     assert peer.keys is not None
     pairs = zip(WIREGUARD_LINKS, peer.keys.keys, strict=True)
+    endpoint = peer.endpoints[0] if peer.endpoints else peer.address
     return [
-        *(WireGuardPeer(link, key, frozenset(sources), peer.address) for link, key in pairs),
+        *(WireGuardPeer(link, key, frozenset(sources), endpoint) for link, key in pairs),
         *(Route(cidr, peer.link, source=source) for cidr, source in sources.items()),
     ]
 

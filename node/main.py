@@ -35,6 +35,7 @@ from node.flags.listening import listener_options
 from node.host.isolation import keep_running
 from node.kubeletapi.listeners import Listeners
 from node.network import hostipv6
+from node.network.apipath import member_at
 from node.pods import podlogs
 from node.pods.checkpoint import NetworkRecord
 from node.pods.credentialproviders import CredentialProvider
@@ -410,9 +411,8 @@ async def _run(
         lock_wait_s=lock_wait_s,
     )
     parts = agent.parts
-    runtime.use_cluster_images(
-        lambda: member_addresses(parts.assignments.objects["EndpointSlice"].values()), enrolment.tls
-    )
+    api_path = parts.data_plane.api_path
+    runtime.use_cluster_images(lambda: member_addresses(api_path.slices().values()), enrolment.tls)
     runtime.limit_pulls(parts.image_room.within_free_space, parts.room.keep_free)
     warn = partial(parts.events.node, "ImageSharingFailed", warning=True)
     sharing = runtime.share_images(parts.image_tracker, enrolment.tls, warn) if pulls.share else None
@@ -425,6 +425,8 @@ async def _run(
     )
     monitor = HostMonitor(data_dir, lambda: parts.data_plane.network.facts, parts.events, clock)
     checks = asyncio.ensure_future(keep_running("host checks", monitor.run))
+    follow_api = partial(api_path.run, members, lambda: parts.control.is_direct, partial(member_at, enrolment.tls))
+    following = asyncio.ensure_future(keep_running("path to the API", follow_api))
     trimming = asyncio.ensure_future(memory.trim_after_bursts())
     moved = asyncio.ensure_future(location.wait_for_change(lambda: not parts.control.is_searching))
     moved.add_done_callback(lambda _: work.cancel())
@@ -436,6 +438,7 @@ async def _run(
     finally:
         renewal.cancel()
         checks.cancel()
+        following.cancel()
         trimming.cancel()
         serving.cancel()
     return moved.result() if moved.done() else 0

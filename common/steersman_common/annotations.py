@@ -23,6 +23,9 @@ ANNOUNCED_BY: Final = "steersman.io/announced-by"
 # On a Node, while the installer restarts its agent: the time at which that began. It delays evictions.
 AGENT_RESTARTED_AT: Final = "steersman.io/agent-restarted-at"
 
+# On a Node behind NAT: the address from which its session arrives. Written by the control plane.
+OBSERVED_ADDRESS: Final = "steersman.io/observed-address"
+
 # On a pod that its failed Job stops through activeDeadlineSeconds: the reason of the Job's failure.
 JOB_FAILED: Final = "steersman.io/job-failed"
 

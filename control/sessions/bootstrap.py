@@ -26,6 +26,7 @@ from control.ca.identity import MEMBER_PREFIX, NODE_PREFIX, Caller, holder_of
 from control.ca.node_keys import NodeKeys, fingerprint, refusal
 from control.ca.tokens import JoinTokens, TokenError
 from control.ca.users import UserRecord, UserRecords
+from control.sessions import natdetection
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.lease import NodeLease
 from control.sessions.servingcertificates import serving_names
@@ -37,6 +38,7 @@ from steersman.errors import ApiError, bad_request, unavailable
 from steersman.types import Node
 from steersman.v1 import node_pb2
 from steersman_common.network.ipfamilies import host_of
+from steersman_common.network.nat import Addresses
 from steersman_common.notfound import or_none
 
 log = logging.getLogger(__name__)
@@ -67,7 +69,9 @@ class Bootstrap:
         *,
         pki: PkiFolder,
         member_names: Callable[[], Iterable[str]],
+        protection: node_pb2.PodNetworkProtection,
     ) -> None:
+        self._protection = protection
         self._authority = authority
         self._tokens = tokens
         self._keys = keys
@@ -117,19 +121,26 @@ class Bootstrap:
         return last_heartbeat is not None and self._clock.monotonic() - last_heartbeat < self._lease.assumed_s
 
     async def PrepareJoin(  # noqa: N802
-        self, request: node_pb2.PrepareJoinRequest, _context: Any, _caller: Caller
+        self, request: node_pb2.PrepareJoinRequest, context: Any, _caller: Caller
     ) -> node_pb2.PrepareJoinResponse:
         """Check that a host may join, and give it the cluster's settings. A new member also gets the shared keys."""
         _check_name(request.name)
         try:
             await self._tokens.check(request.token, control=request.control)
-            response = node_pb2.PrepareJoinResponse(members=list(self._members()))
+            nodes = [Addresses.of(node) for node in await self._client.list(Node) if node.name != request.name]
+            members = list(self._members())
+            response = node_pb2.PrepareJoinResponse(
+                members=members, external_members=natdetection.external_members(members, nodes)
+            )
             try:
                 self._serving()
             except ApiError:
                 return response
             response.from_leader, response.ca_pem = True, self._authority.certificate_pem
             response.time = rfc3339(self._authority.clock.now())
+            response.source_address = peer_address(context)
+            response.protection.CopyFrom(self._protection)
+            response.nodes.extend(node_pb2.NodeAddresses(**node._asdict()) for node in natdetection.sample(nodes))
             if not request.has_joined and self._is_connected(request.name):
                 raise ApiError("AlreadyExists", f'node "{request.name}" is already connected')
             with suppress(FileNotFoundError):
@@ -239,11 +250,10 @@ class Bootstrap:
 
     async def serving(self, node: str, csr_pem: bytes, context: Any) -> node_pb2.JoinResponse:
         """Issue the serving certificate for a node's kubelet API. Raises ApiError."""
-        peer = host_of(unquote(context.peer()).partition(":")[2]).removeprefix("::ffff:")
         try:
             api_names = {*map(host_of, self._members()), *self._member_names()}
             api_names.update(server_names(await asyncio.to_thread(self._pki.read, self._pki.certificate)))
-            names = serving_names(await self._client.get(Node, node), peer, api_names)
+            names = serving_names(await self._client.get(Node, node), peer_address(context), api_names)
             return self._response(self._authority.sign_serving(csr_pem, names))
         except CertificateError as error:
             raise bad_request(str(error)) from None
@@ -260,6 +270,11 @@ def _check_name(name: str) -> None:
             f"invalid node name {name!r}: use at most {MAX_NAME} lower-case letters, digits, '-' and '.', and "
             "begin and end with a letter or digit"
         )
+
+
+def peer_address(context: Any) -> str:
+    """The IP address from which a call has arrived."""
+    return host_of(unquote(context.peer()).partition(":")[2]).removeprefix("::ffff:")
 
 
 def peer_certificate(context: Any) -> bytes:

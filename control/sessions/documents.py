@@ -20,6 +20,7 @@ from steersman.types.meta import Condition, ObjectMeta
 from steersman.types.networking import NetworkPolicy, PodPeer
 from steersman.types.node import RuntimeClass
 from steersman.types.storage import CSIDriver, PersistentVolume, PersistentVolumeClaim, VolumeAttachment
+from steersman_common.annotations import OBSERVED_ADDRESS
 from steersman_common.kubelet.admission import NodeLabels, needs_node_labels
 from steersman_common.labels import ZONE_LABEL
 from steersman_common.network import podencryption, proxyhealth
@@ -261,7 +262,13 @@ class NodeDocument(RawObject, frozen=True):
         raw = data.encode() if isinstance(data, str) else bytes(data)
         node = _node.decode(raw)
         zone = {key: value for key, value in node.metadata.labels.items() if key == ZONE_LABEL}
-        metadata = {"name": node.name, "uid": node.uid, "resourceVersion": node.metadata.resource_version}
+        metadata: dict[str, Any] = {
+            "name": node.name,
+            "uid": node.uid,
+            "resourceVersion": node.metadata.resource_version,
+        }
+        if observed := node.metadata.annotations.get(OBSERVED_ADDRESS):
+            metadata["annotations"] = {OBSERVED_ADDRESS: observed}
         meshed = [
             {"type": "MeshReady", "status": "True"}
             for condition in node.status.conditions
@@ -296,6 +303,7 @@ class NodeDocument(RawObject, frozen=True):
                     node.spec.pod_cidrs,
                     node.spec.pod_cidr,
                     node.status.addresses,
+                    observed,
                     bool(meshed),
                     bool(ready),
                     is_eligible,

@@ -15,6 +15,7 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError, bad_request, forbidden
 from steersman.types import Node
 from steersman.v1 import node_pb2
+from steersman_common.annotations import OBSERVED_ADDRESS
 from steersman_common.labels import NODE_RESTRICTION
 from steersman_common.network.ipfamilies import pod_cidrs
 from steersman_common.nodes import conditionfields
@@ -83,12 +84,14 @@ async def ensure_node(
     # The cache is enough to see that nothing has changed, which is true for most reconnecting nodes. If the cache is
     # stale, a write fails or the first heartbeat triggers another Hello.
     current = nodes.get("", name)
-    has_tried_ttl = False
+    annotations = {CACHE_TTL: "0", OBSERVED_ADDRESS: greeting.observed_address or None}
+    has_tried_annotations = False
     for _ in range(ENSURE_ATTEMPTS):
         current = current or await or_none(client.get(NodeDocument, name))
         try:
             if current is None:
-                metadata = {"name": name, "labels": labels, "annotations": {CACHE_TTL: "0"}}
+                present = {key: value for key, value in annotations.items() if value}
+                metadata = {"name": name, "labels": labels, "annotations": present}
                 conditionfields.store(metadata, hello.condition_fields)
                 spec = msgspec.to_builtins(hello.spec)
                 body = {
@@ -106,10 +109,12 @@ async def ensure_node(
                 await client.patch(Node, name, {"metadata": {"uid": current.uid, "labels": labels}})
                 current = None
                 continue
-            if CACHE_TTL not in current.metadata.annotations and not has_tried_ttl:
-                has_tried_ttl = True  # only once, because a mutating webhook may remove the annotation
+            known = current.metadata.annotations
+            annotations[CACHE_TTL] = known.get(CACHE_TTL, "0")
+            if any(known.get(key) != value for key, value in annotations.items()) and not has_tried_annotations:
+                has_tried_annotations = True  # only once, because a mutating webhook may remove them
                 try:
-                    await client.patch(Node, name, {"metadata": {"uid": current.uid, "annotations": {CACHE_TTL: "0"}}})
+                    await client.patch(Node, name, {"metadata": {"uid": current.uid, "annotations": annotations}})
                 except ApiError as error:  # the node must be able to connect while the store is full
                     log.debug("cannot annotate node %s: %s", name, error)
                 else:

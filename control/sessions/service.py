@@ -188,12 +188,18 @@ class SessionService:
             self.term,
             pki=pki,
             member_names=cluster.member_names,
+            protection=node_pb2.PodNetworkProtection(
+                allowed_sources=settings.allowed_sources, encrypt=settings.encrypt_pod_traffic
+            ),
         )
 
     @property
     def nodes(self) -> list[str]:
         """The nodes that have a session with this member."""
         return self._gateway.current.sessions.nodes if self._gateway.current is not None else []
+
+    def member_addresses(self) -> Sequence[str]:
+        return self._cluster.member_addresses()
 
     def _session_of(self, node: str) -> Session | None:
         return self._gateway.current.sessions.get(node) if self._gateway.current is not None else None

@@ -10,7 +10,8 @@ import grpc.aio
 
 from control.ca.identity import MEMBER_PREFIX, Caller
 from control.sessions import relay_pb2
-from control.sessions.bootstrap import peer_certificate
+from control.sessions.bootstrap import peer_address, peer_certificate
+from control.sessions.natdetection import observed_address
 from control.sessions.service import SessionService
 from control.sessions.sessions import hello_of
 from control.sessions.streams import Frame, serve_frames, serve_logs
@@ -48,6 +49,7 @@ class NodeGateway:
     async def _hello(self, context: Any) -> node_pb2.Hello:
         """Read the agent's Hello. Raises ApiError if the agent belongs to another cluster."""
         hello = await hello_of(context)
+        hello.observed_address = observed_address(hello, peer_address(context), self._sessions.member_addresses())
         self._sessions.identity.check(hello, peer_certificate(context))
         return hello
 

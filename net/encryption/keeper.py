@@ -12,6 +12,7 @@ from typing import Final
 import msgspec
 
 from net.encryption import keys, rotation
+from net.encryption.endpoints import Endpoints
 from net.kernel import wireguard
 from net.plan import WIREGUARD_LINKS, WIREGUARD_PORTS, Peer, WireGuardKey
 from net.view import HostNetwork, Protection
@@ -66,6 +67,8 @@ class Encryption:
         self._keys: tuple[keys.PrivateKeys, PublicKeys] | None = None
         self._saving: tuple[keys.PrivateKeys, futures.Future[None]] | None = None
         self._handshakes: set[rotation.Handshake] = set()
+        self._searches = [Endpoints() for _ in WIREGUARD_LINKS]
+        self._answered_at: dict[str, str] = {}  # by node: the endpoint to begin with, when a key or a range changes
         self._lagging: list[str] | None = None
         self._since = 0.0  # when `_lagging` last became empty or stopped being empty
 
@@ -78,6 +81,7 @@ class Encryption:
             name: replace(
                 peers[name],
                 link=WIREGUARD_LINKS[rotation.interface_for(public_keys.generation, published, self._handshakes)],
+                endpoints=tuple(sorted(peers[name].endpoints, key=lambda ip: ip != self._answered_at.get(name))),
             )
             for name, published in self._published(public_keys, peers).items()
         }
@@ -99,8 +103,12 @@ class Encryption:
                 log.error("refusing to exchange pod traffic with other nodes: %s", message)
             self.status, self.own_keys = EncryptionStatus(UNAVAILABLE, message), ()
             return
-        problem = "" if ready_peers is None else self._rotate(ready_peers, protection.key_rotation_s)
         assert self._keys is not None
+        problem = ""
+        if ready_peers is not None:
+            published = self._published(self._keys[1], ready_peers)
+            self._follow_peers(published, ready_peers)
+            problem = self._rotate(published, protection.key_rotation_s)
         message = f"{self._keys[1]}; {problem}" if problem else str(self._keys[1])
         fields = PodTrafficEncrypted(*self._keys[1], problem)
         self.status = EncryptionStatus(ROTATION_BLOCKED if problem else ENCRYPTING, message, fields)
@@ -126,17 +134,29 @@ class Encryption:
         published = {name: peer.keys for name, peer in peers.items() if peer.keys and name != self._node}
         return rotation.without_duplicates(own, published)
 
-    def _rotate(self, ready_peers: Mapping[str, Peer], period_s: float) -> str:
+    def _follow_peers(self, published: Mapping[str, PublicKeys], peers: Mapping[str, Peer]) -> None:
+        """Note the peers' handshakes, and try another endpoint for those that do not answer."""
+        assert self._keys is not None
+        now = self._clock.monotonic()
+        self._answered_at = {name: ip for name, ip in self._answered_at.items() if name in published}
+        for number, (link, search) in enumerate(zip(WIREGUARD_LINKS, self._searches, strict=True)):
+            names = {node_keys.keys[number]: name for name, node_keys in published.items()}
+            candidates = {key: peers[name].endpoints for key, name in names.items() if peers[name].endpoints}
+            if all((number, key) in self._handshakes for key in names) and not search.is_due(candidates, now):
+                continue
+            contacts = wireguard.contacts(link, self._keys[1].keys[number])
+            answered = {key: contact.endpoint for key, contact in contacts.items() if contact.handshake}
+            self._handshakes = {pair for pair in self._handshakes if pair[0] != number}
+            self._handshakes |= {(number, key) for key in answered}
+            self._answered_at |= {names[key]: endpoint for key, endpoint in answered.items() if key in names}
+            for key, address in search.advance(candidates, contacts, now).items():
+                log.debug("trying %s at %s on %s", names[key], address, link)
+                wireguard.set_endpoint(link, key, address)
+
+    def _rotate(self, peers: Mapping[str, PublicKeys], period_s: float) -> str:
         """Take the next step of the rotation, if there is one. Return what blocks it, or ""."""
         assert self._keys is not None
         private, public_keys = self._keys
-        peers = self._published(public_keys, ready_peers)
-        if any(pair not in self._handshakes for peer in peers.values() for pair in enumerate(peer.keys)):
-            self._handshakes = {
-                (number, key)
-                for number, link in enumerate(WIREGUARD_LINKS)
-                for key in wireguard.handshakes(link, public_keys.keys[number])
-            }
         if self._saving is not None:
             return self._use_if_saved(*self._saving)
         lagging = rotation.lagging(public_keys.generation, peers, self._handshakes)

@@ -5,13 +5,22 @@ from __future__ import annotations
 import base64
 import errno
 from contextlib import closing
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from net.kernel.pyroute import GenericNetlinkSocket, NetlinkError, WireGuard
 from net.plan import WIREGUARD_LINKS, WIREGUARD_PORTS, WireGuardKey, WireGuardPeer
+from steersman_common.network.ipfamilies import canonical
 
 HOW_TO_GET: Final = "install the kernel module wireguard, or boot your distribution's standard kernel"
-KEEPALIVE_S: Final = 25  # also makes an idle interface complete its handshakes, which a key rotation waits for
+# Keeps a NAT's mapping open, and makes an idle interface complete its handshakes, which a key rotation waits for.
+KEEPALIVE_S: Final = 25
+
+
+class Contact(NamedTuple):
+    """A peer in the kernel. `handshake` is the time of the last one, by the wall clock, or 0."""
+
+    endpoint: str
+    handshake: int
 
 
 def is_available() -> bool:
@@ -35,19 +44,22 @@ def read(link: str) -> tuple[str, list[WireGuardPeer]]:
     return public_key, [WireGuardPeer(link, key, frozenset(networks)) for key, networks in allowed.items()]
 
 
-def handshakes(link: str, own_key: str) -> list[str]:
-    """The public keys of the peers that have completed a handshake with this key. Raises NetlinkError."""
+def contacts(link: str, own_key: str) -> dict[str, Contact]:
+    """The peers by their public keys, or none if the interface does not have this key yet. Raises NetlinkError."""
     try:
         public_key, peers = _dump(link)
     except NetlinkError as error:
         if error.code != errno.ENODEV:
             raise
-        return []
-    return [
-        peer.get_attr("WGPEER_A_PUBLIC_KEY").decode()
+        return {}
+    return {
+        peer.get_attr("WGPEER_A_PUBLIC_KEY").decode(): Contact(
+            canonical((peer.get_attr("WGPEER_A_ENDPOINT") or {}).get("addr", "")), handshake["tv_sec"]
+        )
         for peer in peers
-        if public_key == own_key and (peer.get_attr("WGPEER_A_LAST_HANDSHAKE_TIME") or {}).get("tv_sec")
-    ]
+        # Only the first message about a peer has the time.
+        if public_key == own_key and (handshake := peer.get_attr("WGPEER_A_LAST_HANDSHAKE_TIME")) is not None
+    }
 
 
 def set_key(link: str, key: WireGuardKey) -> None:
@@ -66,6 +78,12 @@ def add_peer(peer: WireGuardPeer) -> None:
         replace_allowed_ips=True,
         allowed_ips=sorted(peer.allowed),
     )
+
+
+def set_endpoint(link: str, public_key: str, address: str) -> None:
+    """Send to a peer at another address. Raises NetlinkError."""
+    peer = WireGuardPeer(link, public_key, frozenset())
+    _set_peer(peer, update_only=True, endpoint_addr=address, endpoint_port=_port(link))
 
 
 def remove_peer(peer: WireGuardPeer) -> None:

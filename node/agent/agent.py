@@ -46,6 +46,7 @@ from node.settings.agent import AgentConfig
 from node.state.objectfiles import NETWORK
 from node.status.absence import Absence
 from node.status.nodestatus import NodeStatus
+from steersman import _interfaces
 from steersman.clock import Clock, Entropy
 from steersman.v1 import node_pb2
 from steersman.version import VERSION
@@ -249,6 +250,7 @@ class Agent:
             agent_version=VERSION,
             cluster_uid=self._home.uid,
             absence=self._absence.report(),
+            host_addresses=[own.ip for own in _interfaces.read()],
             takes_ipv6=True,
             ipv6_obstacle=self.parts.data_plane.network.ipv6_obstacle(),
         )

@@ -132,6 +132,7 @@ class ControlPlane:
     Attributes:
         revoked: whether a member has refused the node's certificate since the last session, as for a deleted Node.
         ca_pem: the CAs that the leader trusts; empty until the leader sends them.
+        is_direct: whether the last session used a member's own address.
         had_session: whether this process has ever had a session.
     """
 
@@ -152,6 +153,7 @@ class ControlPlane:
         self.ca_pem = b""
         self.revoked = False
         self.had_session = False
+        self.is_direct = False
         self._has_started = False
         self._initial_members = tuple(members)
         self.lease = lease
@@ -242,6 +244,7 @@ class ControlPlane:
         outbox = self._outbox = Outbox()
         hello = handler.hello()
         hello.takes_packed_changes = hello.takes_longer_lease = hello.takes_cluster_cidrs = True
+        hello.dialled = target
         hello.unreachable_leader = self._search.unreachable_leader(target)
         outbox.put(node_pb2.AgentMessage(hello=hello))
         tasks: list[asyncio.Task[Any]] = []
@@ -262,14 +265,14 @@ class ControlPlane:
             self.ca_pem = welcome.ca_pem
             await handler.welcomed(welcome)
             welcomed = self.connected = self.had_session = True
-            self.revoked = False
+            self.revoked, self.is_direct = False, target in welcome.members
             await self._search.close_others(target)
             self._metrics.session.set(1)
             self._metrics.sessions.inc()
             log.info("session with %s is up", target)
             tasks.append(asyncio.create_task(self._heartbeats(outbox)))
             streams: Callable[[], grpc.aio.Channel]
-            if target in welcome.members:
+            if self.is_direct:
                 streams = partial(self._channel_for_streams, target)
             else:
                 second = StreamChannel(channel, partial(self._connect, target), self._streams.release, self._sleep)

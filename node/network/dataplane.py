@@ -17,6 +17,7 @@ from node.envoy.manager import EnvoyManager
 from node.host.isolation import Sleep
 from node.network import hostipv6
 from node.network.addresses import AddressBook
+from node.network.apipath import ApiPath
 from node.network.balancers import NodeBalancers
 from node.network.mesh import Mesh, NamespaceLinks
 from node.network.networking import MakeNetwork, Networking
@@ -75,6 +76,7 @@ class DataPlane:
         own_addresses = config.address, config.registration.external_ip
         self.balancers = NodeBalancers(own_addresses, assignments, self._ports_in_use_changed, clock, sleep)
         self.proxy_health = ProxyHealthCheck(config.name, assignments, events, self._sync_rules, sleep)
+        self.api_path = ApiPath(lambda: assignments.objects["EndpointSlice"], self._sync_rules, clock, sleep)
         self.network = Networking(
             make_network,
             self.cluster,
@@ -89,6 +91,7 @@ class DataPlane:
             balancers=self.balancers,
             proxy_mode=config.proxy_mode,
             proxy_health=self.proxy_health.state,
+            endpoint_slices=self.api_path.slices,
         )
         self.mesh = Mesh(
             config.envoy_dir,

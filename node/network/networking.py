@@ -26,6 +26,7 @@ from node.network.networkhealth import NetworkHealth
 from node.pods.checkpoint import Checkpoint, NetworkRecord
 from node.pods.host import ClusterFacts, NoAddressError
 from node.state.assignments import Assignments
+from steersman.types import EndpointSlice
 from steersman.types.core import ContainerPort
 from steersman.v1 import node_pb2
 from steersman_common import corefile
@@ -105,6 +106,7 @@ class Networking:
         balancers: NodeBalancers | None = None,
         proxy_mode: str = "nftables",
         proxy_health: Callable[[int], ProxyHealth | None] = lambda _failed_syncs: None,
+        endpoint_slices: Callable[[], Mapping[str, EndpointSlice]] | None = None,
     ) -> None:
         self._proxy_health = proxy_health
         self._failed_syncs = 0  # in a row
@@ -113,6 +115,7 @@ class Networking:
         self._balancers = balancers
         self._attached = attached  # called when a pod has been connected to the network
         self._proxy_ports = proxy_ports
+        self._endpoint_slices = endpoint_slices or (lambda: dict(assignments.objects["EndpointSlice"]))
         self.health = NetworkHealth(self._self_test, changed, sleep)
         self._namespaces = namespaces
         self.facts: NetworkRecord | None = None
@@ -287,7 +290,7 @@ class Networking:
         return NetworkView(
             nodes=dict(objects["Node"]),
             services=dict(objects["Service"]),
-            endpoint_slices=dict(objects["EndpointSlice"]),
+            endpoint_slices=self._endpoint_slices(),
             namespaces=list(objects["Namespace"]),
             policies=self._policies(),
             mesh=mesh,

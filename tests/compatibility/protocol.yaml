@@ -416,9 +416,12 @@ steersman.v1.HeartbeatAck.time: 11 double
 steersman.v1.Hello.absence: 40 steersman.v1.Absence
 steersman.v1.Hello.agent_version: 3 string
 steersman.v1.Hello.cluster_uid: 12 string
+steersman.v1.Hello.dialled: 61 string
+steersman.v1.Hello.host_addresses: 60 repeated string
 steersman.v1.Hello.ipv6_obstacle: 31 string
 steersman.v1.Hello.node_json: 2 bytes
 steersman.v1.Hello.node_name: 1 string
+steersman.v1.Hello.observed_address: 62 string
 steersman.v1.Hello.takes_cluster_cidrs: 11 bool
 steersman.v1.Hello.takes_ipv6: 30 bool
 steersman.v1.Hello.takes_longer_lease: 10 bool
@@ -572,6 +575,10 @@ steersman.v1.MomentResponse.oldest_time: 5 string
 steersman.v1.MomentResponse.revision: 1 int64
 steersman.v1.MomentResponse.simulates_undo: 6 bool
 steersman.v1.MomentResponse.time: 3 string
+steersman.v1.NodeAddresses.external: 3 string
+steersman.v1.NodeAddresses.internal: 2 string
+steersman.v1.NodeAddresses.name: 1 string
+steersman.v1.NodeAddresses.observed: 4 string
 steersman.v1.NodeBootstrap/Join: steersman.v1.JoinRequest -> steersman.v1.JoinResponse
 steersman.v1.NodeBootstrap/PrepareJoin: steersman.v1.PrepareJoinRequest -> steersman.v1.PrepareJoinResponse
 steersman.v1.NodeBootstrap/RenewExpired: steersman.v1.RenewExpiredRequest -> steersman.v1.JoinResponse
@@ -699,10 +706,14 @@ steersman.v1.PrepareJoinRequest.token: 1 string
 steersman.v1.PrepareJoinResponse.KeysEntry.key: 1 string
 steersman.v1.PrepareJoinResponse.KeysEntry.value: 2 bytes
 steersman.v1.PrepareJoinResponse.ca_pem: 1 bytes
+steersman.v1.PrepareJoinResponse.external_members: 7 repeated string
 steersman.v1.PrepareJoinResponse.from_leader: 6 bool
 steersman.v1.PrepareJoinResponse.keys: 4 repeated steersman.v1.PrepareJoinResponse.KeysEntry
 steersman.v1.PrepareJoinResponse.members: 2 repeated string
+steersman.v1.PrepareJoinResponse.nodes: 10 repeated steersman.v1.NodeAddresses
+steersman.v1.PrepareJoinResponse.protection: 9 steersman.v1.PodNetworkProtection
 steersman.v1.PrepareJoinResponse.settings: 3 bytes
+steersman.v1.PrepareJoinResponse.source_address: 8 string
 steersman.v1.PrepareJoinResponse.time: 5 string
 steersman.v1.PromoteMemberRequest.name: 1 string
 steersman.v1.RecoverNodeRequest.BackupsEntry.key: 1 string

@@ -20,6 +20,7 @@ steersman.annotations.EVENT_SECRET: value
 steersman.annotations.FENCING: value
 steersman.annotations.JOB_FAILED: value
 steersman.annotations.KubeObject: steersman.types.meta.KubeObject
+steersman.annotations.OBSERVED_ADDRESS: value
 steersman.annotations.PUBLISH_ON_LOCALHOST: value
 steersman.annotations.ROLLBACK: value
 steersman.annotations.ROLLED_BACK: value

@@ -16,6 +16,7 @@ Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 MODES: Final = ("ipv4", "dual", "ipv6")  # the values of --ip-family
 IPV6_POD_RANGE, IPV6_SERVICE_RANGE = "fd00:10:244::/48", "fd00:10:96::/112"  # the defaults
+PRIVATE_RANGES: Final = ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7")
 DNS_OFFSET: Final = 10  # the index of the cluster DNS address in the Service range
 
 
@@ -83,6 +84,12 @@ def families_of(service: Service) -> tuple[Family, ...]:
 def is_routed(pod_range: str) -> bool:
     """Whether pods keep their own address outside the cluster. This is so for a public IPv6 range."""
     return family_of(pod_range) is IPV6 and ipaddress.ip_network(pod_range).is_global
+
+
+def is_private(address: str) -> bool:
+    """Whether an address cannot be reached from the internet. Python's `is_private` omits 100.64.0.0/10."""
+    ip = ipaddress.ip_address(address)
+    return ip.is_loopback or ip.is_link_local or any(ip in ipaddress.ip_network(cidr) for cidr in PRIVATE_RANGES)
 
 
 def host_port(host: str, port: int | str) -> str:

@@ -14,6 +14,7 @@ CONDITION: Final = "PodTrafficEncrypted"  # absent while the cluster does not en
 ENCRYPTING: Final = "WireGuard"
 ROTATION_BLOCKED: Final = "KeyRotationBlocked"  # the status is still True
 UNAVAILABLE: Final = "WireGuardUnavailable"  # the status is False
+WIREGUARD_PORTS: Final = (8473, 8474)  # not 51820, which a VPN on the host may use
 
 _KEY: Final = r"([A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=)"  # 32 bytes in canonical base64
 _MESSAGE: Final = re.compile(rf"key generation ([0-9]{{1,15}}), public keys {_KEY} and {_KEY}")

@@ -42,7 +42,7 @@ class KeyExchange:
         self.closed_links: set[str] = set()
         monkeypatch.setattr(keeper, "SAVE_WAIT_S", PATIENCE_S)
         monkeypatch.setattr(wireguard, "is_available", lambda: True)
-        monkeypatch.setattr(wireguard, "handshakes", self._handshakes)
+        monkeypatch.setattr(wireguard, "contacts", self._contacts)
         for name in self.views:
             (directory / name).mkdir()
             self.nodes[name] = Encryption(HostNetwork(name, "", state_dir=str(directory / name)), self.clock)
@@ -63,10 +63,10 @@ class KeyExchange:
             for learner, subject in ((first, second), (second, first))
         )
 
-    def _handshakes(self, link: str, own_key: str) -> list[str]:
+    def _contacts(self, link: str, own_key: str) -> dict[str, wireguard.Contact]:
         name = next(name for name in self.nodes if own_key in self.keys(name).keys)
         peers = [peer for peer in self.views[name] if self.connected(name, peer, link)]
-        return [self.keys(peer).keys[WIREGUARD_LINKS.index(link)] for peer in peers]
+        return {self.keys(peer).keys[WIREGUARD_LINKS.index(link)]: wireguard.Contact("", 1) for peer in peers}
 
     def run(self, rounds: int, learning_chance: float = 1.0) -> None:
         """After every step of every node, each node must still send on a link that works."""

@@ -24,6 +24,8 @@ from steersman.errors import ApiError
 from steersman.v1 import node_pb2 as pb
 from tests.unit.control.sessions.plane import Plane, running_plane
 
+CONTEXT = Mock(peer=lambda: "ipv4:198.51.100.7:40000")
+
 
 class Leader:
     def __init__(self, plane: Plane) -> None:
@@ -46,6 +48,7 @@ class Leader:
             Mock(),
             pki=PkiFolder(Path("/nonexistent")),
             member_names=tuple,
+            protection=pb.PodNetworkProtection(),
         )
         self.csr = certificate_request(new_key(), "node-1")
 
@@ -96,10 +99,10 @@ async def test_a_users_certificate_does_not_renew_as_a_nodes(leader: Leader) -> 
 
 async def test_a_new_host_cannot_take_the_name_of_a_connected_node(leader: Leader) -> None:
     request = pb.PrepareJoinRequest(name="node-1", token=(await leader.tokens.create()).token)
-    assert (await leader.bootstrap.PrepareJoin(request, None, Mock())).from_leader
+    assert (await leader.bootstrap.PrepareJoin(request, CONTEXT, Mock())).from_leader
     leader.heartbeats.beat("node-1")
     with pytest.raises(ApiError, match="already connected"):
-        await leader.bootstrap.PrepareJoin(request, None, Mock())
+        await leader.bootstrap.PrepareJoin(request, CONTEXT, Mock())
 
 
 async def test_a_node_cannot_open_the_session_of_another(leader: Leader) -> None:

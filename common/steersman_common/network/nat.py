@@ -1,0 +1,108 @@
+"""Where a node can be reached from beyond NAT, and why NAT keeps two nodes apart. Pure.
+
+VXLAN needs both nodes' own addresses. WireGuard needs one reachable side: the other side connects, and keeps the NAT's
+mapping open. Nodes behind the same NAT use their own addresses. Nothing relays packets for two nodes behind different
+NATs.
+
+Addresses show that there is NAT, but not which ports it forwards. So an `Obstacle` explains a path that has failed, and
+never decides that one is down.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple, Self
+
+from steersman.types import Node
+from steersman_common.annotations import OBSERVED_ADDRESS
+from steersman_common.network.ipfamilies import canonical, family_of, is_private
+from steersman_common.network.podencryption import WIREGUARD_PORTS
+
+NOT_ENCRYPTED: Final = "NATWithoutEncryption"
+DIFFERENT_NATS: Final = "DifferentNATs"
+ENCRYPT: Final = (
+    "run `steer cluster init --encrypt-pod-traffic` on each control host, because WireGuard can cross NAT, and allow "
+    f"UDP ports {WIREGUARD_PORTS[0]} and {WIREGUARD_PORTS[1]} to the nodes with public addresses"
+)
+
+
+class Addresses(NamedTuple):
+    """A node's addresses, all of one family.
+
+    Attributes:
+        internal: its own address.
+        external: the address that its administrator has stated, or "".
+        observed: the address from which its connections arrive at the members, or "" if the node has that itself.
+    """
+
+    name: str
+    internal: str
+    external: str = ""
+    observed: str = ""
+
+    @classmethod
+    def of(cls, node: Node) -> Self:
+        internal = canonical(node.internal_ip)
+        family = family_of(internal)
+        external = (canonical(entry.address) for entry in node.status.addresses if entry.type == "ExternalIP")
+        observed = canonical(node.metadata.annotations.get(OBSERVED_ADDRESS, ""))
+        return cls(node.name, internal, family.first(filter(None, external)), family.first(filter(None, [observed])))
+
+    @property
+    def endpoints(self) -> tuple[str, ...]:
+        """The addresses at which the node's tunnel may be reachable, in the order in which they are tried."""
+        return tuple(dict.fromkeys(filter(None, (self.internal, self.external, self.observed))))
+
+
+class Obstacle(NamedTuple):
+    """Why two nodes cannot reach each other's pods."""
+
+    reason: str
+    cause: str
+    fix: str
+
+
+def obstacle(one: Node, other: Node, *, encrypted: bool) -> Obstacle | None:
+    """Return how NAT explains a failed path between two nodes, or None if it does not."""
+    return obstacle_between(Addresses.of(one), Addresses.of(other), encrypted=encrypted)
+
+
+def obstacle_between(one: Addresses, other: Addresses, *, encrypted: bool) -> Obstacle | None:
+    """See `obstacle`. The result does not depend on the order of the nodes."""
+    if not (one.internal and other.internal):
+        return None
+    one, other = sorted((one, other))
+    hidden = [node for node, viewer in ((one, other), (other, one)) if _is_hidden(node, viewer)]
+    if not hidden:
+        return None
+    described = " and ".join(map(_describe, hidden))
+    if not encrypted:
+        verb = "are" if len(hidden) > 1 else "is"
+        return Obstacle(NOT_ENCRYPTED, f"{described} {verb} behind NAT, which the VXLAN tunnel cannot cross", ENCRYPT)
+    if len(hidden) == 1:
+        return None
+    ports = f"UDP ports {WIREGUARD_PORTS[0]} and {WIREGUARD_PORTS[1]}"
+    if stated := next((node for node in hidden if node.external), None):
+        fix = f"allow {ports} to {stated.name} at {stated.external}, or connect the nodes with a VPN"
+    else:
+        fix = (
+            f"connect the nodes with a VPN, and make its addresses their --address. Or forward {ports} to one of "
+            "them, and give it that public address as --node-external-ip"
+        )
+    return Obstacle(DIFFERENT_NATS, f"{described} are behind different NATs", fix)
+
+
+def _is_hidden(node: Addresses, viewer: Addresses) -> bool:
+    """Whether there is NAT in front of `node`, as seen from `viewer`."""
+    if node.observed:
+        return node.observed != viewer.observed
+    # The node is in the members' network, or has a public address.
+    if not is_private(node.internal):
+        return False
+    if viewer.observed:
+        return not is_private(viewer.observed)
+    return bool(node.external) and not is_private(viewer.internal)
+
+
+def _describe(node: Addresses) -> str:
+    outside = node.observed or node.external
+    return f"{node.name} ({node.internal}, translated to {outside})" if outside else f"{node.name} ({node.internal})"

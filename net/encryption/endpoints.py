@@ -1,0 +1,76 @@
+"""Finds the address at which each WireGuard peer answers. Pure.
+
+A node may have several candidates (`steersman_common.network.nat`). While a peer has no session, they are tried in turn.
+A peer with a session is left alone: the kernel follows the source of its packets, which is the only way to reach a node
+behind NAT. A wrong candidate is harmless, because only the holder of the peer's key can answer.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from net.kernel.wireguard import Contact
+
+TRY_S: Final = 9.0  # WireGuard repeats a handshake every five seconds
+SESSION_S: Final = 180.0  # WireGuard renews a session that is in use after two minutes, and drops it after three
+SETTLED_PERIOD_S: Final = 30.0  # reading a large cluster's peers is slow
+
+
+@dataclass(slots=True)
+class _Search:
+    """The state of one peer. Times are monotonic, so that a jump of the wall clock ends no session."""
+
+    candidates: Sequence[str]
+    tried_at: float
+    handshake: int = 0
+    handshake_at: float = -math.inf
+
+
+class Endpoints:
+    """The search on one WireGuard interface. Peers are identified by their public keys."""
+
+    def __init__(self) -> None:
+        self._searches: dict[str, _Search] = {}
+        self._candidates: Mapping[str, Sequence[str]] = {}
+        self._due = -math.inf
+
+    def is_due(self, candidates: Mapping[str, Sequence[str]], now: float) -> bool:
+        """Whether `advance` should be called. Most clusters have no peer with a choice, and need it only after a change."""
+        has_choice = any(len(addresses) > 1 for addresses in candidates.values())
+        return candidates != self._candidates or (has_choice and now >= self._due)
+
+    def advance(
+        self, candidates: Mapping[str, Sequence[str]], contacts: Mapping[str, Contact], now: float
+    ) -> dict[str, str]:
+        """Return the peers that should get another endpoint now."""
+        self._searches = {key: self._searches.get(key) or _Search(candidates[key], now) for key in candidates}
+        self._candidates, self._due = candidates, now + SETTLED_PERIOD_S
+        changes = {}
+        for key, search in self._searches.items():
+            contact, addresses = contacts.get(key), candidates[key]
+            if contact is None:  # not added yet
+                self._due = now
+                continue
+            if contact.handshake != search.handshake:
+                search.handshake = contact.handshake
+                search.handshake_at = now if contact.handshake else -math.inf
+            former, search.candidates = search.candidates, addresses
+            has_session = now - search.handshake_at < SESSION_S
+            if not has_session:
+                self._due = now
+            # A host that has moved to a private network still answers at its public address.
+            if contact.endpoint in former and contact.endpoint not in addresses:
+                changes[key] = next((address for address in addresses if address not in former), addresses[0])
+            elif not has_session and now - search.tried_at >= TRY_S:
+                changes[key] = _after(contact.endpoint, addresses)
+            else:
+                continue
+            search.tried_at = now
+        return {key: address for key, address in changes.items() if address != contacts[key].endpoint}
+
+
+def _after(endpoint: str, addresses: Sequence[str]) -> str:
+    return addresses[(addresses.index(endpoint) + 1) % len(addresses)] if endpoint in addresses else addresses[0]

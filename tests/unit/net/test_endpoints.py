@@ -1,0 +1,75 @@
+"""The search for a peer's endpoint, against a model of one WireGuard peer."""
+
+from __future__ import annotations
+
+import pytest
+
+from net.encryption.endpoints import SESSION_S, Endpoints
+from net.kernel.wireguard import Contact
+
+INTERNAL, EXTERNAL, OBSERVED, ROAMED = "10.0.0.1", "203.0.113.1", "198.51.100.1", "198.51.100.200"
+STEP_S = 5
+
+
+class Peer:
+    """Completes a handshake every two minutes while its endpoint is one of `answering`."""
+
+    def __init__(self, candidates, answering) -> None:
+        self.candidates, self.answering = candidates, answering
+        self.contact = Contact(candidates[0], 0)
+        self.search, self.now, self.changes, self.reads = Endpoints(), 1000, [], 0
+
+    def run(self, seconds: float) -> None:
+        for _ in range(round(seconds / STEP_S)):
+            self.now += STEP_S
+            if self.contact.endpoint in self.answering and self.now - self.contact.handshake >= 120:
+                self.contact = self.contact._replace(handshake=self.now)
+            if self.search.is_due({"key": self.candidates}, self.now):
+                self.reads += 1
+                for address in self.search.advance({"key": self.candidates}, {"key": self.contact}, self.now).values():
+                    self.contact = self.contact._replace(endpoint=address)
+                    self.changes.append(address)
+
+
+@pytest.mark.parametrize("answering", [INTERNAL, EXTERNAL, OBSERVED])
+def test_the_answering_candidate_is_found_within_half_a_minute_and_kept(answering):
+    peer = Peer((INTERNAL, EXTERNAL, OBSERVED), {answering})
+    peer.run(30)
+    assert peer.contact.handshake
+    changes = list(peer.changes)
+    peer.run(3600)
+    assert (peer.contact.endpoint, peer.changes) == (answering, changes)
+
+
+def test_a_peer_that_connects_from_an_unknown_address_is_left_alone():
+    peer = Peer((INTERNAL, OBSERVED), {ROAMED})
+    peer.contact = Contact(ROAMED, 0)
+    peer.run(3600)
+    assert peer.changes == []
+
+
+def test_the_search_resumes_when_the_session_has_ended():
+    peer = Peer((INTERNAL, EXTERNAL), {INTERNAL})
+    peer.run(600)
+    peer.answering = {EXTERNAL}
+    peer.run(SESSION_S + 60)
+    assert peer.changes == [EXTERNAL]
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [((EXTERNAL,), (INTERNAL,)), ((INTERNAL, OBSERVED), (INTERNAL, ROAMED))],
+    ids=["move", "router"],
+)
+def test_an_address_that_the_node_has_left_is_replaced_once(before, after):
+    peer = Peer(before, {before[-1], after[-1]})
+    peer.run(300)
+    peer.candidates, peer.changes = after, []
+    peer.run(300)
+    assert peer.changes == [after[-1]]
+
+
+def test_peers_with_one_address_are_not_read_again():
+    peer = Peer((INTERNAL,), {INTERNAL})
+    peer.run(3600)
+    assert peer.reads == 1
