@@ -53,6 +53,8 @@ EXT4_MAGIC: Final = 0xEF53
 SPARSE_INODES: Final = 8192  # inodes per block group in images from earlier versions: one per four blocks
 MINIMUM_ROOM: Final = 16 * MEBIBYTE  # a sparse image's disk counts as full if it has less free space
 GROUP_BYTES: Final = 8 * BLOCK * BLOCK  # one block of bitmap describes a block group
+LARGEST_PAGE: Final = 64 << 10  # e2fsprogs rounds a file system down to whole pages
+MIN_GROUP_BLOCKS: Final = 53  # resize2fs omits a last block group unless it has this many blocks besides its tables
 META_BG: Final = 0x10  # ext4 feature: the group descriptors are spread over the file system, and need no reserve
 # The mount options that ext4 shows after an error, depending on the kernel version.
 FAILED_OPTIONS: Final = frozenset(("ro", "emergency_ro", "shutdown"))
@@ -73,6 +75,11 @@ class _Superblock(NamedTuple):
     ext4: bool
     errors: int  # since the last full check
     limit: int  # the size for which it has room for group descriptors, in bytes
+    slack: int  # an image that exceeds the file system by fewer bytes may give resize2fs nothing to add
+
+    def holds(self, size: int) -> bool:
+        """Whether the file system is as large as e2fsprogs makes it for `size` bytes of files."""
+        return _with_overhead(size, dense=self.dense) < self.size + self.slack
 
 
 def unsupported_reason() -> str:
@@ -138,7 +145,7 @@ def capacity(image: Path) -> int:
     """How many bytes the file system in an image holds, in whole mebibytes. Raises OSError."""
     superblock = _superblock(image)
     sizes = range(MEBIBYTE, superblock.size, MEBIBYTE)
-    fitting = bisect_right(sizes, superblock.size, key=lambda size: _with_overhead(size, dense=superblock.dense))
+    fitting = bisect_right(sizes, False, key=lambda size: not superblock.holds(size))
     return max(1, fitting) * MEBIBYTE
 
 
@@ -146,8 +153,7 @@ def holds(image: Path, mount_point: Path, size: int) -> bool:
     """Whether the file system in an image has grown to hold `size` bytes. Raises OSError."""
     if mount_point.is_mount():
         return _holds(os.statvfs(mount_point), size)
-    superblock = _superblock(image)
-    return superblock.size >= _with_overhead(size, dense=superblock.dense)
+    return _superblock(image).holds(size)
 
 
 def extend(image: Path, size: int, *, formatted: bool) -> None:
@@ -300,7 +306,7 @@ def check_and_grow(image: Path, size: int) -> None:
     """Check and grow an image that is not in use. Raises GrowthError, OSError."""
     superblock = _superblock(image)
     required_bytes = _with_overhead(size, dense=superblock.dense)
-    grows = superblock.size < required_bytes
+    grows = not superblock.holds(size)
     if grows and not can_grow_unmounted(image, size):
         raise GrowthError(
             "its file system was created too small for that size, so clone it into a larger claim instead"
@@ -374,6 +380,8 @@ def _superblock(image: Path) -> _Superblock:
         raw = os.pread(file.fileno(), 1024, 1024).ljust(1024, b"\0")
     (low,), (high,) = struct.unpack_from("<I", raw, 4), struct.unpack_from("<I", raw, 0x150)
     (magic, state), (features,) = struct.unpack_from("<HH", raw, 0x38), struct.unpack_from("<I", raw, 0x60)
+    (blocks_per_group,) = struct.unpack_from("<I", raw, 0x20)
+    (inode_bytes,) = struct.unpack_from("<H", raw, 0x58)
     (inodes_per_group,) = struct.unpack_from("<I", raw, 0x28)
     (errors,) = struct.unpack_from("<I", raw, 0x194)
     (reserved_blocks,) = struct.unpack_from("<H", raw, 0xCE)
@@ -381,8 +389,12 @@ def _superblock(image: Path) -> _Superblock:
     clean = state == CLEAN and not features & RECOVER
     size = int(low | high << 32) * BLOCK
     bytes_per_block = GROUP_BYTES * BLOCK // (descriptor_size or 32)  # what one block of descriptors covers
-    limit = sys.maxsize if features & META_BG else (-(-size // bytes_per_block) + reserved_blocks) * bytes_per_block
-    return _Superblock(size, clean, inodes_per_group > SPARSE_INODES, magic == EXT4_MAGIC, errors, limit)
+    descriptor_blocks = -(-size // bytes_per_block) + reserved_blocks
+    limit = sys.maxsize if features & META_BG else descriptor_blocks * bytes_per_block
+    slack = LARGEST_PAGE
+    if blocks_per_group and size % (blocks_per_group * BLOCK) == 0:  # any growth needs another block group
+        slack += inodes_per_group * inode_bytes + (descriptor_blocks + MIN_GROUP_BLOCKS) * BLOCK
+    return _Superblock(size, clean, inodes_per_group > SPARSE_INODES, magic == EXT4_MAGIC, errors, limit, slack)
 
 
 def attach(image: Path, *, cancel_detach: bool = False) -> Path:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import re
 import struct
 import subprocess
 from pathlib import Path
@@ -251,3 +252,36 @@ def test_a_device_that_a_person_names_gets_a_file_system_once(disk: Disk) -> Non
     disk.plugin.tear_down("u")
     assert not place.exists()
     assert (disk.plugin.set_up(use) / "row").read_text() == "kept"
+
+
+def _is_checked_again(image: Path, size: int) -> bool:
+    """Whether the next mount of a clean image runs a full check, which resets the image's mount count."""
+    run("tune2fs", "-C", "7", str(image))
+    diskimage.check_and_grow(image, size)
+    return not re.search(r"Mount count: +7", subprocess.check_output(["dumpe2fs", "-h", image], text=True))
+
+
+@pytest.mark.parametrize("page_bytes", [16 << 10, 64 << 10])
+def test_a_file_system_of_whole_pages_counts_as_grown(tmp_path: Path, page_bytes: int) -> None:
+    image, size = tmp_path / "image", 100 * MIB
+    diskimage.create(image, size, formatted=True)
+    file_bytes = image.stat().st_size
+    assert file_bytes % page_bytes
+    run("resize2fs", str(image), f"{file_bytes // page_bytes * page_bytes >> 10}K")  # as mkfs does with such pages
+    os.truncate(image, file_bytes)
+    assert not _is_checked_again(image, size)
+    assert image.stat().st_size == file_bytes
+    assert diskimage.holds(image, tmp_path / "unmounted", size)
+    assert diskimage.capacity(image) == size
+    assert not diskimage.holds(image, tmp_path / "unmounted", size + MIB)
+
+
+def test_a_file_system_without_its_too_small_last_block_group_counts_as_grown(tmp_path: Path) -> None:
+    image, size = tmp_path / "image", 1024 * MIB
+    diskimage.create(image, 100 * MIB, formatted=True)
+    diskimage.check_and_grow(image, size)
+    assert diskimage._superblock(image).size < image.stat().st_size - MIB
+    assert not _is_checked_again(image, size)
+    assert diskimage.holds(image, tmp_path / "unmounted", size)
+    assert diskimage.capacity(image) >= size
+    assert not diskimage.holds(image, tmp_path / "unmounted", size + 16 * MIB)
