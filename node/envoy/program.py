@@ -20,11 +20,11 @@ SHA256: Final = (
     "1d64506e25c1844f146162ddb2ece7010fa4e784faddb40a079021491f1f03cc",  # x86_64
     "b9d6d1e06dd5838a3506de9f4deebad3de9a2ce6cadb87cd76222ca286213baf",  # aarch64
 )
-ADDRESS_BITS: Final = 48  # the virtual address width that TCMalloc assumes in Envoy's arm64 build
+ADDRESS_BITS: Final = 47  # the smallest virtual address width with which TCMalloc works in Envoy's arm64 build
 MEMORY_MAP: Final = Path("/proc/self/maps")
 KERNEL_FIX: Final = (
-    "boot a kernel with CONFIG_ARM64_VA_BITS_48, such as Debian's own, or start the agent with --envoy-path and an "
-    "Envoy that was built with --define tcmalloc=gperftools"
+    "boot a kernel with more address bits (kernel_2712.img on a Raspberry Pi 5, or Debian's own on older models), or "
+    "start the agent with --envoy-path and an Envoy that was built with --define tcmalloc=gperftools"
 )
 
 
@@ -34,13 +34,13 @@ class UnsupportedKernelError(OSError):
     def __init__(self, bits: int) -> None:
         self.problem = (
             f"Ingresses, Gateways and the mesh are not served on this node: Envoy needs {ADDRESS_BITS} virtual address "
-            f"bits, but the kernel has {bits}, as on Raspberry Pi OS"
+            f"bits, but the kernel has {bits}, as Raspberry Pi OS's kernel8.img does"
         )
         super().__init__(f"{self.problem}. To fix it, {KERNEL_FIX}")
 
 
 def reduced_address_bits() -> int | None:
-    """Return an arm64 kernel's virtual address bits if Envoy assumes more, or else None.
+    """Return an arm64 kernel's virtual address bits if Envoy needs more, or else None.
 
     The number is derived from the address of the stack, which is at the top of the address space.
     """

@@ -37,8 +37,8 @@ def on_arm64(monkeypatch, tmp_path, stack, *, starts):
     monkeypatch.setattr(program, "_starts", lambda _: starts)
 
 
-@pytest.mark.parametrize(("stack", "starts"), [(0xFFFFC3A5E000, False), (0x7FFFC3A5E000, True)])
-def test_the_kernel_is_not_blamed_if_it_has_48_bits_or_envoy_starts(monkeypatch, tmp_path, stack, starts):
+@pytest.mark.parametrize(("stack", "starts"), [(0xFFFFC3A5E000, False), (0x7FFFC3A5E000, False), (0x7FC3A5E000, True)])
+def test_the_kernel_is_not_blamed_if_it_has_47_bits_or_envoy_starts(monkeypatch, tmp_path, stack, starts):
     on_arm64(monkeypatch, tmp_path, stack, starts=starts)
     assert envoy.check() == []
 
