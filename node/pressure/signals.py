@@ -123,6 +123,8 @@ class Signals:
         usage = self._host.cgroup(self.pods_cgroup)
         if usage is None:  # the first pod creates the cgroup
             return
+        if not self._limit_file(self.pods_cgroup).exists():  # the node's checks report the missing memory controller
+            return
         current = self._limit(self.pods_cgroup) or capacity
         threshold = self._settings.hard.get("memory.available", Threshold()).of(capacity)
         limit = max(capacity - reserved, min(current, usage.working_set + threshold + HEADROOM))

@@ -201,3 +201,12 @@ def test_files_that_are_deleted_but_open_count_as_disk_usage(tmp_path):
             assert deleted.size_bytes >= MI
         finally:
             process.kill()
+
+
+def test_no_memory_is_reserved_without_the_memory_controller(tmp_path):
+    meminfo = "MemTotal: 1048576 kB\nMemAvailable: 1000000 kB\n"
+    write(tmp_path, {"cgroup.controllers": "cpu", "meminfo": meminfo, "pods/cpu.stat": "usage_usec 1\n"})
+    options = PressureSettings(thresholds("memory.available<100Mi"), reserved={"memory": 256 * MI})
+    signals = Signals(options, Host("/", tmp_path, tmp_path), "pods", tmp_path, tmp_path, tmp_path)
+    assert signals.read()[0].available == 1000000 << 10
+    assert not (tmp_path / "pods/memory.max").exists()  # the kernel would answer "Permission denied"
