@@ -184,6 +184,7 @@ def read(required: Requirements) -> dict[str, Any]:
         "home_free_mib": free_mib(releases),
         "home_is_noexec": has_mount_flag(required.home, os.ST_NOEXEC),
         "initial_cluster": initial_cluster(etc) if has_log(data) else "",
+        "is_32_bit": sys.maxsize < 2**32,
         "is_behind_nat": is_behind_nat(required.address, default_routes(":" in required.address)),
         "is_uninstalling": (etc / "uninstall.json").exists(),
         "kernel": os.uname().release,
@@ -210,6 +211,11 @@ def judge(facts: dict[str, Any], required: Requirements) -> list[str]:
     problems = []
     if not facts["has_systemd"]:
         problems.append("it does not run systemd: use another host, or `steer lab up` for a cluster on this machine")
+    if facts["is_32_bit"] and facts["architecture"] in ("aarch64", "x86_64"):
+        problems.append(
+            f"it runs a 32-bit system on a 64-bit kernel ({facts['architecture']}), and Steersman needs a 64-bit "
+            "system: install one, such as the 64-bit Raspberry Pi OS"
+        )
     if _version(facts["kernel"]) < _version(required.kernel_min):
         problems.append(
             f"its kernel {facts['kernel']} is older than {required.kernel_min}: upgrade the kernel, and reboot"

@@ -19,6 +19,14 @@ def test_an_installed_agent_can_copy_a_volume_that_holds_a_device_file(tmp_path)
     assert (tmp_path / "copy").is_char_device()
 
 
+@pytest.mark.parametrize("bits", [32, 64])
+def test_a_32_bit_system_on_a_64_bit_kernel_is_refused(monkeypatch, bits):
+    monkeypatch.setattr(sys, "maxsize", 2 ** (bits - 1) - 1)
+    required = hostfacts.Requirements("127.0.0.1", "test")
+    problems = hostfacts.judge(hostfacts.read(required), required)
+    assert any("needs a 64-bit system" in problem for problem in problems) == (bits == 32)
+
+
 @pytest.mark.parametrize("is_another_machine", [False, True])
 def test_only_another_machine_counts_as_a_second_owner_of_the_address(is_another_machine):
     peer_mac = "02:00:00:00:00:02"
