@@ -131,10 +131,11 @@ class ClusterRegistry:
     # --- reading ---
 
     def nodes(self) -> list[types.Node]:
-        """List the cluster's nodes, which report how much of their disks must stay free."""
+        """List the cluster's nodes, which report their CPUs and how much of their disks must stay free."""
         headers = {"Accept": "application/json"}
         with _as_api_error(), self._api.request("GET", "", "api/v1/nodes", headers) as response:
-            return [types.Node.from_dict(node) for node in json.loads(response.read(_MAX_LIST_BYTES))["items"]]
+            listing = json.loads(response.read(_MAX_LIST_BYTES), object_hook=_without_nulls)
+        return [types.Node.from_dict(node) for node in listing["items"]]
 
     def list(self) -> list[StoredImage]:
         """List the images that the user can see, by the names to use with this client.
@@ -206,6 +207,11 @@ class ClusterRegistry:
         """Remove a tag. Raises ApiError `NotFound`."""
         with _as_api_error():
             refusals.drain(self._client.request("DELETE", self._repository(image), f"manifests/{image.target}"))
+
+
+def _without_nulls(fields: dict[str, Any]) -> dict[str, Any]:
+    """The REST API sends an unset time as null, and views expect it to be absent."""
+    return {name: value for name, value in fields.items() if value is not None}
 
 
 class _Body(io.RawIOBase):

@@ -108,7 +108,8 @@ def test_a_manifest_whose_layers_never_came_is_refused(control):
 
 async def test_the_nodes_are_listed_for_their_disk_floors(control):
     async with control.client() as client:
-        await client.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "floors"}})
+        status = {"conditions": [{"type": "Ready", "status": "True"}]}  # without times
+        await client.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "floors"}, "status": status})
     with registry(control) as images:
         assert "floors" in [node.name for node in await asyncio.to_thread(images.nodes)]
 
