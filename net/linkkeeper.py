@@ -7,8 +7,9 @@ import logging
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 
-from net import metrics
+from net import conflicts, metrics, policyrouting
 from net.clusterstate import ClusterState
+from net.diagnosis import Problem
 from net.encryption.keeper import Encryption
 from net.ipam import gateway
 from net.kernel.links import Attachment, Gateway, NetworkError
@@ -26,6 +27,7 @@ from net.plan import (
     Peer,
     Port,
     Route,
+    RoutingRule,
     Underlay,
     Uplink,
     announced,
@@ -69,6 +71,7 @@ class LinkKeeper:
         self.pod_cidr = ""
         self.attachments: dict[str, Attachment] = {}  # by link name
         self.routed: dict[str, Peer] = {}  # the peers that are configured in the kernel
+        self.conflict: Problem | None = None  # with a foreign route, as of the last repair
         self.announcements = Announcements(self._take_address, self._release_address, self._open_segment)
         self._adopted: Mapping[str, Uplink] = {}
         self._announce_lock = asyncio.Lock()
@@ -96,7 +99,9 @@ class LinkKeeper:
 
     def _remove_all(self, running: NetworkResources) -> None:
         actual = running.links.read({})
-        removable = [item for item in actual.values() if isinstance(item, Link | Port | Route | NeighbourProxy)]
+        removable = [
+            item for item in actual.values() if isinstance(item, Link | Port | Route | RoutingRule | NeighbourProxy)
+        ]
         running.links.remove(sorted(removable, key=lambda item: isinstance(item, Link)))
 
     # --- pods ---
@@ -189,12 +194,17 @@ class LinkKeeper:
     # --- routes and drift ---
 
     async def update_routes(self) -> None:
-        """Apply the changes of the peers since they were last routed, without reading the kernel's state."""
+        """Apply the changes of the peers since they were last routed. Only a conflict makes this read the kernel's state."""
         running, peers = self._resources(), self._encryption.routed(self._cluster.peers)
         if peers == self.routed:
             return
         before, after = peers_to_compare(self.host, self.pod_cidr, self.routed, peers)
-        change = difference(self._plan(after), self._plan(before))
+        planned = self._plan(after)
+        if self.conflict or conflicts.find(self.host, planned, running.links.routes.foreign_routes):
+            running.settled = False  # these changes are no drift
+            await running.links_thread.run(self._repair, running)
+            return
+        change = difference(planned, self._plan(before))
         await running.links_thread.run(self._apply, running, change)
         self.routed = peers
 
@@ -209,7 +219,8 @@ class LinkKeeper:
         repaired, peers = 0, self._encryption.routed(self._cluster.peers)
         for _ in range(MAX_REPAIR_PASSES):
             planned = self._plan(peers)
-            change = self._without_early_removals(difference(planned, running.links.read(planned)))
+            actual = running.links.read(planned)
+            change = self._without_early_removals(difference(self._beside_others(running, planned, actual), actual))
             if not change:
                 break
             self._apply(running, change)
@@ -223,6 +234,14 @@ class LinkKeeper:
             repaired += len(change.remove) + len(change.add)
         running.settled, self.routed = True, peers
         return repaired
+
+    def _beside_others(self, running: NetworkResources, planned: Items, actual: Items) -> Items:
+        """Adjust the plan to the host's foreign routes and rules, and record a conflict."""
+        routes = running.links.routes
+        found = conflicts.find(self.host, planned, routes.foreign_routes)
+        self.conflict = conflicts.problem(found, actual)
+        rules = policyrouting.rules(self.host, self.pod_cidr, routes.foreign_rules)
+        return conflicts.without_conflicts(planned, found, routes.foreign_routes, actual) | rules
 
     def _without_early_removals(self, change: Difference) -> Difference:
         """Leave out the removal of an earlier run's items that may still be needed.

@@ -369,6 +369,8 @@ class PodNetwork:
         running = self._require_resources()
         if not self._cluster.informed:  # DNS and routes are not set up yet
             return None
+        if self._links.conflict:  # the packets below would show only its symptoms
+            return self._links.conflict
         ready = self._cluster.ready(self._links.routed)
         failure = await running.self_test.run(
             self._links.pod_gateway(running.underlay), peers_to_test(self.host.node_name, ready)

@@ -58,7 +58,7 @@ WIREGUARD_PORTS = podencryption.WIREGUARD_PORTS
 WIREGUARD_OVERHEAD = 40  # bytes after the outer IP header: UDP 8, WireGuard's header 16 and authentication tag 16
 IPV6_FORWARDING = "ipv6/conf/all/forwarding"
 IPV6_MIN_MTU = 1280
-ROUTE_PROTOCOL = 83  # marks our routes (`ip route show proto 83`); unassigned in iproute2's rt_protos
+ROUTE_PROTOCOL = 83  # marks our routes and rules (`ip route show proto 83`); unassigned in iproute2's rt_protos
 
 
 def pod_link(pod_uid: str) -> str:
@@ -185,6 +185,37 @@ class Route:
 
 
 @dataclass(frozen=True, slots=True)
+class ForeignRoute:
+    """A route that is not ours. `link` is empty for a blackhole, and `has_carrier` is that of its link."""
+
+    destination: str
+    link: str = ""
+    gateway: str = ""
+    source: str = ""
+    has_carrier: bool = True
+
+    def __str__(self) -> str:
+        via = f" via {self.gateway}" if self.gateway else ""
+        return self.destination + via + (f" on {self.link}" if self.link else "")
+
+
+@dataclass(frozen=True, slots=True)
+class RoutingRule:
+    """A rule that looks up a range in the main routing table; see `net.policyrouting`."""
+
+    destination: str
+    priority: int
+
+    @property
+    def key(self) -> tuple[str, ...]:
+        return ("rule", self.destination, str(self.priority))
+
+    @property
+    def link(self) -> str:
+        return ""
+
+
+@dataclass(frozen=True, slots=True)
 class Neighbour:
     """A permanent ARP or NDP entry."""
 
@@ -236,10 +267,20 @@ class WireGuardPeer:
         return ("peer", self.link, self.public_key)
 
 
-Item = Link | Port | Sysctl | Address | Route | Neighbour | NeighbourProxy | Forwarding | WireGuardPeer
+Item = Link | Port | Sysctl | Address | Route | RoutingRule | Neighbour | NeighbourProxy | Forwarding | WireGuardPeer
 Items = dict[tuple[str, ...], Item]
 
-ORDER = {"link": 0, "port": 1, "sysctl": 2, "address": 3, "peer": 4, "route": 5, "neighbour": 6, "forwarding": 7}
+ORDER = {
+    "link": 0,
+    "port": 1,
+    "sysctl": 2,
+    "address": 3,
+    "peer": 4,
+    "route": 5,
+    "neighbour": 6,
+    "forwarding": 7,
+    "rule": 8,
+}
 
 
 @dataclass(frozen=True, slots=True)

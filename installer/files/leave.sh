@@ -81,6 +81,12 @@ for link in /sys/class/net/st-*; do
   [ ! -e "$link" ] || ip link delete "${link##*/}" || [ ! -e "$link" ]
 done
 
+# The blackhole routes of encryption, and the rules that keep a VPN from capturing the cluster's ranges.
+for family in -4 -6; do
+  ip $family route show type blackhole 2>/dev/null | awk '/ proto 83( |$)/ { print $2 }' | xargs -r -L 1 ip $family route delete proto 83 blackhole
+  ip $family rule show 2>/dev/null | awk '/ proto 83( |$)/ { print $1 + 0 }' | xargs -r -L 1 ip $family rule delete protocol 83 priority
+done
+
 # The IPv6 addresses of load balancers.
 ip -6 neigh show proxy 2>/dev/null | awk '/ proto 83( |$)/ { print $1, $2, $3 }' | xargs -r -L 1 ip -6 neigh delete proxy
 

@@ -111,7 +111,9 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
     hide_dns_outage = (f"{ip} saddr {host.dns_ip} {icmp} type destination-unreachable drop",) if host.dns_ip else ()
     established = "ct state established,related accept"  # all but a connection's first packet stop here
     hairpin = f"{ip} saddr . {ip} daddr @hairpin accept"  # a pod that reaches itself through its Service
-    unserved = (dropped, *(f"{match} goto refuse" for match in (to_service, f"{ip} daddr @clusterips", refused)))
+    # A foreign route may lead to real machines in the Service range.
+    to_no_service = f"{to_service} oifname {any_link((BRIDGE, 'lo'))}"
+    unserved = (dropped, *(f"{match} goto refuse" for match in (to_no_service, f"{ip} daddr @clusterips", refused)))
     return {
         sources.OUTSIDERS: FixedChain("", ("counter drop",)),
         sources.ALLOWED: FixedChain("", ()),  # the rules come from its owner in the RuleTable

@@ -4,14 +4,13 @@ Everything here runs inside the host's `NamespaceThread`: netlink sockets are ma
 pod's namespace is set up from the inside with a temporary socket. The veth pair is created with its
 far end already in the pod's namespace, so no half-configured link is ever seen on the host.
 
-`add` replaces an existing item, and `remove` ignores a missing one.
+`add` replaces an existing item of ours, and `remove` ignores a missing one.
 """
 
 from __future__ import annotations
 
 import errno
 import fcntl
-import ipaddress
 import os
 import socket
 import struct
@@ -23,6 +22,7 @@ from typing import Any
 from net.kernel import sysctls, wireguard
 from net.kernel.netns import NamespaceThread
 from net.kernel.pyroute import IPRoute, NetlinkError
+from net.kernel.routes import HostRoutes
 from net.plan import (
     BRIDGE,
     IPV6_FORWARDING,
@@ -42,6 +42,7 @@ from net.plan import (
     NeighbourProxy,
     Port,
     Route,
+    RoutingRule,
     Sysctl,
     Underlay,
     Uplink,
@@ -62,9 +63,6 @@ NUD_PERMANENT = 0x80
 NUD_NOARP = 0x40
 NTF_SELF, NTF_PROXY = 0x02, 0x08
 IFA_F_NODAD, IFA_F_DEPRECATED, IFA_F_NOPREFIXROUTE = 0x02, 0x20, 0x200
-RTNH_F_ONLINK = 0x4
-RTN_LOCAL = 2
-RTN_BLACKHOLE = 6
 SCOPE_GLOBAL = 0
 SCOPE_LINK = 253
 SCOPE_HOST = 254
@@ -114,6 +112,7 @@ class HostLinks:
         self._thread = thread
         self._route = IPRoute()
         self._index: dict[str, int] = {}
+        self.routes = HostRoutes(self._route, self._require_index)
         self.watched: set[int] = set()  # the indexes of the host's interfaces that the pod network depends on
         self.families: Sequence[Family] = (IPV4,)  # whose addresses, routes and neighbours are read
 
@@ -168,8 +167,8 @@ class HostLinks:
     def read(self, desired: Items) -> Items:
         """Read the current state of the kinds of items that we manage.
 
-        Settings (sysctls) are read only where `desired` names them; routes, if they carry our protocol number; neighbours
-        and forwarding entries, if they are permanent and on our links.
+        Settings (sysctls) are read only where `desired` names them; routes and rules, if they carry our protocol number;
+        neighbours and forwarding entries, if they are permanent and on our links.
 
         Raises:
             NetworkError: the kernel refused.
@@ -191,6 +190,7 @@ class HostLinks:
                 value = sysctls.read(item.path)
                 if value is not None or item.optional:
                     items.append(replace(item, value=value or item.value))
+        items += self.routes.read(self.families, names)
         for family in self.families:
             items += self._read_family(family, names)
         if TUNNEL in self._index:
@@ -204,9 +204,6 @@ class HostLinks:
             if (name := names.get(address["index"])) in OWN_LINKS and address["scope"] != SCOPE_LINK:
                 listening = address["scope"] == SCOPE_HOST or bool(address["flags"] & IFA_F_DEPRECATED)
                 yield Address(name, _local_address(address), listening)
-        for route in self._route.get_routes(family=family.socket_family, table=254):
-            if route["proto"] == ROUTE_PROTOCOL:
-                yield _route_item(route, names, family)
         for entry in self._route.get_neighbours(family=family.socket_family):
             if entry["state"] & NUD_PERMANENT and (name := names.get(entry["ifindex"])) in (BRIDGE, TUNNEL):
                 yield Neighbour(name, entry.get_attr("NDA_DST"), entry.get_attr("NDA_LLADDR"))
@@ -400,21 +397,6 @@ class HostLinks:
     def _add_address(self, item: Address) -> None:
         self._route.addr("replace", index=self._require_index(item.link), **_address_options(item))
 
-    def _add_route(self, item: Route) -> None:
-        if not item.link:
-            self._route.route("replace", dst=item.destination, type="blackhole", proto=ROUTE_PROTOCOL)
-            return
-        options: dict[str, Any] = {"oif": self._require_index(item.link), "proto": ROUTE_PROTOCOL}
-        if item.source:
-            options["prefsrc"] = item.source
-        if item.local:
-            options |= {"type": "local", "scope": "host"}
-        elif item.gateway:
-            options |= {"gateway": item.gateway, "flags": RTNH_F_ONLINK}
-        else:
-            options["scope"] = "link"
-        self._route.route("replace", dst=item.destination, **options)
-
     def _add_neighbour(self, item: Neighbour) -> None:
         self._route.neigh(
             "replace", dst=item.address, lladdr=item.mac, ifindex=self._require_index(item.link), state=NUD_PERMANENT
@@ -452,10 +434,6 @@ class HostLinks:
             "del", index=self._require_index(item.link), address=item.address, prefixlen=family_of(item.address).bits
         )
 
-    def _remove_route(self, item: Route) -> None:
-        options = {} if item.link else {"type": "blackhole"}
-        self._route.route("del", dst=item.destination, proto=ROUTE_PROTOCOL, **options)
-
     def _remove_neighbour(self, item: Neighbour) -> None:
         self._route.neigh("del", dst=item.address, lladdr=item.mac, ifindex=self._require_index(item.link))
 
@@ -467,7 +445,8 @@ class HostLinks:
         Port: _add_port,
         Sysctl: _add_sysctl,
         Address: _add_address,
-        Route: _add_route,
+        Route: lambda self, route: self.routes.add(route),
+        RoutingRule: lambda self, rule: self.routes.add_rule(rule),
         Neighbour: _add_neighbour,
         NeighbourProxy: _add_proxy,
         Forwarding: _add_forwarding,
@@ -476,7 +455,8 @@ class HostLinks:
     _removers: Mapping[type, Callable[..., None]] = {
         Link: _remove_link,
         Address: _remove_address,
-        Route: _remove_route,
+        Route: lambda self, route: self.routes.remove(route),
+        RoutingRule: lambda self, rule: self.routes.remove_rule(rule),
         Neighbour: _remove_neighbour,
         NeighbourProxy: _remove_proxy,
         Forwarding: _remove_forwarding,
@@ -559,17 +539,6 @@ def _link_item(link: Any, names: Mapping[int, str]) -> Link | Port | None:
         underlay = names.get(data.get_attr("IFLA_VXLAN_LINK") or 0, "")
         vni = data.get_attr("IFLA_VXLAN_ID") or 0
     return Link(name, kind, link.get_attr("IFLA_ADDRESS") or "", link.get_attr("IFLA_MTU"), up, local, underlay, vni)
-
-
-def _route_item(route: Any, names: Mapping[int, str], family: Family) -> Route:
-    destination = route.get_attr("RTA_DST") or family.unspecified
-    return Route(
-        str(ipaddress.ip_network(f"{destination}/{route['dst_len']}")),
-        "" if route["type"] == RTN_BLACKHOLE else names.get(route.get_attr("RTA_OIF") or 0, ""),
-        route.get_attr("RTA_GATEWAY") or "",
-        route.get_attr("RTA_PREFSRC") or "",
-        local=route["type"] == RTN_LOCAL,
-    )
 
 
 # --- errors -------------------------------------------------------------------------------------------------------------

@@ -1,8 +1,8 @@
 """Receives the kernel's notifications of network changes.
 
-Two netlink sockets: one reports links, addresses, routes and neighbours that go away, the other new generations of
-nftables. A notification is only a hint to check: our own changes are reported too, and an overflow of the socket counts
-as a hint as well. Messages are read by their headers alone, because a start of fifty pods makes hundreds of them.
+Two netlink sockets: one reports changes of links, addresses, routes, routing rules and neighbours, the other new
+generations of nftables. A notification is only a hint to check: our own changes are reported too, and an overflow of the
+socket counts as a hint as well. Messages are read by their headers alone, because a start of fifty pods makes hundreds.
 """
 
 from __future__ import annotations
@@ -14,13 +14,17 @@ import struct
 from collections.abc import Callable, Collection, Iterator
 
 from net.kernel.nft import NETLINK_NETFILTER, NEW_GENERATION
+from net.plan import ROUTE_PROTOCOL
+from net.policyrouting import MAIN_TABLE
 
 RTMGRP_LINK, RTMGRP_NEIGH, RTMGRP_IPV4_IFADDR, RTMGRP_IPV4_ROUTE = 0x1, 0x4, 0x10, 0x40
 RTMGRP_IPV6_IFADDR, RTMGRP_IPV6_ROUTE = 0x100, 0x400
+RTMGRP_IPV4_RULE, RTMGRP_IPV6_RULE = 0x80, 0x40000
 NFNLGRP_NFTABLES = 7
 NETLINK_ADD_MEMBERSHIP = 1
 RTM_NEWLINK, RTM_DELLINK, RTM_NEWADDR, RTM_DELADDR, RTM_DELROUTE, RTM_DELNEIGH = 16, 17, 20, 21, 25, 29
-REMOVALS = {RTM_DELLINK, RTM_DELADDR, RTM_DELROUTE, RTM_DELNEIGH}
+RTM_NEWROUTE, RTM_NEWRULE, RTM_DELRULE = 24, 32, 33
+REMOVALS = {RTM_DELLINK, RTM_DELADDR, RTM_DELROUTE, RTM_DELNEIGH, RTM_DELRULE}
 IFF_UP = 1
 BUFFER = 1 << 20  # bytes the kernel may queue for us: a bulk change of 1,000 Services fits
 
@@ -30,7 +34,7 @@ def open_sockets() -> tuple[socket.socket, socket.socket]:
     kind = socket.SOCK_RAW | socket.SOCK_CLOEXEC | socket.SOCK_NONBLOCK
     routing = socket.socket(socket.AF_NETLINK, kind, socket.NETLINK_ROUTE)
     groups = RTMGRP_LINK | RTMGRP_NEIGH | RTMGRP_IPV4_IFADDR | RTMGRP_IPV4_ROUTE
-    routing.bind((0, groups | RTMGRP_IPV6_IFADDR | RTMGRP_IPV6_ROUTE))
+    routing.bind((0, groups | RTMGRP_IPV6_IFADDR | RTMGRP_IPV6_ROUTE | RTMGRP_IPV4_RULE | RTMGRP_IPV6_RULE))
     rules = socket.socket(socket.AF_NETLINK, kind, NETLINK_NETFILTER)
     rules.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, BUFFER)
     rules.bind((0, 0))
@@ -50,10 +54,14 @@ def headers(data: bytes) -> Iterator[tuple[int, int]]:
 
 
 def links_disturbed(data: bytes, own_links: Collection[int], watched: Collection[int] = ()) -> bool:
-    """Whether something was removed, the host got an address, our own link is down, or a watched link changed."""
+    """Whether something was removed, the host got an address, a rule or a foreign route, or a link that we need changed."""
     for kind, offset in headers(data):
-        if kind in REMOVALS:
+        if kind in REMOVALS or kind == RTM_NEWRULE:
             return True
+        if kind == RTM_NEWROUTE and offset + 22 <= len(data):
+            table, protocol = struct.unpack_from("=BB", data, offset + 20)
+            if table == MAIN_TABLE and protocol != ROUTE_PROTOCOL:
+                return True
         if kind in (RTM_NEWLINK, RTM_NEWADDR) and offset + 28 <= len(data):
             index, flags = struct.unpack_from("=iI", data, offset + 20)
             is_down = kind == RTM_NEWLINK and not flags & IFF_UP
