@@ -1,4 +1,4 @@
-"""The sample images of a new lab: busybox, and the guestbook of `examples/guestbook`.
+"""The sample images of a new lab: busybox, and a guestbook like `examples/guestbook`, for manifests that need only an image.
 
 They are built from the machine's busybox and stored in the cluster's own registry, under the name `registry.lab`.
 `busybox` is also stored under its usual name as a stand-in, which nodes use only when they cannot reach Docker Hub.

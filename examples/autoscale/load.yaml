@@ -14,5 +14,5 @@ spec:
       terminationGracePeriodSeconds: 1
       containers:
         - name: visitor
-          image: registry.lab/library/busybox:1.36
+          image: busybox:1.36
           command: [sh, -c, "while :; do timeout 20 wget -q -O - http://work/cgi-bin/count > /dev/null; done"]

@@ -13,7 +13,7 @@ spec:
       terminationGracePeriodSeconds: 1
       containers:
         - name: work
-          image: registry.lab/library/busybox:1.36
+          image: busybox:1.36
           command:
             - sh
             - -c

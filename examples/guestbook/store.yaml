@@ -1,4 +1,27 @@
 # Where the guestbook's entries are kept: one pod, found by the name "store".
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: store-program
+  labels: {app: guestbook, tier: store}
+data:
+  start: |
+    #!/bin/sh
+    echo "guestbook store on $(hostname), entries in /data"
+    touch /data/entries
+    trap 'kill $!; echo "guestbook store stops"; exit 0' TERM INT
+    httpd -f -vv -p 6380 -h /srv/www &
+    wait $!
+  entries: |
+    #!/bin/sh
+    # Prints the entries, one on each line. A POST adds one first.
+    if [ "$REQUEST_METHOD" = POST ]; then
+      entry=$(head -c "${CONTENT_LENGTH:-0}" | tr -d '\r' | tr '\n' ' ' | head -c 200)
+      [ -z "$entry" ] || printf '%s\n' "$entry" >> /data/entries
+    fi
+    printf 'Content-Type: text/plain\r\n\r\n'
+    cat /data/entries
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -18,7 +41,8 @@ spec:
         - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 5}
       containers:
         - name: store
-          image: registry.lab/guestbook/store:v1
+          image: busybox:1.36
+          command: [/srv/start]
           ports:
             - {name: http, containerPort: 6380}
           resources:
@@ -28,8 +52,16 @@ spec:
             tcpSocket: {port: http}
             periodSeconds: 2
           volumeMounts:
+            - {name: program, mountPath: /srv}
             - {name: data, mountPath: /data}
       volumes:
+        - name: program
+          configMap:
+            name: store-program
+            defaultMode: 0555 # executable
+            items:
+              - {key: start, path: start}
+              - {key: entries, path: www/cgi-bin/entries}
         - name: data
           emptyDir: {}
 ---

@@ -17,7 +17,7 @@ spec:
       terminationGracePeriodSeconds: 1
       containers:
         - name: counter
-          image: registry.lab/library/busybox:1.36
+          image: busybox:1.36
           command:
             - sh
             - -c

@@ -18,7 +18,7 @@ spec:
       terminationGracePeriodSeconds: 1
       containers:
         - name: shop
-          image: registry.lab/library/busybox:1.36
+          image: busybox:1.36
           command:
             - sh
             - -c
@@ -89,5 +89,5 @@ spec:
       terminationGracePeriodSeconds: 1
       containers:
         - name: shopper
-          image: registry.lab/library/busybox:1.36
+          image: busybox:1.36
           command: [sh, -c, "while sleep 0.2; do timeout 2 wget -q -O /dev/null http://shop/cgi-bin/order; done"]

@@ -35,7 +35,7 @@ SETTINGS = {
     "control": 1,
     "node_memory": 1024,
     "node_cpus": 1,
-    "registry_mirrors": f"docker.io=http://{REGISTRY},registry.lab=http://{REGISTRY}",
+    "registry_mirrors": f"docker.io=http://{REGISTRY}",
     "ansible_variables": {"monitoring_grafana_repository": ""},
 }
 

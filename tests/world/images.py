@@ -108,7 +108,8 @@ def add_standard_images(store: ImageStore) -> None:
     server = ("sh", "-c", "trap 'exit 0' TERM; httpd -f -p 80 -h /usr/share/nginx/html & wait")
     page = File("/usr/share/nginx/html/index.html", NGINX_PAGE.encode())
     nginx = build([base, [page]], command=server, env=(PATH,), architecture=ARCHITECTURE)
-    store.add("docker.io/library/busybox:latest", busybox)
+    for tag in ("latest", "1.36"):
+        store.add(f"docker.io/library/busybox:{tag}", busybox)
     store.add("docker.io/library/nginx:latest", nginx)
     store.add("docker.io/acme/private:latest", nginx, private=True)
     for host in (names.GHCR, names.QUAY, names.KUBERNETES_REGISTRY, names.PROXIED_REGISTRY):

@@ -166,3 +166,49 @@ report: # a scheduled job
             volumes:
             - {name: data, persistentVolumeClaim: {claimName: archive}}
             - {name: layout, configMap: {name: report-layout}}
+guestbook: # with the programs in the lab's sample images
+- apiVersion: v1
+  kind: ConfigMap
+  metadata: {name: frontend, labels: &frontend {app: guestbook, tier: frontend}}
+  data: {GREETING: Welcome to the guestbook}
+- apiVersion: apps/v1
+  kind: Deployment
+  metadata: {name: frontend, labels: *frontend}
+  spec:
+    selector: {matchLabels: *frontend}
+    template:
+      metadata: {labels: *frontend}
+      spec:
+        containers:
+        - name: frontend
+          image: registry.lab/guestbook/frontend:v1
+          ports: [{name: http, containerPort: 8080}]
+          envFrom: [{configMapRef: {name: frontend}}]
+          resources: &guestbook-resources {requests: {cpu: 20m, memory: 16Mi}, limits: {memory: 64Mi}}
+          readinessProbe: &guestbook-probe {tcpSocket: {port: http}, periodSeconds: 2}
+- apiVersion: v1
+  kind: Service
+  metadata: {name: frontend, labels: *frontend}
+  spec: {selector: *frontend, ports: [{name: http, port: 80, targetPort: http}]}
+- apiVersion: apps/v1
+  kind: Deployment
+  metadata: {name: store, labels: &guestbook-store {app: guestbook, tier: store}}
+  spec:
+    strategy: {type: Recreate}
+    selector: {matchLabels: *guestbook-store}
+    template:
+      metadata: {labels: *guestbook-store}
+      spec:
+        tolerations: [{key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 5}]
+        containers:
+        - name: store
+          image: registry.lab/guestbook/store:v1
+          ports: [{name: http, containerPort: 6380}]
+          resources: *guestbook-resources
+          readinessProbe: *guestbook-probe
+          volumeMounts: [{name: data, mountPath: /data}]
+        volumes: [{name: data, emptyDir: {}}]
+- apiVersion: v1
+  kind: Service
+  metadata: {name: store, labels: *guestbook-store}
+  spec: {selector: *guestbook-store, ports: [{name: http, port: 6380, targetPort: http}]}

@@ -16,7 +16,6 @@ import yaml
 from steersman.document import Document
 
 HERE: Final = Path(__file__).parent
-GUESTBOOK: Final = HERE.parents[2] / "examples" / "guestbook"
 WORKLOADS: Final = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
 POOL: Final = "general"  # the label `pool` of the node that cases share
 
@@ -110,8 +109,6 @@ class Case:
 def applications() -> dict[str, str]:
     """Return each application's objects as JSON."""
     by_name = yaml.safe_load((HERE / "applications.yaml").read_text())
-    files = sorted(GUESTBOOK.glob("*.yaml"))
-    by_name["guestbook"] = [document for file in files for document in yaml.safe_load_all(file.read_text())]
     return {name: json.dumps(documents) for name, documents in by_name.items()}
 
 

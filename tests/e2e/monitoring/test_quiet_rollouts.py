@@ -23,7 +23,7 @@ PAUSE_S = 10  # not a multiple of the scrape interval, so that scrapes meet ever
 AFTERMATH_S = 120  # a message about the last rollout would arrive within this time
 # Each change, and the workload that it rolls out.
 CHANGES = (
-    (("set", "image", "deployment/frontend", "*=registry.lab/guestbook/frontend:v2"), "deployment/frontend"),
+    (("set", "env", "deployment/frontend", "VERSION=v2"), "deployment/frontend"),
     (("scale", "deployment/frontend", "--replicas", "5"), "deployment/frontend"),
     (("rollout", "restart", "deployment/shop"), "deployment/shop"),
     (("rollout", "undo", "deployment/frontend"), "deployment/frontend"),

@@ -137,7 +137,7 @@ def test_describe_shows_the_pods_story(lab: Lab, guestbook: object) -> None:
     (first, *_) = lab.pods("default", FRONTENDS)
     story = {
         f"Node: {first.spec.node_name}",
-        f"{FRONTEND}:v1",
+        "busybox:1.36",
         "Controlled By: ReplicaSet/frontend-",
         "Scheduled",
         "Started",
@@ -178,20 +178,20 @@ def test_rolling_update_loses_no_request_and_can_be_undone(lab: Lab, guestbook: 
     lab.wait_ready("default", "visitor")
     eventually(lambda: len(lab.log("default", "visitor")) > 5, "the visitor asks")
 
-    def update_to(version: str, *command: str) -> None:
+    def update_to(version: str, image: str, *command: str) -> None:
         lab.steer(*command)
         lab.steer("rollout", "status", "deploy/frontend")
         pods = lab.wait_count("default", FRONTENDS, 3)
-        assert {found.spec.containers[0].image for found in pods} == {f"{FRONTEND}:{version}"}
+        assert {found.spec.containers[0].image for found in pods} == {image}
         eventually(
             lambda: all(f"({version})" in line for line in lab.log("default", "visitor")[-5:]), f"{version} answers"
         )
 
-    update_to("v2", "set", "image", "deploy/frontend", f"frontend={FRONTEND}:v2")
+    update_to("v2", f"{FRONTEND}:v2", "set", "image", "deploy/frontend", f"frontend={FRONTEND}:v2")
     history = lab.steer("rollout", "history", "deploy/frontend")
     assert re.search(r"^1\s", history, re.MULTILINE), history
     assert re.search(r"^2\s", history, re.MULTILINE), history
-    update_to("v1", "rollout", "undo", "deploy/frontend")
+    update_to("v1", "busybox:1.36", "rollout", "undo", "deploy/frontend")
     assert re.search(r"^3\s", lab.steer("rollout", "history", "deploy/frontend"), re.MULTILINE)
     eventually(lambda: len(lab.log("default", "visitor")) > 30, "the visitor asks on")
     lines = lab.log("default", "visitor")
