@@ -131,7 +131,6 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
             *("--raft-listen", host.at(RAFT_PORT)),
             *membership_flags,
             *("--grpc-listen", f"0.0.0.0:{GRPC_PORT}"),
-            *("--advertise-grpc", host.at(GRPC_PORT)),
             *("--rest-listen", f"0.0.0.0:{REST_PORT}"),
             *("--initial-join-token-file", f"{PKI}/join-token"),
             *("--load-balancer-addresses", topology.balancer_addresses),
@@ -168,7 +167,6 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
         *("--token-file", JOIN_TOKEN),
         *("--ca-hash", secrets["ca_hash"]),
         *("--data-dir", "/var/lib/steersman"),
-        *("--containerd", "/run/containerd/containerd.sock"),
         *(["--offline"] if topology.offline else nodes.FLAGS),
         *("--cgroup-parent", f"{topology.cgroup}/{host.name}/pods"),
         *(
