@@ -16,7 +16,7 @@
         set -e
         cd {{ steersman_secrets | quote }}
         rm -rf new
-        {{ steersman_tools }}/steer-control pki user --dir new --ca-dir pki --name admin --group system:masters
+        {{ steersman_tools | quote }}/steer-control pki user --dir new --ca-dir pki --name admin --group system:masters
         mv new/admin.key new/admin.crt pki/
         rmdir new
       changed_when: true

@@ -1,7 +1,7 @@
 # The secrets are created once on this machine, and never overwritten. Their directory gives full access to the cluster.
 - name: Create the cluster's CA
   ansible.builtin.command:
-    cmd: "{{ steersman_tools }}/steer-control pki init --dir {{ steersman_secrets | quote }}/pki"
+    cmd: "{{ steersman_tools | quote }}/steer-control pki init --dir {{ steersman_secrets | quote }}/pki"
     creates: "{{ steersman_ca }}"
   register: common_new_ca
   delegate_to: localhost
@@ -11,7 +11,7 @@
 - name: Create the administrator's certificate
   ansible.builtin.command:
     cmd: >-
-      {{ steersman_tools }}/steer-control pki user --dir {{ steersman_secrets | quote }}/pki
+      {{ steersman_tools | quote }}/steer-control pki user --dir {{ steersman_secrets | quote }}/pki
       --ca-dir {{ steersman_secrets | quote }}/pki --name admin --group system:masters
     creates: "{{ steersman_secrets }}/pki/admin.crt"
   delegate_to: localhost
@@ -29,7 +29,7 @@
   run_once: true
 
 - name: Renew the administrator's certificate
-  ansible.builtin.command: "{{ steersman_tools }}/steer-control pki renew {{ steersman_secrets | quote }}/pki/admin.crt"
+  ansible.builtin.command: "{{ steersman_tools | quote }}/steer-control pki renew {{ steersman_secrets | quote }}/pki/admin.crt"
   changed_when: true
   delegate_to: localhost
   become: false

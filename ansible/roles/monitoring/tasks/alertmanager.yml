@@ -1,6 +1,6 @@
 # Debian's program runs in a unit of its own. The package's unit, configuration and ports stay free for a user's Alertmanager.
 - name: Install Alertmanager
-  ansible.builtin.script: "{{ role_path }}/../common/files/install-packages.sh --yes prometheus-alertmanager"
+  ansible.builtin.script: "{{ role_path | quote }}/../common/files/install-packages.sh --yes prometheus-alertmanager"
   args: { creates: /usr/bin/prometheus-alertmanager }
 
 - name: Check Alertmanager's configuration

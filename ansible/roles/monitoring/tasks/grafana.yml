@@ -35,7 +35,7 @@
   register: monitoring_plugins
 
 - name: Install Grafana
-  ansible.builtin.script: "{{ role_path }}/../common/files/install-packages.sh --yes --start-services grafana"
+  ansible.builtin.script: "{{ role_path | quote }}/../common/files/install-packages.sh --yes --start-services grafana"
   register: monitoring_grafana_installed
   changed_when: "'Adding these packages' in monitoring_grafana_installed.stdout ~ monitoring_grafana_installed.stderr"
 

@@ -21,7 +21,7 @@
     mkdir -p {{ steersman_secrets | quote }}/monitoring
     cd {{ steersman_secrets | quote }}
     rm -rf new
-    {{ steersman_tools }}/steer-control pki user --dir new --ca-dir pki --name prometheus --group system:monitoring
+    {{ steersman_tools | quote }}/steer-control pki user --dir new --ca-dir pki --name prometheus --group system:monitoring
     mv new/prometheus.key new/prometheus.crt monitoring/
     rmdir new
   changed_when: true

@@ -4,7 +4,7 @@
   when: ansible_check_mode and steersman_ca is not file
 
 - name: Read the hash of the cluster's CA
-  ansible.builtin.command: "{{ steersman_tools }}/steer-control pki hash --dir {{ steersman_secrets | quote }}/pki"
+  ansible.builtin.command: "{{ steersman_tools | quote }}/steer-control pki hash --dir {{ steersman_secrets | quote }}/pki"
   register: node_ca_hash
   changed_when: false
   check_mode: false

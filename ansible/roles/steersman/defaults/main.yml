@@ -15,7 +15,7 @@ steersman_identity: >-
   or (lookup('ansible.builtin.file', steersman_ca) | hash('sha256'))[:12]) if steersman_ca is file else '(new)' }}
 steersman_monitoring: "{{ playbook_dir }}/../monitoring" # the configuration files for Prometheus and Grafana
 steersman_tools: "{{ playbook_dir }}/../.venv/bin"
-steersman_steer: "{{ steersman_tools }}/steer --config {{ steersman_secrets }}/config.yaml"
+steersman_steer: "{{ steersman_tools | quote }}/steer --config {{ steersman_secrets | quote }}/config.yaml"
 
 # On the hosts.
 steersman_home: /opt/steersman
