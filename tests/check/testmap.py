@@ -172,7 +172,12 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     f"{_CLI}/updates.py": ("sim/cli/test_concurrent_writers.py",),
     f"{_CLI}/framework/": (_STEER, "e2e/clients/test_completion.py"),
     f"{_CLI}/framework/gitwarnings.py": ("integration/testcluster/test_git_warnings.py",),
-    f"{_CLI}/images/": ("integration/images", "integration/api/test_images.py", "e2e/images/test_images.py"),
+    f"{_CLI}/images/": (
+        "integration/images",
+        "integration/api/test_images.py",
+        "integration/api/test_image_platforms.py",
+        "e2e/images/test_images.py",
+    ),
     f"{_CLI}/machine/": ("integration/install", "integration/doctor/test_machine.py"),
     f"{_CLI}/migration/": ("integration/backup/test_migration.py",),
     f"{_CLI}/otlp": ("integration/clients/test_otlp.py",),

@@ -192,9 +192,12 @@ steersman.compose.builds.ApiError: steersman.errors.ApiError
 steersman.compose.builds.ClusterConfig: steersman.config.ClusterConfig
 steersman.compose.builds.ClusterRegistry: steersman_cli.images.cluster_registry.ClusterRegistry
 steersman.compose.builds.Project: steersman_cli.compose.project.Project
+steersman.compose.builds.Publisher: steersman_cli.images.building.publishing.Publisher
 steersman.compose.builds.Registry: steersman_cli.images.cluster_registry.ClusterRegistry
+steersman.compose.builds.Request: steersman_cli.images.dockerfile.request.Request
 steersman.compose.builds.build_images: '(project, cluster, services, *, rebuild=False, say, anew=False)'
 steersman.compose.builds.digests: '(project, cluster)'
+steersman.compose.builds.ignoring: steersman_common.notfound.ignoring
 steersman.compose.builds.image_of: steersman_cli.compose.convert.image_of
 steersman.compose.builds.parse: steersman_common.images.reference.parse
 steersman.compose.builds.renamed_names: steersman.deprecation.renamed_names
@@ -474,6 +477,7 @@ steersman.images.buildah.BuildError: callable
 steersman.images.buildah.Buildah: 'class (server, certificates, registries, cluster=None, program=''buildah'')'
 steersman.images.buildah.Buildah.build: '(context, names, options, variables=None)'
 steersman.images.buildah.Buildah.config_of: (name)
+steersman.images.buildah.Buildah.describe: (name)
 steersman.images.buildah.Buildah.give: (name)
 steersman.images.buildah.Buildah.pull: (name)
 steersman.images.buildah.Buildah.pull_from_cluster: (name)
@@ -483,6 +487,7 @@ steersman.images.buildah.Buildah.remove: (name)
 steersman.images.buildah.Buildah.take: (name)
 steersman.images.buildah.ClusterConfig: steersman.config.ClusterConfig
 steersman.images.buildah.ClusterRegistry: steersman_cli.images.cluster_registry.ClusterRegistry
+steersman.images.buildah.LocalImage: steersman_cli.images.building.local.LocalImage
 steersman.images.buildah.REGISTRIES: value
 steersman.images.buildah.Reference: steersman_common.images.reference.Reference
 steersman.images.buildah.buildah: '(cluster, program=''buildah'')'

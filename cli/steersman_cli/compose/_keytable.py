@@ -328,7 +328,7 @@ KEYS: Final[dict[str, Rule]] = {
     "services.*.build.network": _refused("the build uses the builder's default network", allowed=("default", "host")),
     "services.*.build.no_cache": IMPLEMENTED,
     "services.*.build.no_cache_filter": _refused("these stages would come from the cache: use `no_cache`"),
-    "services.*.build.platforms": _harmless("the image is built for this machine's platform"),
+    "services.*.build.platforms": IMPLEMENTED,
     "services.*.build.privileged": _refused("a build cannot have more privileges"),
     "services.*.build.provenance": _harmless("images have no attestations"),
     "services.*.build.pull": IMPLEMENTED,

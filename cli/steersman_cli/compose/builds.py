@@ -8,11 +8,16 @@ from typing import Any
 from steersman.config import ClusterConfig
 from steersman.deprecation import renamed_names, renamed_parameters
 from steersman.errors import ApiError
+from steersman_cli.compose import _platforms
 from steersman_cli.compose.convert import image_of
 from steersman_cli.compose.project import Project
+from steersman_cli.images import targets
 from steersman_cli.images.building import builders
+from steersman_cli.images.building.publishing import Publisher
 from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.images.dockerfile.request import Request
 from steersman_common.images.reference import parse
+from steersman_common.notfound import ignoring
 
 
 @renamed_parameters(anew="rebuild")
@@ -34,19 +39,30 @@ def build_images(
         if service.get("build") and (name in services or not services)
     ]
     if not rebuild:
-        existing = digests(project, cluster)
-        to_build = [name for name in to_build if name not in existing]
+        with ClusterRegistry.of(cluster) as registry:
+            to_build = [name for name in to_build if not _has_image(registry, project, name)]
     if not to_build:
         return []
-    with builders.opened(cluster, say) as builder:
+    with builders.opened(cluster, say) as builder, ClusterRegistry.of(cluster) as registry:
+        publisher = Publisher(builder, registry, say)
         for name in to_build:
             say(f"service/{name}: building {image_of(project, name)}")
             section = project.services[name]["build"]
             names = [parse(image_of(project, name)), *map(parse, section.get("tags") or ())]
-            builder.build(section["context"], names, _options(project, section), _secrets(project))
-            for image in names:
-                builder.push_to_cluster(image)
+            request = Request(section["context"], _options(project, section))
+            stated = _platforms.to_run(project.services[name])
+            if additional := _platforms.to_build(project.services[name]):
+                stated = [*targets.choose(stated, registry, say), *additional]
+            publisher.publish(request, names, stated, required=False, variables=_secrets(project))
     return [image_of(project, name) for name in to_build]
+
+
+def _has_image(registry: ClusterRegistry, project: Project, name: str) -> bool:
+    """Whether the cluster has a service's image, and has it for the service's `platform`."""
+    with ignoring("NotFound"):
+        offered = targets.of_image(registry, parse(image_of(project, name)))
+        return not targets.lacking(_platforms.to_run(project.services[name]), offered)
+    return False
 
 
 def digests(project: Project, cluster: ClusterConfig) -> dict[str, str]:

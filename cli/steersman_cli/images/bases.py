@@ -7,18 +7,17 @@ Dockerfile names are looked at, so other builds contact no registry here.
 
 from __future__ import annotations
 
-import json
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
+from steersman_cli.images import targets
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.images.dockerfile.parser import Stage
 from steersman_cli.images.dockerfile.parser import parse as parse_dockerfile
 from steersman_cli.images.dockerfile.request import Request
 from steersman_cli.images.dockerfile.variables import Evaluator
-from steersman_cli.images.stored import stored_manifests
 from steersman_cli.machine.offline import offline
 from steersman_common.images.errors import RegistryError
 from steersman_common.images.hosts import user_hosts
@@ -76,22 +75,13 @@ def check_platforms(registry: ClusterRegistry, evaluator: Evaluator, stages: Ite
         if platform == Platform.local() or evaluator.parent(stage):
             continue
         for name in in_cluster(registry, _parsed([evaluator.base(stage)]), warn=False):
-            offered = _platforms_of(registry, name)
-            if not set(offered) & set(platform.runs()):
+            offered = targets.of_image(registry, name)
+            if targets.lacking([platform], offered):
                 raise ValueError(
                     f"line {stage.start.lines.start + 1}: the cluster has {name.familiar} only for "
                     f"{', '.join(map(str, offered))}: build it for {platform}, or run "
                     f"`{shell_command('steer image pull {} --platform {}', name.familiar, platform)}`"
                 )
-
-
-def _platforms_of(registry: ClusterRegistry, name: Reference) -> list[Platform]:
-    platforms = []
-    for manifest in stored_manifests(registry, name):
-        if not manifest.is_index:
-            with registry.blob(name, manifest.document["config"]["digest"]) as config:
-                platforms.append(Platform.of(json.load(config)))
-    return [platform for platform in platforms if platform.os != "unknown"]  # skip attestation manifests
 
 
 def in_cluster(registry: ClusterRegistry, names: Iterable[Reference], *, warn: bool = True) -> list[Reference]:

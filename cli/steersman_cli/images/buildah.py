@@ -25,6 +25,7 @@ from steersman.kubeconfig import server_of
 from steersman_cli import https
 from steersman_cli.images import bases as image_bases
 from steersman_cli.images import room
+from steersman_cli.images.building.local import LocalImage
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.machine import debian
 from steersman_common.images import manifests, reference
@@ -158,8 +159,11 @@ class Buildah:
 
     def config_of(self, name: Reference) -> dict[str, Any]:
         """The settings of an image on this machine, such as `Env` and `WorkingDir`."""
-        inspected = self._inspect(name)
-        return dict((inspected["OCIv1"].get("config") if "OCIv1" in inspected else inspected.get("Config")) or {})
+        return self.describe(name).config
+
+    def describe(self, name: Reference) -> LocalImage:
+        """The platform, the layers and the settings of an image on this machine."""
+        return LocalImage.of(self._inspect(name))
 
     def remove(self, name: Reference) -> None:
         """Untag a local image, and delete it if it has no other name. Raises BuildError."""

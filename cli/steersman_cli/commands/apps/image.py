@@ -12,8 +12,6 @@ import click
 
 from steersman import config as configuration
 from steersman._files import open_atomically
-from steersman.errors import ApiError
-from steersman.types import Node
 from steersman_cli.framework.options import list_option
 from steersman_cli.framework.output import (
     DATA_FORMATS,
@@ -25,9 +23,11 @@ from steersman_cli.framework.output import (
 )
 from steersman_cli.framework.process import program
 from steersman_cli.framework.session import Session
-from steersman_cli.images import archives, buildah, copying, transfer
+from steersman_cli.images import archives, buildah, copying, targets, transfer
 from steersman_cli.images.building import builders
+from steersman_cli.images.building.publishing import Publisher
 from steersman_cli.images.cluster_registry import ClusterRegistry, StoredImage
+from steersman_cli.images.dockerfile.request import Request
 from steersman_cli.images.room import ScratchRoom
 from steersman_common.images import namespaces
 from steersman_common.images.platforms import Platform
@@ -121,7 +121,7 @@ def image() -> None:
     "--platform",
     "platforms",
     metavar="OS/ARCH[/VARIANT]",
-    text="Platform to build for. Can be repeated.  [default: this machine's]",
+    text="Platform to build for. Can be repeated.  [default: the platforms of the cluster's nodes]",
 )
 @click.option(
     "--builder",
@@ -160,8 +160,8 @@ def build(
             f"the build context {context} is not a directory: specify the directory that the Dockerfile copies "
             "files from"
         )
-    targets = _parse_platforms(platforms)
-    if len(targets) > 1 and not load:
+    stated = _parse_platforms(platforms)
+    if len(stated) > 1 and not load:
         raise click.UsageError("an image for several platforms is assembled in the cluster: omit --no-load")
     options = [
         *(("--file", file) if file else ()),
@@ -172,15 +172,14 @@ def build(
         *(("--no-cache",) if no_cache else ()),
         *(("--pull-always",) if pull else ()),
     ]
+    request = Request(context, options)
     try:
         with builders.opened(_cluster(session), _print_progress, program_name) as builder:
-            if len(targets) > 1:
-                builder.build_index(context, names, options, targets)
+            if load:
+                with _registry(session) as registry:
+                    Publisher(builder, registry, _print_progress).publish(request, names, stated, required=True)
             else:
-                builder.build(context, names, [*options, *(("--platform", str(targets[0])) if targets else ())])
-                if load:
-                    for name in names:
-                        builder.push_to_cluster(name)
+                builder.build(context, names, request.for_platform(stated[0]).options if stated else options)
     except buildah.BuildError as error:
         raise click.ClickException(str(error)) from None
     _print_result(names, "built", output)
@@ -335,28 +334,12 @@ def pull_images(
     """
     if platforms and all_platforms:
         raise click.UsageError("--platform and --all-platforms cannot be used together")
-    targets = _parse_platforms(platforms)
-    if not targets and not all_platforms:
-        targets = node_platforms(session)
+    stated = _parse_platforms(platforms)
     with _registry(session) as registry:
+        chosen = [] if all_platforms else targets.choose(stated, registry, _print_progress)
         for name in names:
-            copying.pull(name, registry, targets, _print_progress)
+            copying.pull(name, registry, chosen, _print_progress)
     _print_result(names, "pulled", output)
-
-
-def node_platforms(session: Session) -> list[Platform]:
-    """Return the nodes' platforms. Fall back to this machine's if there are no nodes or the user may not list them."""
-    try:
-        nodes = session.run(lambda client: client.list(Node))
-    except ApiError as error:
-        if error.reason != "Forbidden":
-            raise
-        _print_progress(
-            f"Warning: you may not list nodes, so {Platform.local()} is assumed; choose another with --platform"
-        )
-        return [Platform.local()]
-    architectures = {node.metadata.labels.get("kubernetes.io/arch", "") for node in nodes}
-    return [Platform.local(architecture) for architecture in sorted(architectures - {""})] or [Platform.local()]
 
 
 @image.command("push")

@@ -2,33 +2,34 @@
 
 from __future__ import annotations
 
-import json
 import os
 import shutil
 import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from functools import cache, partial
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Protocol
 
 from steersman.clock import SystemEntropy
 from steersman.config import ClusterConfig
 from steersman_cli.images import bases, buildah
 from steersman_cli.images.buildah import BuildError
+from steersman_cli.images.building import foreign
 from steersman_cli.images.building.docker import Docker
+from steersman_cli.images.building.local import LocalImage
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.images.dockerfile import files, parser
 from steersman_cli.images.dockerfile.features import Tool, version_in
+from steersman_cli.images.dockerfile.parser import Stage
 from steersman_cli.images.dockerfile.request import Request
 from steersman_cli.images.dockerfile.rewriting import GENERATED_CONTEXT, Rewriter
 from steersman_cli.images.dockerfile.variables import Evaluator
 from steersman_cli.images.ignore import Patterns
 from steersman_cli.images.room import ScratchRoom
 from steersman_cli.machine.offline import offline
-from steersman_common.images import manifests
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import Reference, parse
 from steersman_common.process.scratch import scratch_directory
@@ -54,7 +55,7 @@ class Backend(Protocol):
         variables: Mapping[str, str] | None = None,
     ) -> None: ...
     def push_to_cluster(self, name: Reference) -> None: ...
-    def config_of(self, name: Reference) -> dict[str, Any]: ...
+    def describe(self, name: Reference) -> LocalImage: ...
     def remove(self, name: Reference) -> None: ...
 
 
@@ -116,6 +117,12 @@ class Builder:
     def push_to_cluster(self, name: Reference) -> None:
         self._backend.push_to_cluster(name)
 
+    def remove(self, name: Reference) -> None:
+        self._backend.remove(name)
+
+    def platform_of(self, name: Reference) -> Platform:
+        return self._backend.describe(name).platform
+
     def build(
         self,
         context: str,
@@ -123,33 +130,112 @@ class Builder:
         options: Sequence[str],
         variables: Mapping[str, str] | None = None,
     ) -> None:
-        """Build an image on this machine. Its secrets can refer to `variables`. Raises BuildError."""
+        """Build an image on this machine, and check it against its --platform. Raises BuildError.
+
+        The build's secrets can refer to `variables`.
+        """
         request = Request(context, options)
-        piped = request.values("--file") == ["-"]
-        if not Path(context).is_dir() or not (piped or request.dockerfile):
+        evaluator = self._evaluator(request)
+        if evaluator is None:
             self._backend.build(context, names, options, variables)
+        else:
+            with tempfile.TemporaryDirectory(prefix="steer-build-", dir=scratch_directory()) as directory:
+                with _naming_the_dockerfile(request):
+                    context, prepared = self._prepare(request, evaluator, Path(directory))
+                try:
+                    self._backend.build(context, names, prepared, variables)
+                except BuildError as error:
+                    need = "" if foreign.has_emulator() else foreign.emulator_need(evaluator, _used(request, evaluator))
+                    raise BuildError(f"{error}{need and f'. Note that {need}'}") from None
+        if request.values("--platform"):
+            self._check_result(self._backend.describe(names[0]), request, evaluator)
+
+    def obstacle(self, request: Request, *, emulate: bool) -> str:
+        """Return why a build for the request's platform would fail or give an image that cannot run, or "".
+
+        Raises BuildError, ApiError.
+        """
+        platform, evaluator = request.platform, self._evaluator(request)
+        if evaluator is None:
+            return "" if emulate or platform == Platform.local() else "a remote Dockerfile may need an emulator"
+        try:
+            stages = _used(request, evaluator)
+            if stages and (fixed := evaluator.platform(stages[-1])) != platform:
+                return f"the Dockerfile's last stage is for {fixed}"
+            if not emulate and platform != Platform.local() and (need := foreign.emulator_need(evaluator, stages)):
+                return need
+            return self._missing_base(evaluator, stages) or foreign.copied_program(
+                evaluator, stages, self._context(request)
+            )
+        except (BuildError, OSError, ValueError) as error:
+            return str(error)
+
+    def _missing_base(self, evaluator: Evaluator, stages: Sequence[Stage]) -> str:
+        """Name an image that a stage for the target uses, and that lacks this platform. Raises ValueError."""
+        with ClusterRegistry.of(self._cluster) as registry:
+            bases.check_platforms(registry, evaluator, stages)
+        platform = evaluator.target
+        for image in sorted(evaluator.images([stage for stage in stages if evaluator.platform(stage) == platform])):
+            try:
+                base = self._inspect_base(image, platform)
+            except BuildError:
+                return f"{self._tool.program} cannot start from {image} for {platform}: see above"
+            if not base.suits(platform):
+                return f"the image {image} is only for {base.platform}"
+        return ""
+
+    def _check_result(self, image: LocalImage, request: Request, evaluator: Evaluator | None) -> None:
+        """Raise BuildError if an image's label or its base is not for the request's platform."""
+        platform = request.platform
+        if not image.suits(platform):
+            raise BuildError(
+                f"{self._tool} built an image for {image.platform} instead of {platform}: check the Dockerfile's last "
+                "FROM, or build with --no-cache"
+            )
+        if evaluator is None:
             return
+        stage = _used(request, evaluator)[-1]
+        while parent := evaluator.parent(stage):
+            stage = parent
+        name = evaluator.base(stage)
+        if name == "scratch" or evaluator.platform(stage) != platform:  # the Dockerfile's own choice
+            return
+        try:
+            base = self._inspect_base(name, platform)
+        except BuildError:  # its ONBUILD instructions need the build's context
+            return
+        if not base.suits(platform):
+            raise BuildError(
+                f"the base image {name} is only for {base.platform}: use one that exists for {platform}. If it has no "
+                f"programs, write FROM --platform={base.platform}"
+            )
+        if image.layers[: len(base.layers)] != base.layers:
+            raise BuildError(
+                f"{self._tool} did not start from the layers that {name} has for {platform}: build with --no-cache, or "
+                "with another --builder"
+            )
+
+    def _evaluator(self, request: Request) -> Evaluator | None:
+        """Parse the request's Dockerfile, unless it is remote or missing. Raises BuildError."""
+        if not Path(request.context).is_dir() or not (request.values("--file") == ["-"] or request.dockerfile):
+            return None
         content = request.dockerfile.read_bytes() if request.dockerfile else self._standard_input()
-        with tempfile.TemporaryDirectory(prefix="steer-build-", dir=scratch_directory()) as directory:
-            try:
-                parsed = parser.parse(content.decode("utf-8-sig", "surrogateescape"))
-                evaluator = Evaluator(parsed, request.arguments, request.platform, cache(self._config_of))
-                context, prepared = self._prepare(request, evaluator, Path(directory))
-            except ValueError as error:
-                raise BuildError(f"{request.dockerfile or 'Dockerfile'}, {error}") from None
-            try:
-                self._backend.build(context, names, prepared, variables)
-            except BuildError as error:
-                raise BuildError(f"{error}{_emulator_advice(evaluator)}") from None
+        with _naming_the_dockerfile(request):
+            parsed = parser.parse(content.decode("utf-8-sig", "surrogateescape"))
+        inspect = cache(lambda image, platform: self._inspect_base(image, platform).config)
+        return Evaluator(parsed, request.arguments, request.platform, inspect)
+
+    def _context(self, request: Request) -> files.Context:
+        """The request's build context. Raises ValueError."""
+        ignore_file = request.ignore_file
+        patterns = ignore_file.read_text(encoding="utf-8-sig", errors="replace").splitlines() if ignore_file else ()
+        return files.Context(Path(request.context).resolve(), Patterns(patterns), ScratchRoom.of(self._cluster).check)
 
     def _prepare(self, request: Request, evaluator: Evaluator, directory: Path) -> tuple[str, list[str]]:
         """Write the Dockerfile for the builder to `directory`, and return the context and options. Raises ValueError."""
         generated, file, ignore_file = directory / "context", directory / "Dockerfile", request.ignore_file
-        patterns = ignore_file.read_text(encoding="utf-8-sig", errors="replace").splitlines() if ignore_file else ()
-        context = files.Context(
-            Path(request.context).resolve(), Patterns(patterns), ScratchRoom.of(self._cluster).check
-        )
-        parsed, used = evaluator.dockerfile, evaluator.used_stages("".join(request.values("--target")))
+        context = self._context(request)
+        parsed, used = evaluator.dockerfile, _used(request, evaluator)
         with ClusterRegistry.of(self._cluster) as registry:
             bases.check_platforms(registry, evaluator, used)
         syntax = parsed.directives.get("syntax", "") if self._tool.engine == "docker" else ""
@@ -186,58 +272,24 @@ class Builder:
     def _warn(self, file: Path | str, text: str) -> None:
         self._say(f"Warning: {file}, {text}")
 
-    def _config_of(self, image: str, platform: Platform) -> dict[str, Any]:
-        """Return a base image's configuration. A trivial build resolves the image as the real build will."""
+    def _inspect_base(self, image: str, platform: Platform) -> LocalImage:
+        """Describe a base image. A trivial build resolves the image as the real build does. Raises BuildError."""
         name = parse(f"localhost/steersman-inspect:{SystemEntropy().token(12)}")
         with tempfile.TemporaryDirectory(prefix="steer-build-", dir=scratch_directory()) as directory:
             Path(directory, "Dockerfile").write_text(f"FROM {image}\n", encoding="utf-8")
             self._backend.build(directory, [name], ["--quiet", "--platform", str(platform)])
-        config = self._backend.config_of(name)
+        base = self._backend.describe(name)
         self._backend.remove(name)
-        return config
-
-    def build_index(
-        self, context: str, names: Sequence[Reference], options: Sequence[str], platforms: Sequence[Platform]
-    ) -> None:
-        """Build for each platform, and store the images in the cluster under one index. Raises BuildError, ApiError."""
-        suffix = SystemEntropy().token(12)
-        # Build under temporary tags, so that the real tags change only when every platform has been built and stored.
-        parts = {
-            platform: [parse(f"{name.repository}:build-{suffix}-{number}") for name in names]
-            for number, platform in enumerate(platforms)
-        }
-        with ClusterRegistry.of(self._cluster) as registry, ExitStack() as cleanup:
-            for platform, temporary in parts.items():
-                self.build(context, temporary, [*options, "--platform", str(platform)])
-                for part in dict.fromkeys(temporary):
-                    cleanup.callback(self._backend.remove, part)
-                    self._backend.push_to_cluster(part)
-                    cleanup.callback(registry.remove, part)
-            for position, name in enumerate(names):
-                entries = [
-                    _index_entry(registry, temporary[position], platform) for platform, temporary in parts.items()
-                ]
-                media_type = manifests.INDEX_TYPES[manifests.IMAGE_TYPES.index(entries[0]["mediaType"])]
-                index = {"schemaVersion": 2, "mediaType": media_type, "manifests": entries}
-                registry.put_manifest(name, media_type, json.dumps(index).encode())
+        return base
 
 
-def _index_entry(registry: ClusterRegistry, name: Reference, platform: Platform) -> dict[str, Any]:
-    manifest = manifests.Manifest(*registry.manifest(name))
-    fields = {key: value for key, value in platform._asdict().items() if value}
-    return {"mediaType": manifest.media_type, "digest": manifest.digest, "size": len(manifest.data), "platform": fields}
+def _used(request: Request, evaluator: Evaluator) -> list[Stage]:
+    return evaluator.used_stages("".join(request.values("--target")))
 
 
-def _emulator_advice(evaluator: Evaluator) -> str:
-    """Return advice if a failed build needs a CPU emulator that this machine lacks."""
-    if sys.platform != "linux" or any(Path("/proc/sys/fs/binfmt_misc").glob("qemu-*")):
-        return ""
-    with suppress(ValueError):
-        for stage in evaluator.dockerfile.stages:
-            runs = [instruction for instruction in stage.instructions if instruction.keyword == "RUN"]
-            if runs and (platform := evaluator.platform(stage)) not in Platform.local().runs():
-                return (
-                    f". The RUN in line {runs[0].lines.start + 1} needs an emulator for {platform}: install "
-                    "qemu-user-static, or start its stage with FROM --platform=$BUILDPLATFORM"
-                )
-    return ""
+@contextmanager
+def _naming_the_dockerfile(request: Request) -> Iterator[None]:
+    try:
+        yield
+    except ValueError as error:
+        raise BuildError(f"{request.dockerfile or 'Dockerfile'}, {error}") from None

@@ -20,6 +20,7 @@ from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman_cli.images import archives, bases, stored, transfer
 from steersman_cli.images.buildah import BuildError
+from steersman_cli.images.building.local import LocalImage
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.images.dockerfile.request import Request
 from steersman_cli.images.room import ScratchRoom
@@ -96,8 +97,8 @@ class Docker:
             with archives.opened(path, self._room.check) as archive, ClusterRegistry.of(self._cluster) as registry:
                 transfer.load(archive, registry, [name], self._say)
 
-    def config_of(self, name: Reference) -> dict[str, Any]:
-        return dict(self._inspect(name).get("Config") or {})
+    def describe(self, name: Reference) -> LocalImage:
+        return LocalImage.of(self._inspect(name))
 
     def remove(self, name: Reference) -> None:
         _run("rmi", str(name))

@@ -9,6 +9,7 @@ import hashlib
 import os
 import posixpath
 import shutil
+import stat
 import urllib.request
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -70,6 +71,11 @@ class Context:
             elif (self.root / path).is_file():
                 digest.update(_digest_of(self.root / path, "sha256").encode())
         return digest.hexdigest()[:16]
+
+    def regular_files(self, source: str) -> Iterator[Path]:
+        """The regular files that a source names or contains."""
+        for match in self.matches(source):
+            yield from (path for path in self._tree(match) if stat.S_ISREG((self.root / path).lstat().st_mode))
 
     def _tree(self, path: Path, *, top: bool = True) -> Iterator[Path]:
         """A path and everything below it that is not ignored."""

@@ -21,6 +21,9 @@ class Request:
     def values(self, option: str) -> list[str]:
         return [value for name, value in pairwise(self.options) if name == option]
 
+    def for_platform(self, platform: Platform) -> Request:
+        return Request(self.context, [*self.options, "--platform", str(platform)])
+
     def with_file(self, file: Path) -> list[str]:
         """The options, with another Dockerfile."""
         previous = ["", *self.options]

@@ -20,6 +20,7 @@ from steersman_cli.images.dockerfile.features import Feature, Tool
 from steersman_cli.images.dockerfile.parser import Instruction, Stage, mount_fields
 from steersman_cli.images.dockerfile.variables import Evaluator, expand
 from steersman_cli.images.ignore import Patterns
+from steersman_common.images.platforms import Platform
 
 GENERATED_CONTEXT = "steersman-generated"
 
@@ -45,7 +46,13 @@ class Rewriter:
             for instruction in (stage.start, *stage.instructions):
                 missing = {feature for feature in features.used_by(instruction) if not self.tool.has(feature)}
                 respelled = self._with_stage_names(instruction)
-                if not missing and respelled == instruction:
+                cache_key = ""
+                if instruction is stage.start and self._needs_platform(stage):
+                    platform = self.evaluator.platform(stage)
+                    respelled = replace(instruction, flags=(f"--platform={platform}",))
+                    if platform != Platform.local():
+                        cache_key = f"\nARG STEERSMAN_{'_'.join(filter(None, platform))}=1"
+                if not missing and respelled == instruction and not cache_key:
                     continue
                 try:
                     needed = stage in used or instruction is stage.start
@@ -53,8 +60,18 @@ class Rewriter:
                 except (OSError, ValueError) as error:
                     raise InstructionError(f"line {instruction.lines.start + 1}: {error}") from None
                 span = instruction.lines
-                lines[span.start : span.stop] = [text, *[""] * (len(span) - 1)]
+                lines[span.start : span.stop] = [text + cache_key, *[""] * (len(span) - 1)]
         return lines
+
+    def _needs_platform(self, stage: Stage) -> bool:
+        """Whether a FROM must state its platform, and add it to the cache key.
+
+        Buildah keeps the platform of the previous FROM, and its cache ignores the platform of an image.
+        """
+        if self.tool.engine == "docker":
+            return False
+        stages = self.evaluator.dockerfile.stages
+        return any(self.evaluator.platform(other) != Platform.local() for other in stages[: stages.index(stage) + 1])
 
     def _with_stage_names(self, instruction: Instruction) -> Instruction:
         """Spell `--from=STAGE` as FROM does. Docker ignores the case of stage names, and buildah does not."""

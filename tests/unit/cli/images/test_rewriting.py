@@ -32,9 +32,9 @@ def warnings():
 
 @pytest.fixture
 def rewrite(tmp_path, context, warnings):
-    def rewritten(text, tool=OLD_BUILDAH):
+    def rewritten(text, tool=OLD_BUILDAH, platform=None):
         base = {"Env": ["HOME=/home/app"], "WorkingDir": "/base"}
-        evaluator = Evaluator(parser.parse(text), {"GIVEN": "x"}, Platform("linux", "arm64"), lambda *_: base)
+        evaluator = Evaluator(parser.parse(text), {"GIVEN": "x"}, platform or Platform.local(), lambda *_: base)
         sources = files.Context(context, Patterns([]))
         rewriter = Rewriter(tool, evaluator, sources, tmp_path / "generated", warnings.append)
         return "\n".join(rewriter.lines(evaluator.used_stages()))
@@ -60,11 +60,22 @@ def test_a_script_reaches_the_shell_unchanged_and_later_lines_keep_their_numbers
 def test_variables_come_from_arguments_parent_stages_and_the_base_image(rewrite, tmp_path):
     result = rewrite(
         'ARG TAG=${TARGETARCH}\nFROM a AS base-arm64\nENV OLD style "value"\nWORKDIR sub\nFROM base-$TAG\nARG GIVEN=no TAG\n'
-        "COPY <<EOT /f\n$OLD,$GIVEN,$TAG,$HOME,$UNSET\nEOT\nRUN --mount=type=cache,target=.cache true"
+        "COPY <<EOT /f\n$OLD,$GIVEN,$TAG,$HOME,$UNSET\nEOT\nRUN --mount=type=cache,target=.cache true",
+        platform=Platform("linux", "arm64"),
     )
     assert (tmp_path / "generated/line-7/EOT").read_text() == "style value,x,arm64,/home/app,\n"
-    assert "FROM base-arm64\n" in result
+    assert " base-arm64\n" in result.partition("WORKDIR")[2]
     assert "target=/base/sub/.cache " in result
+
+
+def test_buildah_gets_the_platform_of_each_stage_and_a_cache_key_for_a_foreign_one(rewrite):
+    text = "FROM --platform=$BUILDPLATFORM a AS build\nFROM b\nFROM --platform=$BUILDPLATFORM c"
+    assert rewrite(text, platform=Platform("linux", "s390x")).split("\n") == [
+        f"FROM --platform={Platform.local()} a AS build",
+        "FROM --platform=linux/s390x b",
+        "ARG STEERSMAN_linux_s390x=1",
+        f"FROM --platform={Platform.local()} c",
+    ]
 
 
 def test_a_changed_file_in_a_bind_mount_changes_the_cache_key(rewrite, context):

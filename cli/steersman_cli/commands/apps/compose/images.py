@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cache
 
 import click
 
 from steersman_cli.commands.apps.compose import findings
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, say
-from steersman_cli.commands.apps.image import node_platforms
-from steersman_cli.compose import _keys
+from steersman_cli.compose import _keys, _platforms
 from steersman_cli.compose.builds import build_images
 from steersman_cli.framework.output import format_option, print_outcome
-from steersman_cli.images import copying
+from steersman_cli.images import copying, targets
 from steersman_cli.images.buildah import BuildError
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_common.images.platforms import Platform
@@ -62,15 +62,15 @@ def build(invocation: Invocation, services: tuple[str, ...], no_cache: bool, pul
 def pull_services(invocation: Invocation, services: Sequence[str]) -> list[str]:
     """Copy the images of these services into the cluster, except those that are built here. Returns their names."""
     images: dict[str, list[Platform]] = {}
-    default_platforms = node_platforms(invocation.session)
-    for name in services:
-        service = invocation.project.services[name]
-        if "build" in service or service.get("pull_policy") == "never":
-            say(f"service/{name} skipped: its image is {'built here' if 'build' in service else 'never pulled'}")
-        else:
-            platforms = [Platform.parse(service["platform"])] if service.get("platform") else default_platforms
-            images[service["image"]] = list(dict.fromkeys((*images.get(service["image"], ()), *platforms)))
     with ClusterRegistry.of(invocation.cluster) as registry:
+        choose = cache(lambda *stated: targets.choose(stated, registry, say))
+        for name in services:
+            service = invocation.project.services[name]
+            if "build" in service or service.get("pull_policy") == "never":
+                say(f"service/{name} skipped: its image is {'built here' if 'build' in service else 'never pulled'}")
+            else:
+                platforms = choose(*_platforms.to_run(service))
+                images[service["image"]] = list(dict.fromkeys((*images.get(service["image"], ()), *platforms)))
         for image, platforms in images.items():
             copying.pull(parse(image), registry, platforms, say)
     return list(images)
