@@ -12,6 +12,7 @@ from net.plan import (
     Peer,
     peer_of,
 )
+from net.services import external
 from net.services.endpointslicecache import EndpointSliceCache
 from net.services.healthcheck import HealthCheck, check_of
 from net.services.rules import balancer_addresses
@@ -19,7 +20,10 @@ from net.view import NetworkView, NodeEndpoint
 from steersman.types import Node, Service
 from steersman_common.annotations import ANNOUNCED_BY, DNS_GROUP
 from steersman_common.labels import ZONE_LABEL
-from steersman_common.network.mesh import STRICT
+from steersman_common.network import externaladdresses
+from steersman_common.network.mesh import API, STRICT
+from steersman_common.network.nodebalancer import condition_of
+from steersman_common.newdefaults import is_on
 
 
 class ClusterState:
@@ -41,6 +45,9 @@ class ClusterState:
         self.node_endpoints: Mapping[str, frozenset[NodeEndpoint]] = {}
         self.health_checks: dict[str, HealthCheck] = {}  # by Service
         self.balancers: dict[str, list[str]] = {}  # addresses that this host announces, by Service
+        self.externals: Mapping[str, external.ExternalAddress] = {}  # replaced when it changes
+        self._external_nodes: dict[str, external.ExternalNode] = {}
+        self._external_settings = (False, False)  # whether they are translated, and `NetworkView.reaches_members`
         self._dns_settings: Names | None = None  # as of the last `dns_update`
         self._node_name = node_name
         self._nodes: dict[str, Node] = {}
@@ -48,17 +55,24 @@ class ClusterState:
     def refresh(self) -> set[str]:
         """Update the derived state from `view`. Return the keys of the Services that changed."""
         view = self.view
+        nodes_changed = self._nodes.keys() != view.nodes.keys()
         for name, node in view.nodes.items():
             if self._nodes.get(name) is not node:
                 self._nodes[name] = node
+                nodes_changed = True
+                self._external_nodes.pop(name, None)
                 if peer := peer_of(node):
                     self.peers[name] = peer
+                    if external_node := external.node_of(node, peer):
+                        self._external_nodes[name] = external_node
                 else:
                     self.peers.pop(name, None)
         for name in [name for name in self._nodes if name not in view.nodes]:
             del self._nodes[name]
             self.peers.pop(name, None)
+            self._external_nodes.pop(name, None)
         changed = self.slices.update(view)
+        changed |= self._refresh_externals(is_outdated=nodes_changed or API in changed)
         own_node = view.nodes.get(self._node_name)
         zone = own_node.metadata.labels.get(ZONE_LABEL, "") if own_node is not None else self.zone
         if zone != self.zone:
@@ -80,6 +94,24 @@ class ClusterState:
             else:
                 self.balancers.pop(key, None)
         return changed
+
+    def _refresh_externals(self, *, is_outdated: bool) -> set[str]:
+        """Update `externals`. Return the keys of the Services whose rules depend on the change."""
+        is_enabled = is_on(self.view.policies.namespaces.get("kube-system"), externaladdresses.ENABLED)
+        previous_settings, self._external_settings = self._external_settings, (is_enabled, self.view.reaches_members)
+        if not is_outdated and previous_settings == self._external_settings:
+            return set()
+        before, self.externals = self.externals, {}
+        if is_enabled and self._external_nodes:
+            self.externals = external.addresses_of(
+                self._external_nodes,
+                self._node_name,
+                self.node_addresses(),
+                external.api_ports_of(self.slices.slices(API)),
+                reaches_members=self.view.reaches_members,
+            )
+        old, new = ({(ip, each.local) for ip, each in state.items()} for state in (before, self.externals))
+        return set() if old == new else {key for key, service in self.slices.services.items() if condition_of(service)}
 
     def _index_strict_services(self) -> None:
         strict: dict[str, list[Service]] = {}

@@ -46,7 +46,8 @@ class FamilyRules:
             for addresses in (cluster.pod_addresses.values() if cluster.mesh else ())
             for address in addresses
         }
-        rules = await self.proxy.rules(changed, cluster.slices, cluster.zone)
+        rules = self.proxy.external_rules(cluster.externals)
+        rules |= await self.proxy.rules(changed, cluster.slices, cluster.zone)
         takes_arrivals = bool(cluster.mesh) and cluster.view.mesh.listens
         if takes_arrivals != (mesh.OWNER in self.table):
             rules[mesh.OWNER] = mesh.arrivals(gateway(self.pod_cidr)) if takes_arrivals else NO_RULES

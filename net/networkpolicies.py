@@ -27,7 +27,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from net.kernel.conntrack import Entry
+from net.kernel.conntrack import TO_EXTERNAL, Entry
 from net.kernel.mesh import INBOUND
 from net.kernel.ruleset import NO_RULES, PROTOCOLS, Element, Rule, Rules, unique_name
 from net.view import PolicyView
@@ -261,9 +261,11 @@ class PolicySnapshot:
         target = NUMBERS[protocol], port, destination
         if client in self.proxies and destination.pod in self.local:
             return ingressproxy.decide(self.policies, client, target, self.labels).allowed
+        addressee = Party(flow.destination[1]) if flow.mark & TO_EXTERNAL else destination
+        addressed = (NUMBERS[protocol], flow.destination[2], addressee) if flow.mark & TO_EXTERNAL else target
         return (
             source.pod not in self.local
-            or evaluate(self.policies, EGRESS, source, destination, target, self._labels_of).allowed
+            or evaluate(self.policies, EGRESS, source, addressee, addressed, self._labels_of).allowed
         ) and (
             destination.pod not in self.local
             or evaluate(self.policies, INGRESS, destination, source, target, self._labels_of).allowed

@@ -168,6 +168,7 @@ class NetworkView:
         custom_dns: the data of the ConfigMap `coredns-custom`.
         pod_addresses: the addresses of this node's pods by UID, as in the agent's records.
         proxy_health: the answer to load balancers' health checks of the node, or None if they are not served.
+        reaches_members: whether this node uses the members' own addresses, and needs no way around NAT.
     """
 
     nodes: Mapping[str, Node] = field(default_factory=dict)
@@ -181,3 +182,4 @@ class NetworkView:
     custom_dns: Mapping[str, str] = field(default_factory=dict)
     pod_addresses: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     proxy_health: ProxyHealth | None = None
+    reaches_members: bool = True

@@ -14,7 +14,7 @@ from steersman_common import foreign
 from steersman_common.cluster import versions
 from steersman_common.cluster.identity import CREATED_BY_VERSION
 from steersman_common.images.namespaces import DEFAULT_QUOTA
-from steersman_common.network import mesh, nodebalancer, podsources, proxyhealth
+from steersman_common.network import externaladdresses, mesh, nodebalancer, podsources, proxyhealth
 from steersman_common.pods import failover, podfeatures, surges
 from steersman_common.volumes import trash
 
@@ -168,6 +168,13 @@ DEFAULTS: Final = {
         "true",
         f"Pods that may not run twice, such as those of Jobs, are evicted from a silent node after {failover.WAIT_S} s",
         "a node that is silent for 15 seconds fails its Jobs' pods, and its Recreate Deployments run twice",
+    ),
+    "external-addresses": Default(
+        "0.8.0",
+        externaladdresses.ENABLED,
+        "true",
+        "Pods reach nodes' external addresses without hairpin NAT, and a status with public addresses has no private ones",
+        loss="pods need hairpin NAT to reach nodes' external addresses, and external-dns can publish private addresses",
     ),
     "volume-trash": Default(
         "0.4.0",

@@ -56,7 +56,7 @@ from steersman.types.networking import PodPeer
 from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts, Route
 from steersman_common import foreign
 from steersman_common.foreign.values import ENABLE_LB, disabled_nodes
-from steersman_common.network import mesh
+from steersman_common.network import externaladdresses, mesh
 from steersman_common.network.ipfamilies import FAMILIES, family_of
 from steersman_common.network.networkpolicies import ParsedNetworkPolicy
 from steersman_common.nodes.nodelabels import EXCLUDED
@@ -138,8 +138,9 @@ class IngressController:
         """Schedule an update if a node's addresses or eligibility changed. Ignore the frequent status changes."""
         before, after = (
             [
-                (proxy_node.addresses, proxy_node.name, proxy_node.metadata.labels.get(ENABLE_LB))
-                for proxy_node in _proxy_nodes(filter(None, [node]))
+                (proxy_node.addresses, proxy_node.name, proxy_node.metadata.labels.get(ENABLE_LB), proxy_node.lost)
+                for proxy_node in filter(None, [node])
+                if EXCLUDED not in proxy_node.metadata.labels
             ]
             for node in (old, new)
         )
@@ -285,13 +286,21 @@ class IngressController:
         """Return the shared address of the proxies' Service, or else the nodes' addresses."""
         self._lookup.looked_up.add(("Service", proxyservice.KEY))
         service_addresses = proxyservice.addresses(self._feeds.get("Service", proxyservice.KEY))
-        nodes = self._serving_nodes()
-        return service_addresses or tuple(
-            address
-            for family in FAMILIES
-            for address in sorted(node.address("ExternalIP", "InternalIP", family=family) for node in nodes)
-            if address
-        )
+        return service_addresses or self._public_addresses() or _listed_addresses(self._serving_nodes())
+
+    def _public_addresses(self) -> tuple[str, ...]:
+        """Return only the nodes' public addresses, as k3s does, because external-dns publishes every address.
+
+        If all such nodes are lost, their addresses stay, so that an outage does not put private addresses into DNS.
+        """
+        system = self._feeds.get("Namespace", "kube-system")
+        if system is None or system.metadata.annotations.get(externaladdresses.ENABLED) != "true":
+            return ()
+        excluded = self._excluded_nodes()
+        nodes = [node for node in self._feeds.nodes.list() if node.name not in excluded]
+        public = {address for node in nodes for address in externaladdresses.public_addresses(node.addresses)}
+        live = tuple(address for address in _listed_addresses(_proxy_nodes(nodes)) if address in public)
+        return live or tuple(address for address in _listed_addresses(nodes) if address in public)
 
     def _node_addresses(self) -> list[str]:
         return sorted(filter(None, (node.address("InternalIP") for node in self._serving_nodes())))
@@ -425,6 +434,16 @@ def _needed_objects(ports: Iterable[Port], tables: Tables) -> Iterator[Mark]:
 def _proxy_nodes(nodes: Iterable[NodeDocument]) -> list[NodeDocument]:
     """Return the nodes whose proxies can be reached."""
     return [node for node in nodes if not node.lost and EXCLUDED not in node.metadata.labels]
+
+
+def _listed_addresses(nodes: Sequence[NodeDocument]) -> tuple[str, ...]:
+    """Return the nodes' external or else internal addresses. Nodes behind one router share an address."""
+    return tuple(
+        address
+        for family in FAMILIES
+        for address in sorted({node.address("ExternalIP", "InternalIP", family=family) for node in nodes})
+        if address
+    )
 
 
 def _proxy_addresses(node: NodeDocument) -> tuple[str, ...]:

@@ -24,6 +24,7 @@ from steersman_common.annotations import OBSERVED_ADDRESS
 from steersman_common.kubelet.admission import NodeLabels, needs_node_labels
 from steersman_common.labels import ZONE_LABEL
 from steersman_common.network import podencryption, proxyhealth
+from steersman_common.network.externaladdresses import ExternalPorts
 from steersman_common.network.ipfamilies import Family, family_of, pod_cidrs
 from steersman_common.network.networkpolicies import NOBODY, ParsedNetworkPolicy, read
 from steersman_common.nodes import conditionfields
@@ -242,7 +243,7 @@ class NodeDocument(RawObject, frozen=True):
 
     @property
     def for_nodes(self) -> bytes:
-        """Only the name, zone, pod range, addresses, readiness, WireGuard keys, mesh status and pending deletion.
+        """Only the name, zone, pod range, addresses and their ports, readiness, WireGuard keys, mesh status and pending deletion.
 
         Every node receives every other Node, and most of a full Node is its image list.
         """
@@ -278,9 +279,14 @@ class NodeDocument(RawObject, frozen=True):
         ready = [{"type": "Ready", "status": "True"}] if node.ready else []
         keys = podencryption.published_keys(node)
         encrypting = [{"type": podencryption.CONDITION, "status": "True", "message": str(keys)}] if keys else []
+        messages: dict[conditionfields.ConditionFields, str] = {}
         if keys:
-            fields = podencryption.PodTrafficEncrypted(keys.generation, keys.keys)
-            conditionfields.store(metadata, conditionfields.annotation({fields: str(keys)}))
+            messages[podencryption.PodTrafficEncrypted(keys.generation, keys.keys)] = str(keys)
+        ports = ExternalPorts.of(node)
+        serving = [{"type": ports.TYPE, "status": "True", "message": ports.message}] if ports else []
+        if ports:
+            messages[ports] = ports.message
+        conditionfields.store(metadata, conditionfields.annotation(messages))
         spec: dict[str, Any] = {"podCIDR": node.spec.pod_cidr, "podCIDRs": node.spec.pod_cidrs}
         is_eligible = proxyhealth.is_eligible(node)
         if not is_eligible:  # the taint also stands for a deletion
@@ -290,7 +296,7 @@ class NodeDocument(RawObject, frozen=True):
             "kind": cls.KIND,
             "metadata": {**metadata, "labels": zone},
             "spec": spec,
-            "status": {"addresses": node.status.addresses, "conditions": [*ready, *meshed, *encrypting]},
+            "status": {"addresses": node.status.addresses, "conditions": [*ready, *meshed, *encrypting, *serving]},
         }
         return cls(
             metadata=node.metadata,
@@ -308,6 +314,7 @@ class NodeDocument(RawObject, frozen=True):
                     bool(ready),
                     is_eligible,
                     keys,
+                    ports,
                     *zone.values(),
                 )
             ),

@@ -39,6 +39,7 @@ from steersman.types import Event, Pod
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.network import podencryption
+from steersman_common.network.externaladdresses import ExternalPorts
 from steersman_common.network.nodebalancer import PORTS_IN_USE
 from steersman_common.nodes import conditionfields, silences
 
@@ -62,6 +63,7 @@ NODE_CONDITIONS = frozenset(
         "MeshReady",
         conditionfields.PodNetworkProblem.TYPE,
         PORTS_IN_USE,
+        ExternalPorts.TYPE,
         podencryption.CONDITION,
     }
 )

@@ -46,6 +46,9 @@ MATCH_DESTINATION, MATCH_PROTOCOL = 1 << 1, 1 << 3
 SEEN_REPLY, TRANSLATED = 1 << 1, 1 << 5  # IPS_SEEN_REPLY, IPS_DST_NAT
 TCP, UDP, SCTP = 6, 17, 132
 FORBIDDEN = 0x4000  # bit of a connection's mark
+TO_EXTERNAL = (
+    0x10000000  # another bit: egress policies have allowed its original destination, a node's external address
+)
 TIMEOUT_S = 5.0  # for one read; the table may hold a million entries
 READ_SIZE = 1 << 16
 
@@ -61,6 +64,7 @@ class Entry:
     endpoint: Target
     key: bytes
     client: Target = NO_TARGET
+    mark: int = 0
 
 
 def forget(
@@ -198,7 +202,9 @@ def entries(answers: Iterator[bytes], family: Family = IPV4) -> Iterator[Entry]:
         )  # the source of replies
         client = _flow_end(family, key, CTA_IP_SRC[family], CTA_PROTO_SRC_PORT)
         if destination and endpoint:
-            yield Entry(destination, endpoint, key, client or NO_TARGET)
+            yield Entry(
+                destination, endpoint, key, client or NO_TARGET, int.from_bytes(attributes.get(CTA_MARK, b""), "big")
+            )
 
 
 def _flow_end(family: Family, flow: bytes, address_kind: int, port_kind: int) -> Target | None:

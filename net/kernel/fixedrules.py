@@ -5,6 +5,7 @@ pass this host, and rejects packets to a ClusterIP without endpoints:
 
     dispatch      looks up (address, protocol, port) in `services`. Packets to the host itself, except to its DNS address,
                   are also looked up in `hostports`, and by (protocol, port) in `nodeports`
+    external      the same for this node's pods and the host, at the nodes' external addresses (`net.services.external`)
     guard         drops packets to 127.0.0.0/8 from other interfaces, which `route_localnet` would let in.
                   For IPv6, it drops the pods' link-local packets, router advertisements and redirects
     …-sources     with `guard` and `forward`: only nodes and allowed ranges send into the pod network (`sources.py`)
@@ -29,11 +30,11 @@ from __future__ import annotations
 
 from net.ipam import gateway
 from net.kernel import sources
-from net.kernel.conntrack import FORBIDDEN
+from net.kernel.conntrack import FORBIDDEN, TO_EXTERNAL
 from net.kernel.mesh import DSCP, INBOUND, OUTBOUND
 from net.kernel.ruleset import FixedChain, Rule, RuleTable, Table, any_link, any_range, table_name
 from net.kernel.servicesyntax import DROP_MARK, KEEP_SOURCE_MARK
-from net.plan import BRIDGE, TUNNELS
+from net.plan import BRIDGE, TUNNELS, WIREGUARD_PORTS
 from net.view import HostNetwork
 from steersman_common.network import ingressproxy
 from steersman_common.network.ipfamilies import IPV4, IPV6, family_of, is_routed
@@ -55,6 +56,10 @@ CONTAINERS = {
     "services": "{address} . inet_proto . inet_service : verdict",
     "hostports": "{address} . inet_proto . inet_service : verdict",
     "nodeports": "inet_proto . inet_service : verdict",
+    "podports": "inet_proto . inet_service",  # the keys of `nodeports` that are host ports
+    "externals": "{address}",
+    "externalports": "{address} . inet_proto . inet_service",  # the keys of `externaltargets`
+    "externaltargets": "{address} . inet_proto . inet_service : verdict",
     "hairpin": "{address} . {address}",
     "refused": "{address} . inet_proto . inet_service",
     "strict": "{address} . inet_proto . inet_service",
@@ -114,16 +119,30 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
     # A foreign route may lead to real machines in the Service range.
     to_no_service = f"{to_service} oifname {any_link((BRIDGE, 'lo'))}"
     unserved = (dropped, *(f"{match} goto refuse" for match in (to_no_service, f"{ip} daddr @clusterips", refused)))
+    not_here = f"{ip} daddr != {cluster} fib daddr type != local"
+    to_external_port = f"{ip} daddr . meta l4proto . th dport @externalports {not_here}"
     return {
         sources.OUTSIDERS: FixedChain("", ("counter drop",)),
         sources.ALLOWED: FixedChain("", ()),  # the rules come from its owner in the RuleTable
         "tunnel-sources": FixedChain("type filter hook input priority -1;", sources.tunnelled(host)),
+        "external": FixedChain(
+            "",
+            (
+                f"{ip} saddr != {pod_cidr} fib saddr type != local return",
+                # NAT may have given the peer's tunnel any port.
+                f"udp sport {{ {', '.join(map(str, WIREGUARD_PORTS))} }} return",
+                f"{to_external_port} ct mark set ct mark | {TO_EXTERNAL:#x}",
+                f"{ip} daddr . meta l4proto . th dport vmap @externaltargets",
+                "meta l4proto . th dport != @podports meta l4proto . th dport vmap @nodeports",
+            ),
+        ),
         "dispatch": FixedChain(
             "",
             (
                 f"{ip} daddr . meta l4proto . th dport vmap @services",
                 f"{to_host} {ip} daddr . meta l4proto . th dport vmap @hostports",
                 f"{to_host} meta l4proto . th dport vmap @nodeports",
+                f"{ip} daddr @externals {not_here} goto external",
             ),
         ),
         "refuse": FixedChain("", ("meta l4proto 6 reject with tcp reset", f"reject with {icmp} type port-unreachable")),
@@ -133,6 +152,9 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
             (*_loopback_balancers(host), *GUARD[host.family], established, *sources.routed(host)),
         ),
         # Chains of type nat see only the first packet of a connection.
+        "external-egress": FixedChain(
+            "type nat hook prerouting priority -104;", (f"{to_external_port} {ip} saddr vmap @egress",)
+        ),
         "mesh-egress": FixedChain(
             "type nat hook prerouting priority -103;", (f"{mesh_inbound} {ip} saddr vmap @egress",)
         ),
@@ -154,6 +176,8 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
                 "ct state invalid drop",
                 hairpin,
                 f"meta l4proto 6 {ip} daddr . meta l4proto . th dport @strict reject with tcp reset",
+                # `external-egress` has checked these.
+                f"ct mark & {TO_EXTERNAL:#x} == {TO_EXTERNAL:#x} ct original {ip} daddr @externals accept",
                 f"{ip} saddr vmap @egress",
             ),
         ),

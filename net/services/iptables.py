@@ -12,9 +12,11 @@ from collections.abc import Collection, Iterable, Mapping
 
 from net.kernel.links import NetworkError
 from net.kernel.ruleset import NAMES, Delta, Element, Rules, RuleTable
+from net.kernel.servicesyntax import IPTABLES
+from net.plan import WIREGUARD_PORTS
 
 SERVICES, NODE_PORTS = "ST-SERVICES", "ST-NODEPORTS"
-DISPATCH = {"services": SERVICES, "nodeports": NODE_PORTS}
+DISPATCH = {"services": SERVICES, "nodeports": NODE_PORTS, "externals": SERVICES}
 JUMPS = tuple(
     f"{hook} {rule}"
     for hook in ("PREROUTING", "OUTPUT")
@@ -30,6 +32,13 @@ def split_rules(rules: Rules) -> tuple[Rules, Rules]:
     return Rules(rules.chains, {}, dispatch), Rules(elements=others, targets=rules.targets)
 
 
+def external_rules(address: str) -> Rules:
+    """Return the rules that serve node ports at a node's external address; see `net.services.external`."""
+    chain = IPTABLES.name("node", address)
+    tunnel = f"-p udp -m multiport --sports {','.join(map(str, WIREGUARD_PORTS))} -j RETURN"
+    return Rules({chain: (tunnel, f"-j {NODE_PORTS}")}, elements={("externals", address): f"goto {chain}"})
+
+
 def commands(delta: Delta) -> tuple[str, ...]:
     """Return the iptables-restore lines that apply a delta."""
     lines = [f":{name} - [0:0]" for name in (*delta.written, *delta.removed_chains)]  # create or flush chains
@@ -42,6 +51,8 @@ def commands(delta: Delta) -> tuple[str, ...]:
 def _dispatch(element: Element, value: str) -> str:
     """Return the rule that leads to a port's chain, for an element of nftables' maps."""
     container, key = element
+    if container == "externals":
+        return f"{SERVICES} -d {key}/32 -j {value.removeprefix('goto ')}"
     *address, protocol, port = key.split(" . ")
     name, destination = NAMES[int(protocol)], f"-d {address[0]}/32 " if address else ""
     return f"{DISPATCH[container]} {destination}-p {name} -m {name} --dport {port} -g {value.removeprefix('goto ')}"
@@ -85,7 +96,7 @@ class Iptables:
     def _write_all(self) -> None:
         desired = self._table.chains
         stale = [name for name in _existing_chains() if name not in desired and name not in DISPATCH.values()]
-        flushed = [f":{name} - [0:0]" for name in (*DISPATCH.values(), *stale)]
+        flushed = [f":{name} - [0:0]" for name in (SERVICES, NODE_PORTS, *stale)]
         _restore([*flushed, *self._table.everything(), *(f"-X {name}" for name in stale)])
         for jump in JUMPS:
             if _run("iptables", "-t", "nat", "-C", *jump.split()).returncode != 0:

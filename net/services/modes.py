@@ -20,9 +20,9 @@ from typing import Final
 
 from net.ipam import gateway
 from net.kernel.netns import NamespaceThread
-from net.kernel.ruleset import Rules
+from net.kernel.ruleset import NO_RULES, Rules
 from net.kernel.servicesyntax import IPTABLES, NFTABLES
-from net.services import iptables, ipvs
+from net.services import external, iptables, ipvs
 from net.services.endpointslicecache import EndpointSliceCache
 from net.services.iptables import Iptables
 from net.services.ipvs import Ipvs
@@ -62,6 +62,7 @@ class ServiceProxy:
         self.mesh: Mapping[str, str] = {}  # mesh mode by Service key
         self.pod_addresses: Mapping[str, str] = {}  # see `strict_ports`
         self.node_endpoints: Mapping[str, frozenset[NodeEndpoint]] = {}
+        self._externals: Mapping[str, external.ExternalAddress] = {}
         self._pod_cidr = ""
 
     async def start(self, thread: NamespaceThread, pod_cidr: str) -> None:
@@ -83,6 +84,19 @@ class ServiceProxy:
         if self._userspace is not None:
             self._userspace.close()
 
+    def external_rules(self, addresses: Mapping[str, external.ExternalAddress]) -> dict[str, Rules]:
+        """Return the nftables rules of the external addresses that have changed. Call this before `rules`."""
+        before, self._externals = self._externals, addresses
+        if before is addresses:
+            return {}
+        family = self.host.family
+        changed = [ip for ip in family.select(before.keys() | addresses.keys()) if before.get(ip) != addresses.get(ip)]
+        if self._iptables is not None:
+            self._pending += self._iptables.apply(
+                {external.owner(ip): iptables.external_rules(ip) if ip in addresses else NO_RULES for ip in changed}
+            )
+        return {external.owner(ip): external.rules(ip, addresses.get(ip), family) for ip in changed}
+
     async def rules(self, keys: Iterable[str], services: EndpointSliceCache, zone: str) -> dict[str, Rules]:
         """Return the nftables rules of these Services. Changes to iptables and IPVS wait for `commit`."""
         by_service = {}
@@ -100,6 +114,7 @@ class ServiceProxy:
                 syntax=NFTABLES[self.host.family] if self._iptables is None else IPTABLES,
                 meshed=self.mesh.get(key, ""),
                 node_endpoints=self.node_endpoints.get(key, ()),
+                external_addresses=self._externals,
             )
             if self._userspace is not None:
                 await self._userspace.prepare(key, service, slices)

@@ -34,6 +34,7 @@ from net.ipam import gateway
 from net.kernel.mesh import OUTBOUND
 from net.kernel.ruleset import NO_RULES, PROTOCOLS, Element, Rule, Rules, unique_name
 from net.kernel.servicesyntax import NFTABLES, Builder, Syntax, Target
+from net.services import external
 from net.view import NodeEndpoint
 from steersman.types import EndpointSlice, Service
 from steersman.types.apps import EndpointHints
@@ -67,6 +68,7 @@ def rules_of(
     through: RewriteTargets = lambda _port, targets: targets,
     meshed: str = "",
     node_endpoints: Collection[NodeEndpoint] = (),
+    external_addresses: Mapping[str, external.ExternalAddress] | None = None,
 ) -> Rules:
     """Return the rules of one Service, for the IP family of `pod_cidr`.
 
@@ -82,6 +84,7 @@ def rules_of(
         through: replaces a port's endpoints, for example with a userspace relay.
         meshed: the Service's mesh mode, or "". Clients in the cluster reach a meshed Service through this node's proxy.
         node_endpoints: where this node's own addresses act as its load balancer.
+        external_addresses: the nodes' external addresses that this node translates.
     """
     if service is None or not is_proxied(service):
         return NO_RULES
@@ -113,6 +116,7 @@ def rules_of(
         node_addresses = [
             served.address for served in node_endpoints if (served.protocol, served.port) == (port.protocol, port.port)
         ]
+        node_addresses += external.balancer_addresses(service, port.protocol, port.port, external_addresses or {})
         balancers = [address for address, ports in held.items() if port in ports and address not in external_ips]
         if external_ips or balancers or node_addresses or port.node_port:
             local = None
@@ -284,6 +288,7 @@ def host_port_rules(pod_uid: str, address: str, ports: Iterable[ContainerPort]) 
         )
         if host_ip == family.unspecified:
             elements["nodeports", f"{protocol} . {port.host_port}"] = f"goto {chain}"
+            elements["podports", f"{protocol} . {port.host_port}"] = ""
         else:
             elements["hostports", f"{host_ip} . {protocol} . {port.host_port}"] = f"goto {chain}"
         elements["hairpin", f"{address} . {address}"] = ""

@@ -48,6 +48,7 @@ class ApiPath:
         self._clock = clock
         self._sleep = sleep
         self._detours: frozenset[Target] = frozenset()
+        self.reaches_members = False  # until then, the node must not translate the addresses that are probed
 
     def slices(self) -> dict[str, EndpointSlice]:
         """Return all EndpointSlices as this node should use them."""
@@ -66,6 +67,10 @@ class ApiPath:
         hosts = {host for host in map(host_of, servers) if not _is_loopback(host)}
         due = 0.0
         while True:
+            reaches_members = is_direct() or not hosts - {address for address, _ in self._own_targets()}
+            if reaches_members != self.reaches_members:
+                self.reaches_members = reaches_members
+                self._changed()
             if is_direct():
                 self._use(frozenset())
             elif self._clock.monotonic() >= due and (own := self._own_targets()):

@@ -28,7 +28,12 @@ from node.settings.agent import AgentConfig
 from node.state.assignments import Assignments, Difference
 from steersman.clock import Clock
 from steersman_common import corefile
+from steersman_common.kubelet.admission import ports_of
 from steersman_common.kubelet.events import EventRecorder
+from steersman_common.network import externaladdresses
+from steersman_common.network.externaladdresses import ExternalPorts
+from steersman_common.network.nodebalancer import port_name
+from steersman_common.newdefaults import is_on
 
 if TYPE_CHECKING:  # it loads cryptography
     from node.envoy.mesh import Member
@@ -55,6 +60,7 @@ class DataPlane:
         self._ipv6: str | None = None  # the node's IPv6 address, or None before the first lookup
         self._assignments = assignments
         self._status_changed = status_changed
+        self._published_ports: ExternalPorts | None = None
         self._knows_cluster = False  # whether all nodes and Services are known, even if out of date
         self._mesh_toggled = asyncio.Event()
         self.cluster = ClusterFacts(confine_by_default=checkpoint.load_confinement())
@@ -71,10 +77,10 @@ class DataPlane:
             config.envoy_path,
             member=self._mesh_member,
             on_mesh=self._envoy_toggled_mesh,
-            on_ports=self._sync_rules,
+            on_ports=self._ports_changed,
         )
         own_addresses = config.address, config.registration.external_ip
-        self.balancers = NodeBalancers(own_addresses, assignments, self._ports_in_use_changed, clock, sleep)
+        self.balancers = NodeBalancers(own_addresses, assignments, self._ports_changed, clock, sleep)
         self.proxy_health = ProxyHealthCheck(config.name, assignments, events, self._sync_rules, sleep)
         self.api_path = ApiPath(lambda: assignments.objects["EndpointSlice"], self._sync_rules, clock, sleep)
         self.network = Networking(
@@ -92,6 +98,7 @@ class DataPlane:
             proxy_mode=config.proxy_mode,
             proxy_health=self.proxy_health.state,
             endpoint_slices=self.api_path.slices,
+            reaches_members=lambda: self.api_path.reaches_members,
         )
         self.mesh = Mesh(
             config.envoy_dir,
@@ -120,6 +127,25 @@ class DataPlane:
         self.envoy.changed(difference)
         if difference.pods or difference.network:
             self.mesh.wake()
+        if (ports := self.external_ports()) != self._published_ports:
+            self._published_ports = ports
+            self._status_changed()
+
+    def external_ports(self) -> ExternalPorts | None:
+        """Return the ports that other nodes send here when their clients use this node's external address."""
+        system = self._assignments.objects["Namespace"].get("kube-system")
+        if not self._config.registration.external_ip or not is_on(system, externaladdresses.ENABLED):
+            return None
+        host_ports = {
+            (number, protocol)
+            for pod in self._assignments.pods.values()
+            if not pod.finished
+            for protocol, number, address in ports_of(pod)
+            if not address
+        }
+        proxy_ports = {(port.number, port.protocol) for port in self.envoy.open_ports}
+        ports = [*sorted(proxy_ports), *sorted(host_ports - proxy_ports)][: externaladdresses.MAX_PORTS]
+        return ExternalPorts(tuple(port_name(*port) for port in ports)) if ports else None
 
     def set_revoked(self, *, revoked: bool) -> None:
         """Tell load balancers that the node was deleted from the cluster, or has joined it again."""
@@ -163,7 +189,7 @@ class DataPlane:
         if self._knows_cluster:  # rules made from a partial list would cut off the missing nodes and Services
             self.network.outdated()
 
-    def _ports_in_use_changed(self) -> None:
+    def _ports_changed(self) -> None:
         self._sync_rules()
         self._status_changed()
 

@@ -107,6 +107,7 @@ class Networking:
         proxy_mode: str = "nftables",
         proxy_health: Callable[[int], ProxyHealth | None] = lambda _failed_syncs: None,
         endpoint_slices: Callable[[], Mapping[str, EndpointSlice]] | None = None,
+        reaches_members: Callable[[], bool] = lambda: True,
     ) -> None:
         self._proxy_health = proxy_health
         self._failed_syncs = 0  # in a row
@@ -115,6 +116,7 @@ class Networking:
         self._balancers = balancers
         self._attached = attached  # called when a pod has been connected to the network
         self._proxy_ports = proxy_ports
+        self._reaches_members = reaches_members
         self._endpoint_slices = endpoint_slices or (lambda: dict(assignments.objects["EndpointSlice"]))
         self.health = NetworkHealth(self._self_test, changed, sleep)
         self._namespaces = namespaces
@@ -303,6 +305,7 @@ class Networking:
                 if not pod.finished and (addresses := self._addresses.get(pod.uid))
             },
             proxy_health=self._proxy_health(self._failed_syncs),
+            reaches_members=self._reaches_members(),
         )
 
     def _policies(self) -> PolicyView:

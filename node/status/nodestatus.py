@@ -24,6 +24,7 @@ from steersman.document import Document
 from steersman.version import KUBERNETES_VERSION, VERSION
 from steersman_common.kubelet.nodeconditions import node_conditions
 from steersman_common.network import podencryption
+from steersman_common.network.externaladdresses import ExternalPorts
 from steersman_common.network.nodebalancer import PORTS_IN_USE, PortsInUse, format_ports
 from steersman_common.nodes import conditionfields
 from steersman_common.nodes.conditionfields import ConditionFields, PodNetworkProblem
@@ -137,6 +138,7 @@ class NodeStatus:
         encryption: EncryptionStatus | None = None,
         ipv6: str = "",
         floors: tuple[DiskFloor, ...] = (),
+        external_ports: ExternalPorts | None = None,
     ) -> tuple[Document, bool]:
         """Return the NodeStatus document, and whether anything but the heartbeat times has changed.
 
@@ -168,6 +170,12 @@ class NodeStatus:
             messages[PortsInUse(tuple(sorted(ports_in_use)))] = details["message"]
         else:
             self._since.pop(PORTS_IN_USE, None)
+        if external_ports:
+            details = {"reason": "ServedByNode", "message": external_ports.message}
+            conditions.append({"type": ExternalPorts.TYPE, "status": "True", **details})
+            messages[external_ports] = external_ports.message
+        else:
+            self._since.pop(ExternalPorts.TYPE, None)
         if encryption:
             details = {"reason": encryption.reason, "message": encryption.message}
             conditions.append({"type": podencryption.CONDITION, "status": str(encryption.works), **details})

@@ -21,6 +21,7 @@ from node.pods.host import PodHost
 from node.status.nodestatus import POD_NETWORK_PROBLEM, NodeStatus
 from steersman.clock import rfc3339
 from steersman_common.network import podencryption
+from steersman_common.network.externaladdresses import ExternalPorts
 from steersman_common.network.nodebalancer import PORTS_IN_USE
 from steersman_common.volumes.room import DiskFloor
 
@@ -92,7 +93,12 @@ class StatusUpdater:
         if self._status is None:
             return
         for condition in self._collect_and_report(self._status)["conditions"]:
-            if condition["type"] not in (POD_NETWORK_PROBLEM, PORTS_IN_USE, podencryption.CONDITION):
+            if condition["type"] not in (
+                POD_NETWORK_PROBLEM,
+                PORTS_IN_USE,
+                ExternalPorts.TYPE,
+                podencryption.CONDITION,
+            ):
                 self._record_condition(condition["type"], condition["reason"])
         self._record_network_problem()
         self._record_encryption()
@@ -155,6 +161,7 @@ class StatusUpdater:
             encryption=self._data_plane.network.encryption,
             ipv6=self._data_plane.refresh_ipv6(),
             floors=self._floors,
+            external_ports=self._data_plane.external_ports(),
         )
         if changed:
             self._reporter.node_changed(msgspec.json.encode(document))

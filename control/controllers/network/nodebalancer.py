@@ -6,8 +6,10 @@ competes for ports in the same way, but gets no address: the proxies listen on t
 
 A status that another controller wrote, replaced or cleared is left alone, so two controllers never fight over it.
 
-`loadBalancerIP` selects the node with that address. With externalTrafficPolicy Local, only nodes with pods serve. A
-program that starts later on a node gets its port. One that listens only on loopback does not conflict.
+If a node has a public address, the nodes with only private ones do not serve, as in k3s: external-dns publishes every
+address in the status. `loadBalancerIP` selects the node with that address. With externalTrafficPolicy Local, only nodes
+with pods serve. A program that starts later on a node gets its port.
+One that listens only on loopback does not conflict.
 """
 
 from __future__ import annotations
@@ -28,6 +30,7 @@ from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, P
 from steersman.types import EndpointSlice, Namespace, Node, Service
 from steersman.types.core import LoadBalancerIngress, PortStatus, ServicePort
 from steersman_common.foreign.values import ENABLE_LB, LB_POOL, disabled_nodes
+from steersman_common.network import externaladdresses
 from steersman_common.network.holders import holders_first
 from steersman_common.network.ipfamilies import FAMILIES, canonical, families_of
 from steersman_common.network.nodebalancer import (
@@ -43,6 +46,7 @@ from steersman_common.network.nodebalancer import (
     port_name,
     reserved_web_ports,
 )
+from steersman_common.newdefaults import is_on
 
 NAME: Final = "node-lb-controller"
 # A cloud controller adds this finalizer before creating a load balancer.
@@ -56,7 +60,7 @@ class Host(NamedTuple):
     """A node that may serve load balancers.
 
     `address` is its external address if it has one. `second_address` is its address of the other IP family. `pool` is
-    the value of k3s's pool label.
+    the value of k3s's pool label. `public` has its addresses that are meant for clients outside.
     """
 
     name: str
@@ -65,6 +69,7 @@ class Host(NamedTuple):
     ports_in_use: frozenset[str] = frozenset()
     pool: str = ""
     second_address: str = ""
+    public: frozenset[str] = frozenset()
 
     def addresses_for(self, service: Service) -> list[str]:
         """Return the node's addresses of a Service's families."""
@@ -82,6 +87,7 @@ class View:
         serving: for each Service with externalTrafficPolicy Local, the nodes with endpoints.
         taken: the ports that Services have on the nodes by other means, each with a description of its user.
         k3s: whether ServiceLB's labels apply.
+        prefers_public: whether a status with public addresses leaves out the private ones.
     """
 
     services: tuple[Service, ...]
@@ -90,6 +96,7 @@ class View:
     serving: Mapping[str, frozenset[str]] = field(default_factory=dict)
     taken: Mapping[str, str] = field(default_factory=dict)
     k3s: bool = False
+    prefers_public: bool = False
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
@@ -183,6 +190,10 @@ def _candidates(service: Service, view: View) -> list[Host]:
         if (host_addresses := host.addresses_for(service)) and requested in ("", *host_addresses)
     ]
     hosts = [host for host in hosts if _pool_of(service, view) in ("", host.pool)]
+    if view.prefers_public:  # before readiness, so that an outage does not put private addresses into DNS
+        with_pods = [host for host in hosts if host.name in view.serving.get(service.key, ())] or hosts
+        public = [_without_private(host) for host in with_pods]
+        hosts = [host for host in public if host.addresses_for(service)] or hosts
     hosts = [host for host in hosts if host.ready] or hosts
     hosts = [host for host in hosts if host.name in view.serving.get(service.key, ())] or hosts
     # Over the limit, prefer the nodes that the status already lists.
@@ -190,6 +201,11 @@ def _candidates(service: Service, view: View) -> list[Host]:
     return sorted(
         sorted(hosts, key=lambda host: (listed.isdisjoint(host.addresses_for(service)), host.name))[:MAX_NODES]
     )
+
+
+def _without_private(host: Host) -> Host:
+    first, second = (address if address in host.public else "" for address in (host.address, host.second_address))
+    return host._replace(address=first, second_address=second)
 
 
 def _pool_of(service: Service, view: View) -> str:
@@ -220,11 +236,16 @@ def _serve(service: Service, view: View, owners: Mapping[str, str], now: dt.date
         _write(service, (), NO_NODE, _no_node_message(service, view), now, plan)
         return
     conflicts += _host_conflicts(granted, hosts)
+    free: dict[str, set[ServicePort]] = {}  # nodes behind one router share an address
+    for host in hosts:
+        for address in host.addresses_for(service):
+            free.setdefault(address, set()).update(port for port in granted if _name(port) not in host.ports_in_use)
     entries = tuple(
-        LoadBalancerIngress(ip=address, ip_mode="Proxy", ports=ports)
-        for host in hosts
-        if (ports := tuple(_status_of(port) for port in granted if _name(port) not in host.ports_in_use))
-        for address in host.addresses_for(service)
+        LoadBalancerIngress(
+            ip=address, ip_mode="Proxy", ports=tuple(_status_of(port) for port in granted if port in ports)
+        )
+        for address, ports in free.items()
+        if ports
     )
     message = "; ".join(conflicts) or "all ports are served at the nodes' own addresses"
     _write(service, entries, PORT_CONFLICT if conflicts else SERVED, message, now, plan)
@@ -299,7 +320,8 @@ def _host(node: Node | None) -> Host | None:
         node.ready,
         frozenset(in_use.ports if in_use else ()),
         node.metadata.labels.get(LB_POOL, ""),
-        *second,
+        second[0] if second else "",
+        externaladdresses.public_addresses(node.status.addresses),
     )
 
 
@@ -365,7 +387,8 @@ class NodeBalancerController(Controller[str, View]):
         k3s = self._metallb.enabled
         disabled = disabled_nodes({node.name: node.metadata.labels for node in nodes}) if k3s else ()
         hosts = tuple(host for host in filter(None, map(_host, nodes)) if host.name not in disabled)
-        return View(services, hosts, serving=serving, taken=taken, k3s=k3s)
+        prefers_public = is_on(self._namespaces.get("", "kube-system"), externaladdresses.ENABLED)
+        return View(services, hosts, serving=serving, taken=taken, k3s=k3s, prefers_public=prefers_public)
 
     def _serving(self, service: Service) -> frozenset[str]:
         """Return the nodes with serving endpoints.

@@ -23,7 +23,7 @@ from steersman_common.cluster import versions
 from steersman_common.cluster.identity import CREATED_BY_VERSION
 from steersman_common.foreign.values import ENABLE_LB, LB_POOL, local_path_class, requested_addresses
 from steersman_common.images.namespaces import QUOTA
-from steersman_common.network import mesh, networkpolicies, nodebalancer, proxyhealth
+from steersman_common.network import externaladdresses, mesh, networkpolicies, nodebalancer, proxyhealth
 from steersman_common.network.podsources import ALLOWED_SOURCES
 from steersman_common.newdefaults import DEFAULTS, adoptable
 from steersman_common.notfound import ignoring
@@ -298,6 +298,27 @@ async def _forecast_lost_nodes(client: AsyncClient) -> list[str]:
     return effects
 
 
+async def _forecast_external_addresses(client: AsyncClient) -> list[str]:
+    nodes = await client.list(Node)
+    public = {address for node in nodes for address in externaladdresses.public_addresses(node.status.addresses)}
+    effects = []
+    for node in nodes:
+        for entry in node.status.addresses:
+            if entry.type == "ExternalIP" and entry.address not in node.internal_ips:
+                effects.append(
+                    f"node/{node.name}: pods that connect to {entry.address} would keep their own addresses, also for "
+                    "allow lists and loadBalancerSourceRanges. Egress policies would apply to a Service's pods instead"
+                )
+        if public and public.isdisjoint(entry.address for entry in node.status.addresses):
+            effects.append(
+                f"node/{node.name}: Ingresses and Gateways would no longer list {node.internal_ip}, and LoadBalancer "
+                "Services would no longer be served there, unless their loadBalancerIP names it"
+            )
+        elif public and any(address not in public for address in node.internal_ips[1:]):
+            effects.append(f"node/{node.name}: its private IPv6 address would no longer be listed in a status")
+    return effects
+
+
 # For each default, the function that lists its effects on existing objects.
 FORECASTS: Final = {
     foreign.DEFAULT_NAME: _forecast_k3s,
@@ -318,6 +339,7 @@ FORECASTS: Final = {
     "mountable-secrets": _forecast_mountable_secrets,
     "internal-networks": _forecast_internal_networks,
     "wait-for-lost-nodes": _forecast_lost_nodes,
+    "external-addresses": _forecast_external_addresses,
     "volume-trash": _forecast_trash,
 }
 

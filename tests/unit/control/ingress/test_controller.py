@@ -13,6 +13,7 @@ from control.ingress import ledger, proxyservice
 from steersman.errors import ApiError
 from steersman_common import foreign
 from steersman_common.foreign.values import ENABLE_LB
+from steersman_common.network import externaladdresses
 from steersman_common.nodes.nodelabels import EXCLUDED
 from tests.support.patience import until
 from tests.unit.control.ingress.cluster import NODE, NODE_ADDRESS, TLS_SECRET, Agent, IngressCluster
@@ -259,3 +260,16 @@ async def test_an_older_versions_ledger_is_unchanged_until_a_listener_set_exists
     assert (await store.load()).listeners is None
     await store.save(ledger.Ledger(listeners=frozenset()), has_listener_sets=True)
     assert (await store.load()).listeners == frozenset()
+
+
+async def test_the_status_lists_a_public_address_once_and_without_private_ones(cluster: IngressCluster) -> None:
+    await cluster.add_node("laptop", "100.64.0.7")
+    for name, address in (("home-1", "192.168.1.2"), ("home-2", "192.168.1.3")):
+        addresses = [{"type": "InternalIP", "address": address}, {"type": "ExternalIP", "address": "203.0.113.1"}]
+        await cluster.plane.create("Node", name, status={"addresses": addresses})
+    await cluster.create_ingress("a", "a.example")
+    await cluster.wait_for_addresses("a", "100.64.0.7", NODE_ADDRESS, "203.0.113.1")
+
+    settings = {"metadata": {"annotations": {externaladdresses.ENABLED: "true"}}}
+    await cluster.client.patch("namespaces", "kube-system", settings)
+    await cluster.wait_for_addresses("a", NODE_ADDRESS, "203.0.113.1")

@@ -63,6 +63,7 @@ def test_a_host_port_is_one_of_the_host_or_of_one_address():
         "u", "10.244.1.5", [ContainerPort.from_dict({"containerPort": 8080, **one}) for one in ports]
     )
     assert {element for element in found.elements if element[0] != "hairpin"} == {
+        ("podports", "6 . 80"),
         ("nodeports", "6 . 80"),
         ("hostports", "192.0.2.1 . 17 . 81"),
     }

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from control.controllers.network.loadbalancer import CLASS
-from control.controllers.network.nodebalancer import CLOUD_FINALIZER, taken_ports
+from control.controllers.network.nodebalancer import CLOUD_FINALIZER, Host, taken_ports
 from steersman.types import Node, Service
 from steersman_common.network.nodebalancer import condition_of
 from tests.unit.control.controllers.network.balancers import A, B, patched, served, settled
@@ -130,3 +130,31 @@ def test_a_service_lists_the_nodes_addresses_of_its_own_families():
     listed = [list(served(one)) for one in settled(*services, hosts=(A._replace(second_address="fd00::1"), B))]
     assert listed == [[A.address, B.address], ["fd00::1"], [A.address, "fd00::1", B.address]]
     assert condition_of(*settled(services[1])).message == "no node has an IPv6 address"
+
+
+HOME = Host("home", "100.64.0.7", second_address="fd00::7")
+VPS = Host("vps", "203.0.113.1", second_address="fd00::1", public=frozenset({"203.0.113.1"}))
+
+
+@pytest.mark.parametrize(
+    ("spec", "hosts", "serving", "addresses"),
+    [
+        ({}, (HOME, VPS), (), [VPS.address]),
+        ({}, (HOME, VPS._replace(ready=False)), (), [VPS.address]),
+        ({}, (HOME,), (), [HOME.address]),
+        ({}, (VPS._replace(name="twin"), VPS), (), [VPS.address]),
+        ({"ipFamilies": ["IPv4", "IPv6"]}, (HOME, VPS), (), [VPS.address]),
+        ({"ipFamilies": ["IPv6"]}, (HOME, VPS), (), ["fd00::7", "fd00::1"]),
+        ({"loadBalancerIP": HOME.address}, (HOME, VPS), (), [HOME.address]),
+        ({"externalTrafficPolicy": "Local"}, (HOME, VPS), ("home",), [HOME.address]),
+    ],
+)
+def test_a_status_does_not_mix_public_and_private_addresses(spec, hosts, serving, addresses):
+    view = {"prefers_public": True, "serving": {"default/web": frozenset(serving)}}
+    (web,) = settled(service("web", 80, **spec), hosts=hosts, **view)
+    assert [entry.ip for entry in web.status.load_balancer.ingress] == addresses
+
+
+def test_an_older_cluster_keeps_serving_at_private_addresses():
+    (web,) = settled(service("web", 80), hosts=(HOME, VPS))
+    assert list(served(web)) == [HOME.address, VPS.address]
