@@ -42,6 +42,7 @@ class HostNetwork:
         state_dir: the directory where the next agent finds the DNS server's process and the WireGuard keys.
         proxy_mode: how Services' packets reach their endpoints; see `net.services.modes`.
         manage_firewall: whether to add rules for the cluster's traffic to the host's firewall; see `net.firewall`.
+        private_ports: whether those rules open the cluster's own ports only on the interface of `host_ip`.
         kubelet_port: the port of the kubelet API, which the firewall opens to pods and nodes; 0 for none.
         added_cidrs: the other ranges of pods.
         loopback_balancer_cidr: a lab's load balancer addresses in 127.0.0.0/8, which pods route to their node.
@@ -64,6 +65,7 @@ class HostNetwork:
     added_cidrs: tuple[str, ...] = ()
     loopback_balancer_cidr: str = ""
     dual_stack: DualStack | None = None
+    private_ports: bool = False
 
     @property
     def family(self) -> Family:

@@ -20,6 +20,7 @@ from typing import Any
 import click
 
 from net.dns.resolvconf import DEFAULT_PATH, ResolvConf
+from net.firewall.privateports import has_private_ports
 from net.network import PodNetwork
 from net.services.modes import MODES, usable
 from net.view import HostNetwork
@@ -392,6 +393,7 @@ async def _run(
                 state_dir=str(data_dir.absolute()),
                 proxy_mode=config.proxy_mode,
                 manage_firewall=manage_firewall,
+                private_ports=has_private_ports(data_dir, address),
                 kubelet_port=config.kubelet_port,
                 loopback_balancer_cidr=config.loopback_balancer_cidr,
             ),

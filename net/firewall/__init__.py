@@ -6,10 +6,12 @@ marked packets. That rule never changes when nodes or ports do. It cannot defeat
 another table.
 
     marks.py        which packets are marked
+    privateports.py whether the cluster's own ports are open only to the private network
     ruleset.py      a model of foreign rules, and where in them the accept rule belongs (pure)
     iptables.py     reads and edits iptables-nft and iptables-legacy
     nftables.py     reads and edits other nftables tables
     firewalld.py    configures firewalld, which has an interface of its own
+    listings.py     reads the port rules of ufw and firewalld, for the installer and the doctor
     keeper.py       applies all of it, again after every reload
 
 A host without such a firewall gets no rule and no table.

@@ -17,7 +17,7 @@ from net.firewall.marks import Openings
 from net.firewall.programs import run
 from net.plan import BRIDGE, OWN_LINKS, VXLAN_PORT
 from net.view import HostNetwork
-from steersman_common.network.ipfamilies import IPV4, IPV6, Family
+from steersman_common.network.ipfamilies import IPV4, IPV6, PRIVATE_RANGES, Family
 
 PROGRAM: Final = "firewall-cmd"
 POD_ZONE: Final = "trusted"
@@ -33,12 +33,18 @@ def controls(table_name: str) -> bool:
 
 def node_zone_rules(host: HostNetwork, openings: Openings) -> set[str]:
     """Return the rich rules for the zone of the node's interface, spelled as firewalld lists them."""
-    for_nodes = [_port("udp", port) for port in openings.tunnel_ports] + _kubelet_api(host)
+    tunnel = [_port("udp", port) for port in openings.tunnel_ports]
+    for_nodes = _kubelet_api(host) if openings.encrypted else tunnel + _kubelet_api(host)
     nodes = host.family.select(openings.nodes)
-    from_nodes = {f'source address="{address}" {port}' for address in nodes for port in for_nodes}
-    ports = {_port(port.protocol, port.number) for port in openings.ports}
-    rules = {_accept(host.family, condition) for condition in from_nodes | ports}
-    return rules | {_accept(IPV6, port) for port in ports if host.dual_stack or openings.ipv6_ports}
+    rules = {_accept(host.family, f'source address="{address}" {port}') for address in nodes for port in for_nodes}
+    if openings.encrypted:  # see `marks`
+        rules.update(_accept(host.family, port) for port in tunnel)
+    for family in {host.family, IPV6} if host.dual_stack or openings.ipv6_ports else {host.family}:
+        rules.update(_accept(family, _port(port.protocol, port.number)) for port in openings.public_ports)
+        for cidr in family.select(PRIVATE_RANGES):
+            for port in openings.private_ports:
+                rules.add(_accept(family, f'source address="{cidr}" {_port(port.protocol, port.number)}'))
+    return rules
 
 
 def _accept(family: Family, condition: str) -> str:

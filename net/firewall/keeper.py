@@ -13,6 +13,7 @@ import asyncio
 import logging
 from collections.abc import Collection
 from contextlib import suppress
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from net import metrics
@@ -68,6 +69,8 @@ class Firewall:
 
     def update(self, openings: Openings) -> None:
         """Set the ports and nodes to allow. Existing rules are left unchanged until the first call."""
+        if self._host.private_ports:
+            openings = replace(openings, private_interface=self._underlay)
         if openings != self._openings:
             self._openings = openings
             self._outdated.set()

@@ -6,6 +6,7 @@ import asyncio
 import shutil
 from contextlib import closing, suppress
 from dataclasses import replace
+from functools import partial
 from http.client import HTTPConnection
 
 import pytest
@@ -204,3 +205,31 @@ async def test_the_nodes_health_check_passes_the_firewall_and_outlives_the_agent
     await until(lambda: world.in_netns(world.switch, passes), "the check passes")
     await host.network.stop()
     await until(lambda: world.in_netns(world.switch, passes), "the check passes without the agent")
+
+
+@pytest.mark.dns(1)
+async def test_a_private_node_opens_its_health_check_only_to_private_sources_on_its_interface(world):
+    host, firewall = world.hosts[0], FIREWALLS["iptables-nft"]
+    await restart(world, host, private_ports=True)
+    health = ProxyHealth(10256, healthy=True, node_eligible=True)
+    await host.network.sync(replace(world.view, proxy_health=health, proxy_ports=frozenset({OpenPort("TCP", 80)})))
+    for address in (CLIENT, "203.0.113.1"):
+        world.ip("addr", "add", f"{address}/24", "dev", "sw0", netns=world.switch)
+    world.ip("route", "add", "203.0.113.0/24", "dev", "eth0", netns=host.netns)
+    world.ip("link", "add", "wan", "type", "veth", "peer", "name", "eth1", "netns", host.netns, netns=world.switch)
+    try:
+        for netns, link, address in ((world.switch, "wan", "192.168.77.1"), (host.netns, "eth1", "192.168.77.2")):
+            world.ip("addr", "add", f"{address}/24", "dev", link, netns=netns)
+            world.ip("link", "set", link, "up", netns=netns)
+        run(host.netns, *firewall.load, script=firewall.rules)
+
+        async def reaches(address: str, port: int, source: str) -> bool:
+            return not await world.in_netns(world.switch, is_blocked, address, port, source)
+
+        await until(lambda: reaches(host.address, 10256, CLIENT), "a private client is admitted")
+        async with answering(world, host.netns, 80, "ingress"):
+            for address, source in ((host.address, "203.0.113.1"), ("192.168.77.2", "192.168.77.1")):
+                await until(partial(reaches, address, 80, source), "the Ingress is open to everyone")
+                assert not await reaches(address, 10256, source)
+    finally:
+        world.ip("link", "delete", "wan", netns=world.switch)

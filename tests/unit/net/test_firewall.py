@@ -136,3 +136,14 @@ def test_dropping_the_clusters_first_family_is_a_catch_all_rule(families, positi
         listing.append({"rule": {"handle": 1, "expr": [{"match": match}, {"drop": None}]}})
     parsed = nftables.read(Mock(list_objects=lambda _: listing), "inet filter", ["input"], "eth0", families)
     assert default_denials(parsed) == {"input": position}
+
+
+def test_firewalld_admits_everyone_to_wireguard_and_applications_but_not_to_a_private_health_check():
+    ports = frozenset({OpenPort("TCP", 80), OpenPort("TCP", 10256)})
+    rules = firewalld.node_zone_rules(HOST, Openings(OPENINGS.nodes, ports, encrypted=True, private_interface="eth0"))
+    assert {rule.split('port="')[1].partition('"')[0] for rule in rules if "source" not in rule} == {
+        "80",
+        "8473",
+        "8474",
+    }
+    assert any("10256" in rule and "10.0.0.0/8" in rule for rule in rules)
