@@ -7,8 +7,10 @@ The systemd units are the only record of a host's configuration: later runs read
     steps.py      the same steps as JSON requests, for Ansible
     setup.py, upgrade.py, uninstall.py    the order of the steps for each command
     quorum.py, restore.py, peers.py       recovery after a lost quorum, and restore from a backup
+    reconnect.py, move.py, nodes.py       a host's new address
     preflight.py, hostfacts.py            the checks before any change
-    system.py, firewall.py                packages, kernel settings, clock and ports
+    ranges.py, overlaps.py                address ranges that do not cut the host off
+    system.py, firewall.py, frontends.py  packages, kernel settings, clock and ports
     member.py, agent.py, units.py         the two servers
     founding.py                           whether a member creates a cluster or joins one
     release.py, packing.py                releases on a host, and release archives

@@ -8,10 +8,12 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
 
-from installer import services, units
+from installer import firewall, frontends, services, units
 from installer.flags import Flags
 from installer.host import Host, Layout
-from installer.units import AGENT, PODS
+from installer.transport import InstallerTransport
+from installer.units import AGENT, MEMBER, PODS
+from net.firewall import privateports
 from node.controlplane import credentials
 from node.controlplane.credentials import Identity, IdentityFile
 from node.metrics import formerport
@@ -20,13 +22,11 @@ from steersman import Client
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, rfc3339
 from steersman.errors import ApiError
-from steersman.transport import GrpcTransport
 from steersman.types import Node
 from steersman_common.annotations import AGENT_RESTARTED_AT
 
 CONTROL_PLANE_LABEL: Final = "node-role.kubernetes.io/control-plane"
 SESSION_IS_UP: Final = b"\nsteersman_node_session_up 1"  # in the agent's metrics
-REQUEST_TIMEOUT_S: Final = 5.0
 ANNOTATE_ATTEMPTS: Final = 3  # after a timeout, the client asks the next member
 
 
@@ -53,13 +53,10 @@ def identity(host: Host) -> Identity | None:
     return IdentityFile(host.layout.agent_data).load()
 
 
-def connect(node_identity: Identity) -> Client:
+def connect(host: Host, node_identity: Identity) -> Client:
     """A client with the node's certificate."""
-    return Client(
-        lambda: AsyncClient(
-            GrpcTransport(node_identity.members, node_identity.channel_credentials(), limit_s=REQUEST_TIMEOUT_S)
-        )
-    )
+    tls = node_identity.channel_credentials()
+    return Client(lambda: AsyncClient(InstallerTransport(host, node_identity.members, tls)))
 
 
 def needs_token(host: Host, name: str) -> bool:
@@ -67,7 +64,7 @@ def needs_token(host: Host, name: str) -> bool:
     node_identity = identity(host)
     if node_identity is None or credentials.life(node_identity.certificate)[1] <= SystemClock().now():
         return True
-    with connect(node_identity) as client:
+    with connect(host, node_identity) as client:
         try:
             client.get(Node, name)
         except ApiError as error:
@@ -80,12 +77,25 @@ def configure(host: Host, flags: Flags, token: str = "", cgroup: str = units.POD
     layout = host.layout
     for directory in (layout.agent_data, layout.token.parent):
         host.directory(directory, mode=0o700)
+    if not layout.unit(AGENT).exists():
+        keep_ports_private(host, flags.get("--address"))
+        if "--no-manage-firewall" not in flags.names and not layout.unit(MEMBER).exists():
+            firewall.explain_node_ports(host, flags.get("--address"))
     if token:
         host.change("join the cluster", restart=[AGENT])
         host.write(layout.token, f"{token}\n", mode=0o600)
     if has_cgroup_v2():
         host.write(layout.unit(PODS), units.pods(cgroup))
     write_unit(host, flags)
+
+
+def keep_ports_private(host: Host, address: str) -> None:
+    """Make the agent open the cluster's ports only on the interface of its address, while that address is private."""
+    path = host.layout.agent_data / privateports.FILE
+    if frontends.interface_of(address):
+        host.write(path, "", restart=[AGENT])
+    else:
+        host.remove(path, restart=[AGENT])
 
 
 def write_unit(host: Host, flags: Flags) -> None:
@@ -143,7 +153,7 @@ def _as_node(host: Host, action: Callable[[Client], None]) -> str:
     node_identity = identity(host)
     if node_identity is None or host.dry_run:
         return ""
-    with connect(node_identity) as client:
+    with connect(host, node_identity) as client:
         for _ in range(ANNOTATE_ATTEMPTS):
             try:
                 action(client)
@@ -160,17 +170,17 @@ def readiness_problem(host: Host, flags: Flags) -> str:
     The agent's health is checked first, because a Node stays Ready for a while after its agent has stopped.
     """
     name = flags.get("--name")
-    if problem := health_problem(flags):
+    if problem := health_problem(flags, host.request_timeout_s):
         return problem
     node_identity = identity(host)
     assert node_identity is not None
-    with connect(node_identity) as client:
+    with connect(host, node_identity) as client:
         node = client.get(Node, name)
     condition = node.condition("Ready")
     return "" if node.ready else f"node {name} is not Ready: {condition.message if condition else 'no status yet'}"
 
 
-def health_problem(flags: Flags) -> str:
+def health_problem(flags: Flags, timeout_s: float) -> str:
     """Ask the agent's loopback listener. After a rollback, the agent has an earlier release's default port."""
     defaults = [DEFAULTS[METRICS_FLAG], f"{formerport.HOST}:{formerport.PORT}"]
     is_configured = any(flag.name == METRICS_FLAG for flag in flags)
@@ -179,7 +189,7 @@ def health_problem(flags: Flags) -> str:
     for address in addresses:
         with (
             suppress(OSError, http.client.HTTPException),
-            closing(http.client.HTTPConnection(address, timeout=REQUEST_TIMEOUT_S)) as connection,
+            closing(http.client.HTTPConnection(address, timeout=timeout_s)) as connection,
         ):
             connection.request("GET", "/metrics")
             if SESSION_IS_UP not in connection.getresponse().read():
@@ -193,5 +203,7 @@ def health_problem(flags: Flags) -> str:
 
 def label_control_host(host: Host, member: Client, name: str) -> None:
     """Give the Node the control plane's role label, which a node may not set itself."""
-    if CONTROL_PLANE_LABEL not in member.get(Node, name).metadata.labels and host.change(f"label node {name}"):
-        member.patch(Node, name, {"metadata": {"labels": {CONTROL_PLANE_LABEL: ""}}})
+    labels = services.retry(lambda: member.get(Node, name), host.timeout_s).metadata.labels
+    if CONTROL_PLANE_LABEL not in labels and host.change(f"label node {name}"):
+        change = {"metadata": {"labels": {CONTROL_PLANE_LABEL: ""}}}
+        services.retry(lambda: member.patch(Node, name, change), host.timeout_s)

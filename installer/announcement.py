@@ -33,7 +33,7 @@ def run(host: Host, action: str) -> None:
 def main() -> None:
     prepare_environment()
     try:
-        host = Host(units.installed_layout(Layout()))
+        host = Host(units.installed_layout(Layout()), timeout_s=ANNOUNCE_TIMEOUT_S)
         run(host, sys.argv[1])
     except InstallError as error:
         sys.exit(str(error))

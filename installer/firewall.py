@@ -1,85 +1,179 @@
 """Opens a new member's ports in ufw or firewalld, and lists them in a warning for any other firewall.
 
-The agent opens a node's ports itself (`net.firewall`). Rules that already mention a port are the administrator's
-decision, and may restrict it to some sources, so they are never widened.
+With a private address, the ports are open only on its interface, to private sources, and to the pods. The agent opens a
+node's ports itself (`net.firewall`). Rules that already mention a port are the administrator's decision, and may
+restrict it to some sources, so they are never changed.
+
+The record is a shell script that removes our rules, for `files/leave.sh`. It is written before a rule is added. While
+the host moves to another address, it has the rules for both addresses, which are marked as `NEW` and `FORMER`.
 """
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Iterator, Sequence
-from typing import Final, NamedTuple
+import shlex
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Final
 
-from installer import hostfacts
+from installer import frontends
+from installer.frontends import Frontend, Rule
 from installer.host import Host, InstallError, run
+from net.firewall.listings import PortRule, covered
 from node.checks import firewall
+from steersman_common.network import proxyhealth
+from steersman_common.network.ipfamilies import is_private
 
-RECORD: Final = "firewall"  # a file with the commands that close the ports again, for files/leave.sh
-
-
-class Opening(NamedTuple):
-    """The ports that have no rule in a firewall, and the commands that open and close them."""
-
-    firewall: str
-    ports: list[int]
-    commands: list[str]
-    undo: list[str]
+RECORD: Final = "firewall"
+NEW, FORMER = "new", "former"
+MARK_SEPARATOR: Final = " # "
 
 
-def open_ports(host: Host, address: str, ports: Sequence[int]) -> None:
-    """Allow TCP connections to a member. Raises InstallError."""
-    opening, record = _plan(address, ports), host.layout.etc / RECORD
-    if opening is None:
+def open_ports(host: Host, address: str, ports: Sequence[int], public: Collection[int] = ()) -> None:
+    """Allow TCP connections to a new member. The `public` ports admit everyone in any case. Raises InstallError."""
+    frontend = frontends.active(address)
+    if frontend is None:
         name_ports(host, ports)
         return
-    if (skipped := [port for port in ports if port not in opening.ports]) and not record.exists():
+    record = _read(host)  # of an interrupted run
+    foreign = [port for port in covered(ports, frontend.rules()) if port not in covered(ports, _own_rules(record))]
+    if not record:
+        _warn_about_foreign_rules(host, frontend, foreign)
+    if closed := [port for port in ports if port not in foreign]:
+        rules = _rules(frontend, closed, public)
+        _add(host, frontend, rules, dict.fromkeys(record, FORMER) | {rule.remove: "" for rule in rules})
+        close_former(host)
+
+
+def follow(host: Host, address: str, ports: Sequence[int], public: Collection[int] | None = None) -> None:
+    """Add our rules for the member's current address. `close_former` removes the others. Raises InstallError.
+
+    The `public` ports admit everyone in any case. By default, those are the ports that do so now.
+    """
+    record = _read(host)
+    own = covered(ports, _own_rules(record))
+    is_deliberate = public is not None
+    frontend = frontends.active(address) if own or is_deliberate else None
+    if frontend is None:
+        return
+    if public is None:
+        current = _own_rules(command for command, mark in record.items() if mark != FORMER)
+        public = covered(ports, (rule for rule in current if rule.admits_everyone))
+    else:
+        _warn_about_foreign_rules(host, frontend, [port for port in ports if port not in own])
+    rules = _rules(frontend, own, public)
+    updated = dict.fromkeys(record, FORMER)
+    for rule in rules:
+        updated[rule.remove] = NEW if record.get(rule.remove, NEW) == NEW else ""
+    if any(updated.values()) or updated != record:
+        _add(host, frontend, rules, updated)
+
+
+def close_former(host: Host) -> None:
+    """Remove our rules for the member's former address."""
+    _remove(host, FORMER)
+
+
+def close_new(host: Host) -> None:
+    """Undo `follow`."""
+    _remove(host, NEW)
+
+
+def has_former(host: Host) -> bool:
+    return FORMER in _read(host).values()
+
+
+def _rules(frontend: Frontend, ports: Sequence[int], public: Collection[int]) -> list[Rule]:
+    private = [port for port in ports if is_private(frontend.address) and port not in public]
+    others = [port for port in ports if port not in private]
+    return [
+        *(frontend.for_private_sources(private) if private else ()),
+        *(frontend.for_everyone(others) if others else ()),
+    ]
+
+
+def _add(host: Host, frontend: Frontend, rules: Sequence[Rule], record: Mapping[str, str]) -> None:
+    if not host.change(f"open ports in {frontend.name}"):
+        return
+    _write(host, record)
+    for rule in rules:
+        run(*shlex.split(rule.add))
+    opened = set(_own_rules(rule.remove for rule in rules))
+    if public := sorted(int(rule.ports) for rule in opened if rule.admits_everyone):
+        host.progress(f"opened TCP ports {_listed(public)} in {frontend.name}, to everyone")
+    if private := sorted(int(rule.ports) for rule in opened if not rule.admits_everyone):
+        _explain_private_ports(host, frontend, private)
+
+
+def explain_node_ports(host: Host, address: str) -> None:
+    """Say which sources the agent admits to its health check."""
+    if is_private(address) and (frontend := frontends.active(address)):
+        _explain_private_ports(host, frontend, [proxyhealth.PORT])
+
+
+def _explain_private_ports(host: Host, frontend: Frontend, ports: Sequence[int]) -> None:
+    host.notify(
+        f"{frontend.name} opens TCP {_listed(ports)} only to private addresses on "
+        f"{frontends.interface_of(frontend.address) or 'any interface'}. To admit another client or host, run: "
+        f"{frontend.admit_command(ports)}"
+    )
+
+
+def _remove(host: Host, removed_mark: str) -> None:
+    record = _read(host)
+    if any(record.values()) and host.change("remove outdated firewall rules"):
+        for command, mark in record.items():
+            if mark == removed_mark:
+                _run_removal(host, command)
+        _write(host, {command: "" for command, mark in record.items() if mark != removed_mark})
+
+
+def _run_removal(host: Host, command: str) -> None:
+    """Both programs accept a rule that is already gone. They fail if they were stopped or removed meanwhile."""
+    try:
+        run(*shlex.split(command))
+    except InstallError as error:
+        raise InstallError(
+            f"{error}. If that firewall is no longer used, delete its lines from {host.layout.etc / RECORD}. Then repeat "
+            "this command"
+        ) from None
+
+
+def _read(host: Host) -> dict[str, str]:
+    """Return the commands that remove our rules, each with its mark."""
+    path = host.layout.etc / RECORD
+    lines = path.read_text().splitlines() if path.exists() else []
+    return {command: mark for command, _, mark in (line.partition(MARK_SEPARATOR) for line in lines) if command}
+
+
+def _write(host: Host, record: Mapping[str, str]) -> None:
+    lines = (command + (MARK_SEPARATOR + mark if mark else "") for command, mark in record.items())
+    host.write(host.layout.etc / RECORD, "".join(f"{line}\n" for line in lines), mode=0o600)
+
+
+def _own_rules(removals: Iterable[str]) -> list[PortRule]:
+    return [rule for command in removals for rule in frontends.parse_removal(command)]
+
+
+def _warn_about_foreign_rules(host: Host, frontend: Frontend, ports: Sequence[int]) -> None:
+    if ports:
         host.warn(
-            f"{opening.firewall} already has rules for TCP ports {_listed(skipped)}, which were not changed: check that "
-            "they allow the cluster's other hosts"
+            f"the rules of {frontend.name} for TCP ports {_listed(ports)} are yours, and were not changed: check that "
+            f"they let the cluster's other hosts reach {frontend.address}"
         )
-    if opening.ports and host.change(f"open ports in {opening.firewall}"):
-        host.write(record, "".join(f"{line}\n" for line in opening.undo), mode=0o600)
-        for command in opening.commands:
-            run(*command.split())
-        host.progress(f"opened TCP ports {_listed(opening.ports)} in {opening.firewall}")
 
 
 def warn_about_closed_ports(host: Host, address: str, ports: Sequence[int]) -> None:
     """Warn about an installed member's closed ports. They stay closed, because the administrator may rely on that."""
     try:
-        opening = _plan(address, ports)
+        frontend = frontends.active(address)
+        mentioned = covered(ports, frontend.rules()) if frontend else ports
     except InstallError as error:
         host.warn(f"cannot check whether the firewall allows TCP ports {_listed(ports)}: {error}")
         return
-    if opening and opening.ports:
+    if frontend and (closed := [port for port in ports if port not in mentioned]):
         host.warn(
-            f"{opening.firewall} has no rule for TCP ports {_listed(opening.ports)}. If other hosts cannot reach this "
-            f"member, run as root: {' && '.join(opening.commands)}"
+            f"{frontend.name} has no rule for TCP ports {_listed(closed)}. If other hosts cannot reach this member, "
+            f"run: {frontend.admit_command(closed)}"
         )
-
-
-def _plan(address: str, ports: Sequence[int]) -> Opening | None:
-    """Plan how to open the ports that have no rule. Return None if neither ufw nor firewalld is active."""
-    status = run("ufw", "status", "verbose", check=False)  # verbose: with the ports of application profiles
-    if status.startswith("Status: active"):
-        closed = _outside(ports, _ufw_ranges(status))
-        rule = f"{','.join(map(str, closed))}/tcp"
-        return Opening("ufw", closed, [f"ufw allow {rule} comment Steersman"], [f"ufw delete allow {rule}"])
-    if run("firewall-cmd", "--state", check=False).strip() != "running":
-        return None
-    zones = dict(re.findall(r"^(\S+).*((?:\n[ \t].*)*)", run("firewall-cmd", "--list-all-zones"), re.MULTILINE))
-    links = {link["name"] for link in hostfacts.interfaces() or () if link["address"] == address}
-    zone = next((name for name, rules in zones.items() if links & _values(rules, "interfaces")), "")
-    zone = zone or run("firewall-cmd", "--get-default-zone").strip()
-    # A connection is handled by the zone of its source, or else by the zone of its interface.
-    applicable = "".join(rules for name, rules in zones.items() if name == zone or _values(rules, "sources"))
-    closed = _outside(ports, _firewalld_ranges(applicable))
-    options = " ".join((f"--zone={zone}", *(f"--add-port={port}/tcp" for port in closed)))
-    # The runtime rules come last, because a repeated run looks only at those.
-    commands = [f"firewall-cmd --permanent {options}", f"firewall-cmd {options}"]
-    return Opening(
-        f"firewalld (zone {zone})", closed, commands, [line.replace("--add-", "--remove-") for line in commands]
-    )
 
 
 def name_ports(host: Host, ports: Sequence[int]) -> None:
@@ -88,34 +182,6 @@ def name_ports(host: Host, ports: Sequence[int]) -> None:
     if any(suspect.denies_by_default for suspect in suspects or ()):
         for finding in firewall.judge_control(suspects, ports):
             host.warn(str(finding))
-
-
-def _ufw_ranges(status: str) -> Iterator[str]:
-    """The TCP destination ports of the rules for incoming connections."""
-    for destination in re.findall(r"^([^#\n]*?) (?:ALLOW|DENY|REJECT|LIMIT) IN ", status, re.MULTILINE):
-        for word in destination.partition("(")[0].split():
-            if re.fullmatch(r"\d+(:\d+)?(,\d+(:\d+)?)*(/tcp)?", word):
-                yield from word.removesuffix("/tcp").replace(":", "-").split(",")
-
-
-def _firewalld_ranges(rules: str, visited: frozenset[str] = frozenset()) -> Iterator[str]:
-    """The TCP destination ports in the listing of a zone or a service, and in the services that it names."""
-    yield from (port.removesuffix("/tcp") for port in _values(rules, "ports") if port.endswith("/tcp"))
-    yield from re.findall(r' port port="([^"]+)" protocol="tcp"', rules)
-    services = _values(rules, "services|includes").union(re.findall(r' service name="([^"]+)"', rules))
-    for service in services - visited:
-        yield from _firewalld_ranges(run("firewall-cmd", f"--info-service={service}"), visited | services)
-
-
-def _values(listing: str, key: str) -> set[str]:
-    lines = re.findall(r"^ +([\w-]+):(.*)", listing, re.MULTILINE)
-    return {value for name, values in lines if name in key.split("|") for value in values.split()}
-
-
-def _outside(ports: Sequence[int], ranges: Iterable[str]) -> list[int]:
-    """The ports that are in none of the ranges, such as "80" and "7000-8000"."""
-    bounds = [text.split("-") for text in ranges if re.fullmatch(r"\d+(-\d+)?", text)]
-    return [port for port in ports if not any(int(ends[0]) <= port <= int(ends[-1]) for ends in bounds)]
 
 
 def _listed(ports: Iterable[int]) -> str:

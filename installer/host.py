@@ -18,6 +18,9 @@ from steersman._files import open_atomically, sync_directory
 from steersman_cli.machine.packages import complete_path
 
 FILES: Final = Path(__file__).with_name("files")
+DEFAULT_TIMEOUT_S: Final = 300.0
+MIN_REQUEST_TIMEOUT_S: Final = 5.0
+REQUESTS_PER_WAIT: Final = 10  # a request that hangs must leave time to try again, or to ask another member
 
 
 class InstallError(Exception):
@@ -63,6 +66,11 @@ class Layout:
     def upgrade_journal(self) -> Path:
         """A file that exists while an upgrade or a rollback is unfinished."""
         return self.home / "upgrade.json"
+
+    @property
+    def move_journal(self) -> Path:
+        """A file that exists while a move to another address is unfinished."""
+        return self.etc / "move.json"
 
     @property
     def uninstall_journal(self) -> Path:
@@ -118,6 +126,7 @@ class Host:
         progress: called with each step that was done.
         dry_run: only record what would change.
         changes: the paths and actions that have changed the host.
+        timeout_s: the value of --timeout.
     """
 
     layout: Layout = field(default_factory=Layout)
@@ -125,10 +134,22 @@ class Host:
     dry_run: bool = False
     changes: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
+    timeout_s: float = DEFAULT_TIMEOUT_S
+    notices: list[str] = field(default_factory=list)
+
+    @property
+    def request_timeout_s(self) -> float:
+        """How long to wait for one response of a server."""
+        return max(MIN_REQUEST_TIMEOUT_S, self.timeout_s / REQUESTS_PER_WAIT)
 
     def warn(self, message: str) -> None:
         self.warnings.append(message)
         self.progress(f"warning: {message}")
+
+    def notify(self, message: str) -> None:
+        """Report a decision that the user may want to change. Unlike progress, the playbooks show it too."""
+        self.notices.append(message)
+        self.progress(message)
 
     def change(self, description: object, restart: Sequence[str] = ()) -> bool:
         """Record a change; return whether to carry it out."""

@@ -24,19 +24,19 @@ from installer import agent, firewall, founding, services, units
 from installer.flags import Flags
 from installer.host import Host, InstallError, Layout, run
 from installer.settings import Settings
+from installer.transport import InstallerTransport
 from installer.units import MEMBER
 from node.checks.servers import CONTROL, Server
 from steersman import Client
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
-from steersman.transport import GrpcTransport, credentials
+from steersman.transport import credentials
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.network.ipfamilies import host_of, host_port
+from steersman_common.network.ipfamilies import canonical, host_of, host_port
 from steersman_common.transport import networkerrors
 
 USER: Final = "steersman"
 REST_PORT, GRPC_PORT, RAFT_PORT = 6443, 7443, 7444
-REQUEST_TIMEOUT_S: Final = 5.0
 
 
 def own_flags(
@@ -140,18 +140,29 @@ def _end_founding(host: Host, flags: Flags) -> None:
         founding.join_through(host, peers(host, flags) or [grpc_address(flags)])
 
 
-def configure(host: Host, flags: Flags, settings: Settings, *, open_ports: bool = True) -> None:
-    """Write the member's certificate, settings and unit, after `set_first_start` and `install_keys`."""
+def configure(
+    host: Host,
+    flags: Flags,
+    settings: Settings,
+    external_ip: str,
+    *,
+    open_ports: bool = True,
+    public_ports: Sequence[int] = (),
+) -> None:
+    """Write the member's certificate, settings and unit, after `set_first_start` and `install_keys`.
+
+    The `public_ports` are opened to everyone, even if the member's address is private.
+    """
     layout = host.layout
     if host.dry_run and not layout.pki.exists():
         return
-    _issue_certificate(host, flags.get("--name"), [address_of(flags), *settings.tls_sans])
+    issue_certificate(host, flags, [canonical(external_ip), *settings.tls_sans])
     settings.write(host, USER)
     if (audit := units.audit_directory(flags)) and not audit.exists():
         host.directory(audit, mode=0o700, owner=USER)
     if not layout.unit(MEMBER).exists():
         if open_ports:
-            firewall.open_ports(host, address_of(flags), ports(flags))
+            firewall.open_ports(host, address_of(flags), ports(flags), public_ports)
         else:
             firewall.name_ports(host, ports(flags))
     write_unit(host, flags)
@@ -161,16 +172,17 @@ def write_unit(host: Host, flags: Flags) -> None:
     host.write(host.layout.unit(MEMBER), units.member(host.layout, flags), restart=[MEMBER])
 
 
-def _issue_certificate(host: Host, name: str, addresses: Sequence[str]) -> None:
-    """Issue a certificate for the member, unless its current certificate covers all the addresses.
+def issue_certificate(host: Host, flags: Flags, other_names: Sequence[str] = ()) -> None:
+    """Issue a certificate for the member, unless its current certificate covers its address and the other names.
 
     The key is created on this host. Expiry is not checked, because the member renews even an expired certificate.
     """
     pki = PkiFolder(host.layout.pki)
+    addresses = [address_of(flags), *filter(None, other_names)]
     present = server_names(pki.read(pki.certificate)) if pki.certificate.exists() else []
     if not set(addresses) <= set(present) and host.change(pki.certificate, restart=[MEMBER]):
         issue = files.renew_member if present else files.replace_member
-        issue(pki, name, [*present, *addresses], SystemClock())
+        issue(pki, flags.get("--name"), [*present, *addresses], SystemClock())
 
 
 def connect(host: Host, addresses: Sequence[str]) -> Client:
@@ -181,7 +193,7 @@ def connect(host: Host, addresses: Sequence[str]) -> Client:
 def connect_async(host: Host, addresses: Sequence[str]) -> AsyncClient:
     pki = PkiFolder(host.layout.pki)
     tls = credentials(pki.ca_certificate, pki.certificate, pki.key)
-    return AsyncClient(GrpcTransport(addresses, tls, limit_s=REQUEST_TIMEOUT_S))
+    return AsyncClient(InstallerTransport(host, addresses, tls))
 
 
 def unhealthy_voters(members: pb.MembersResponse) -> list[str]:
@@ -190,14 +202,14 @@ def unhealthy_voters(members: pb.MembersResponse) -> list[str]:
 
 
 def readiness_problem(host: Host, flags: Flags) -> str:
-    return probe_readiness(PkiFolder(host.layout.pki), flags)
+    return probe_readiness(PkiFolder(host.layout.pki), flags, host.request_timeout_s)
 
 
-def probe_readiness(pki: PkiFolder, flags: Flags) -> str:
+def probe_readiness(pki: PkiFolder, flags: Flags, timeout_s: float) -> str:
     try:
         tls = ssl.create_default_context(cafile=pki.ca_certificate)
         tls.load_cert_chain(pki.certificate, pki.key)
-        connection = http.client.HTTPSConnection(rest_address(flags), timeout=REQUEST_TIMEOUT_S, context=tls)
+        connection = http.client.HTTPSConnection(rest_address(flags), timeout=timeout_s, context=tls)
         with closing(connection):
             connection.request("GET", "/readyz")
             response = connection.getresponse()
@@ -261,7 +273,7 @@ def join(host: Host, flags: Flags, servers: Sequence[str], timeout_s: float) -> 
         apply(host, flags, timeout_s)
         return
     with connect(host, servers) as client:
-        role = _role(client, name, timeout_s)
+        role = next((other.role for other in read_members(host, client).members if other.name == name), None)
         if role not in (None, pb.Member.LEARNER):
             if not has_log(host.layout.member_data) and not founding.is_allowed(host):
                 raise InstallError(
@@ -277,7 +289,7 @@ def join(host: Host, flags: Flags, servers: Sequence[str], timeout_s: float) -> 
                 "cluster was recovered without this member, run `steer cluster recover --apply` here instead"
             )
         host.change(f"add the member {name}")
-        client.add_member(name, flags.get("--raft-listen"))
+        services.retry(lambda: client.add_member(name, flags.get("--raft-listen")), timeout_s)
         if host.needs_restart(MEMBER):
             services.restart(host, MEMBER)
         services.start(host, MEMBER)
@@ -297,16 +309,9 @@ def join(host: Host, flags: Flags, servers: Sequence[str], timeout_s: float) -> 
     host.progress(f"{name} is a voting member")
 
 
-def _role(client: Client, name: str, timeout_s: float) -> int | None:
-    """The member's role in the cluster, or None if it has not been added. Waits for a leader."""
-    roles: dict[str, int] = {}
-
-    def read() -> str:
-        roles.update({member.name: member.role for member in client.members().members})
-        return ""
-
-    services.wait(read, timeout_s, unit=MEMBER)
-    return roles.get(name)
+def read_members(host: Host, client: Client) -> pb.MembersResponse:
+    """Return the members, as soon as the cluster has a leader. Raises InstallError."""
+    return services.retry(client.members, host.timeout_s)
 
 
 def warn_if_even(host: Host, voters: int) -> None:

@@ -35,8 +35,10 @@ class ServerOption(NamedTuple):
 # Joining hosts inherit these.
 CLUSTER_OPTIONS: Final = (
     ServerOption("--ip-family", "ipv4|dual|ipv6", "IP families of pods and Services.  [default: ipv4]", member=True),
-    ServerOption("--cluster-cidr", "CIDR", "Range for pod IPs.  [default: 10.244.0.0/16]", member=True),
-    ServerOption("--service-cidr", "CIDR", "Range for Service cluster IPs.  [default: 10.96.0.0/16]", member=True),
+    ServerOption("--cluster-cidr", "CIDR", "Range for pod IPs.  [default: 10.244.0.0/16, if free]", member=True),
+    ServerOption(
+        "--service-cidr", "CIDR", "Range for Service cluster IPs.  [default: 10.96.0.0/16, if free]", member=True
+    ),
     ServerOption("--cluster-domain", "DOMAIN", "DNS domain of the cluster.  [default: cluster.local]", member=True),
     ServerOption(
         "--load-balancer-addresses",
@@ -69,7 +71,12 @@ CLUSTER_OPTIONS: Final = (
 HOST_OPTIONS: Final = (
     ServerOption("--node-label", "KEY=VALUE", "Label of this node. Repeatable.", agent=True, multiple=True),
     ServerOption("--node-taint", "KEY=VALUE:EFFECT", "Taint of this node. Repeatable.", agent=True, multiple=True),
-    ServerOption("--node-external-ip", "IP", "Public address of this node, if it differs from --address.", agent=True),
+    ServerOption(
+        "--node-external-ip",
+        "IP",
+        "Public address of this node, if it differs from --address. The API's certificate gets it too.",
+        agent=True,
+    ),
     ServerOption("--node-ipv6", "IP|auto", "IPv6 address of this node, besides an IPv4 --address.", agent=True),
     ServerOption("--provider-id", "ID", "ID of this machine at its cloud provider.", agent=True),
 )
@@ -84,7 +91,8 @@ def host_options(*server_options: ServerOption) -> Callable[[Decorated], Decorat
             "--address",
             default="",
             metavar="IP",
-            help="Address at which the other hosts reach this host.  [default: from the routing table]",
+            help="Address at which the other hosts reach this host. Another one moves an installed host.  "
+            "[default: from the routing table]",
         ),
         click.option(
             "--agent/--no-agent", default=None, help="Whether a control host also runs pods.  [default: --agent]"

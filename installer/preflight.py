@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import socket
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -14,9 +14,10 @@ from control.config.member import ConfigError
 from installer import hostfacts, interpreter, packing, services, system, units
 from installer.flags import Flags
 from installer.host import Host, InstallError
+from installer.overlaps import LOCAL_BRIDGE
 from installer.settings import address_plan
 from net.view import DualStack
-from node.checks import envoy, ports, runtime
+from node.checks import addresses, envoy, ports, runtime
 from node.checks import host as host_checks
 from node.checks import system as system_checks
 from node.checks.servers import NODE, Server
@@ -29,7 +30,6 @@ from steersman_common.network.ipfamilies import IPV4, Family, canonical, family_
 # These services conflict with the agent, because they also use the VXLAN port.
 RIVALS: Final = ("kubelet", "k3s", "k3s-agent", "rke2-server", "rke2-agent", "k0sworker")
 IPV6_ADDR_PREFERENCES, IPV6_PREFER_SRC_PUBLIC = 72, 2
-LOCAL_BRIDGE: Final = re.compile(r"docker|br-|virbr|podman|lx[cd]br|incusbr|st-")  # other hosts cannot reach these
 
 
 def default_name() -> str:
@@ -135,13 +135,16 @@ def _parse(command: click.Command, flags: Flags, name: str) -> dict[str, Any]:
         raise InstallError(f"invalid flag for `{name}`: {problem.format_message()}") from None
 
 
-def check_host(host: Host, required: hostfacts.Requirements, agent: Flags | None, ranges: Flags) -> None:
+def check_host(
+    host: Host, required: hostfacts.Requirements, agent: Flags | None, ranges: Flags, overlaps: Sequence[str] = ()
+) -> None:
     """Report warnings. Raises InstallError with every reason not to install here.
 
-    `agent` has the agent's flags if the host is to run pods. `ranges` has the cluster's address ranges.
+    `agent` has the agent's flags if the host is to run pods. `ranges` has the cluster's address ranges, and
+    `overlaps` the reasons why this host cannot use them.
     """
     facts = hostfacts.read(required)
-    reasons = hostfacts.judge(facts, required)
+    reasons = [*hostfacts.judge(facts, required), *overlaps]
     if facts["is_behind_nat"]:
         host.warn(
             f"other machines cannot reach {required.address}, which is behind the NAT of VirtualBox or QEMU. For a "
@@ -156,7 +159,7 @@ def check_host(host: Host, required: hostfacts.Requirements, agent: Flags | None
         for finding in problems(_node_findings(host, agent, ranges)):
             if finding.status == Status.ERROR:
                 reasons.append(str(finding))
-            else:
+            elif not (overlaps and finding.check == addresses.CHECK):
                 host.warn(str(finding))
     if reasons:
         raise InstallError(

@@ -221,7 +221,7 @@ def _result(host: Host, flags: Flags, record: Record) -> dict[str, Any]:
     """Return the summary of the recovery. Raises InstallError if former members run a second cluster."""
     name = flags.get("--name")
     with member.connect(host, [member.grpc_address(flags)]) as client:
-        members = sorted(other.name for other in client.members().members)
+        members = sorted(other.name for other in member.read_members(host, client).members)
     former = {other: address for other, address in record.former_members.items() if other not in members}
     host.progress("the control plane is ready" + (f", checking on {', '.join(former)}" if former else ""))
     for peer in peers.running(host, former):

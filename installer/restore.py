@@ -27,7 +27,7 @@ from control.member.joining import has_log
 from control.ranges import podranges
 from control.store import recovery
 from control.store.mvcc import Mvcc
-from installer import member, peers, services, setup, system, units
+from installer import member, nodes, peers, services, setup, system, units
 from installer.flags import Flags
 from installer.host import Host, InstallError
 from installer.settings import Settings, address_plan
@@ -46,7 +46,6 @@ from steersman_cli.backup.restic import Restic
 from steersman_cli.backup.restore import Outcome, Restorer
 from steersman_cli.backup.selection import of_kind
 from steersman_cli.images.cluster_registry import ClusterRegistry
-from steersman_cli.volumes.listing import list_volumes
 from steersman_cli.volumes.transfer import Progress
 from steersman_common.backups import snapshots
 from steersman_common.network.ipfamilies import host_port
@@ -291,27 +290,12 @@ def _restore_data(
         Client(lambda: AsyncClient(GrpcTransport.from_config(config))) as client,
         ClusterRegistry.of(config) as registry,
     ):
-        missing = _missing_nodes(host, client, timeout_s)
+        missing = nodes.missing(host, client, timeout_s)
         if delete_missing:
             missing = [name for name in missing if not _delete_if_off(host, client, name)]
         return client.call(
             lambda api: Restorer(VolumeRestorer(api, backup, progress, keep_changes=True), registry).everything()
         ), missing
-
-
-def _missing_nodes(host: Host, client: Client, timeout_s: float) -> list[str]:
-    """The nodes that have not connected. The snapshot shows them as Ready until their leases expire."""
-    host.progress("waiting for the other nodes")
-    missing: list[str] = []
-
-    def undecided() -> str:
-        unsearched, nodes = client.call(list_volumes).unsearched, client.list(Node).items
-        missing[:] = sorted(node.name for node in nodes if node.name in unsearched)
-        names = [node.name for node in nodes if node.ready and node.name in missing]
-        return f"{', '.join(names)} is Ready, but does not respond" if names else ""
-
-    services.wait(undecided, timeout_s)
-    return missing
 
 
 def _delete_if_off(host: Host, client: Client, name: str) -> bool:

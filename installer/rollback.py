@@ -96,7 +96,7 @@ def flags_for(directory: Path, servers: dict[str, Flags]) -> dict[str, Flags]:
     """The servers' flags after a rollback to a release. A server that was added since then keeps its flags."""
     saved, restored = _saved(directory), {}
     for unit, current in servers.items():
-        earlier = saved.flags(unit) or current
+        earlier = units.at_address(saved.flags(unit) or current, units.own_address(current))
         kept = {name for name in _differences(earlier, current) if name.startswith(KEPT_FLAGS)}
         restored[unit] = earlier.without(kept) + current.without(current.names - kept)
     return restored

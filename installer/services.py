@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import Final
+from typing import Final, TypeVar
 
 from installer.host import Host, InstallError, run
 from steersman.clock import SystemClock
@@ -14,6 +14,9 @@ POLL_S: Final = 0.25
 CRASH_CHECK_S: Final = 2.0
 MAX_CRASHES: Final = 2  # a server that exits this often during one wait will not recover by itself
 LOG_TAIL_LINES: Final = 12
+TRANSIENT_REASONS: Final = ("ServiceUnavailable", "Timeout", "TooManyRequests")
+
+T = TypeVar("T")
 
 
 def properties(unit: str) -> dict[str, str]:
@@ -66,6 +69,24 @@ def wait(problem: Callable[[], str], timeout_s: float, *, unit: str = "") -> Non
                 raise InstallError(f"{unit} keeps exiting{_log_tail(unit)}")
         if clock.monotonic() - began > timeout_s:
             raise InstallError(f"timed out after {timeout_s:g}s: {waiting_for}{_log_tail(unit) if unit else ''}")
+        time.sleep(POLL_S)
+
+
+def retry(call: Callable[[], T], timeout_s: float) -> T:
+    """Repeat an API call while the control plane is slow or has no leader. Raises InstallError at the timeout."""
+    clock = SystemClock()
+    began = clock.monotonic()
+    while True:
+        try:
+            return call()
+        except ApiError as error:
+            if error.reason not in TRANSIENT_REASONS:
+                raise
+            if clock.monotonic() - began > timeout_s:
+                raise InstallError(
+                    f"timed out after {timeout_s:g}s: {error.message}. If this machine is slow, repeat this command "
+                    "with a longer --timeout"
+                ) from None
         time.sleep(POLL_S)
 
 

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from ipaddress import ip_address
 from typing import Any, Final
 
 import msgspec
 
 from control.ca.files import PkiFolder
 from control.config import networkflags
-from installer.flags import Flags
+from installer.flags import Flag, Flags
 from installer.host import Host, InstallError
-from steersman_common.network.ipfamilies import Family, family_of
+from node.settings.listening import METRICS_FLAG
+from steersman_common.network.ipfamilies import Family, canonical, family_of, host_port, is_private
 
 # The flags that describe one host. New hosts do not inherit them.
 MEMBER_OWN: Final = frozenset(("--name", "--data-dir", "--pki-dir", "--raft-listen", "--advertise-grpc"))
@@ -60,6 +62,32 @@ def host_family(member: Flags) -> Family:
     return family_of(address_plan(member)["cluster_cidr"])
 
 
+def with_own_listeners(inherited: Flags, address: str) -> Flags:
+    """Replace another host's address in flags such as --kubelet-listen with this host's `address`.
+
+    Without the flag, the server would listen on more interfaces than the administrator has chosen. Only the metrics,
+    which have no authentication, return to their default rather than move from a private address to a public one.
+    """
+    flags = []
+    for flag in inherited:
+        listen_host, _, port = (flag.value or "").rpartition(":")
+        listen_host = listen_host.strip("[]")
+        if not flag.name.endswith("-listen") or not _names_one_host(listen_host):
+            flags.append(flag)
+        elif (
+            flag.name != METRICS_FLAG or is_private(address) or not (canonical(listen_host) and is_private(listen_host))
+        ):
+            flags.append(Flag(flag.name, host_port(address, port)))
+    return Flags(tuple(flags))
+
+
+def _names_one_host(listen_host: str) -> bool:
+    if ip := canonical(listen_host):
+        return not (ip_address(ip).is_loopback or ip_address(ip).is_unspecified)
+    is_expanded_by_systemd = "$" in listen_host or "%" in listen_host
+    return listen_host not in ("", "localhost") and not is_expanded_by_systemd
+
+
 def check_not_reserved(names: Iterable[str]) -> None:
     """Raises InstallError for a flag that only the installer may set."""
     if reserved := sorted(RESERVED.intersection(names)):
@@ -106,7 +134,7 @@ class Settings(msgspec.Struct, frozen=True, rename="camel"):
         ranges = [
             str(flag)
             for flag in Flags.parse(self.control_flags)
-            if flag.name in RANGES.names or flag == ("--ip-family", "ipv6")
+            if flag.name in RANGES.names or flag.name == "--ip-family"
         ]
         for control, settings in ((True, self), (False, Settings(self.cluster, ranges, self.node_flags))):
             path = PkiFolder(host.layout.pki).join_settings(control=control)

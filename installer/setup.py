@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -13,17 +14,30 @@ from control.ca.certificates import ca_hash, pem_blocks
 from control.ca.files import PkiFolder
 from control.ca.rotation import cluster_identity
 from control.member.joining import has_log, lost_log_message
-from installer import agent, founding, member, preflight, reachability, release, system, units, userconfig
+from installer import (
+    agent,
+    founding,
+    member,
+    move,
+    preflight,
+    ranges,
+    reachability,
+    release,
+    services,
+    system,
+    units,
+    userconfig,
+)
 from installer.flags import Flags
 from installer.host import Host, InstallError
 from installer.hostfacts import Requirements
-from installer.settings import RANGES, Settings, check_not_reserved, host_family
+from installer.move import Move
+from installer.settings import RANGES, Settings, check_not_reserved, host_family, with_own_listeners
 from installer.units import AGENT, MEMBER
 from steersman import Client
 from steersman.clock import SystemClock
 from steersman_cli.machine.jointokens import JoinToken
 from steersman_common.network.ipfamilies import canonical, family_of, host_of
-from steersman_common.text.shell import shell_command
 
 DEFAULT_CLUSTER: Final = "steersman"
 NODE_TOKEN_TTL_S: Final = 24 * 3600
@@ -55,6 +69,9 @@ class Plan:
     member: Flags | None
     agent: Flags | None
     settings: Settings
+    external_ip: str = ""
+    servers: tuple[str, ...] = ()
+    move: Move | None = None
 
 
 def own_name_and_address(host: Host, options: Options, inherited: Flags, server: str) -> tuple[str, str]:
@@ -64,12 +81,12 @@ def own_name_and_address(host: Host, options: Options, inherited: Flags, server:
     address = member.address_of(member_flags) or agent_flags.get("--address")
     if name and options.name not in ("", name):
         raise InstallError(f"this host is installed with --name {name}, and cannot be renamed: leave out --name")
-    if address and options.address and address not in (options.address, canonical(options.address)):
-        command = shell_command("steer cluster reconnect --address {}", options.address)
-        raise InstallError(f"this host uses the address {address}: leave out --address, or change it with `{command}`")
+    if options.address:
+        preflight.check_address(options.address)
+    if planned := move.planned(host, options.address):
+        address = planned.target
     if not (address := address or options.address):
         address = preflight.default_address(server, host_family(inherited.updated(options.control_flags)))
-    preflight.check_address(address)
     return name or options.name or preflight.default_name(), canonical(address)
 
 
@@ -81,7 +98,11 @@ def make_plan(
     layout = host.layout
     inherited_member, inherited_agent = Flags.parse(shared.control_flags), Flags.parse(shared.node_flags)
     name, address = own_name_and_address(host, options, inherited_member, host_of(servers[0]) if servers else "")
-    installed_member, installed_agent = (units.installed_flags(layout, unit) for unit in (MEMBER, AGENT))
+    inherited_member = with_own_listeners(inherited_member, address)
+    inherited_agent = with_own_listeners(inherited_agent, address)
+    planned_move = move.planned(host, options.address)
+    installed = move.flags_after(host, planned_move)
+    installed_member, installed_agent = installed.get(MEMBER), installed.get(AGENT)
     if options.runs_pods is False and installed_agent is not None:
         raise InstallError(f"this host already runs pods: to keep new pods away, run `steer cordon {name}`")
     member_flags = None
@@ -109,7 +130,17 @@ def make_plan(
     runs_pods = options.runs_pods
     if runs_pods is None:  # a control host that was installed without an agent stays so
         runs_pods = installed_agent is not None or not layout.without_agent.exists()
-    return Plan(name, address, member_flags, agent_flags if runs_pods else None, settings)
+    external_ip = agent_flags.get("--node-external-ip")
+    return Plan(
+        name,
+        address,
+        member_flags,
+        agent_flags if runs_pods else None,
+        settings,
+        external_ip,
+        tuple(servers),
+        planned_move,
+    )
 
 
 def _check_unchanged(before: Flags, after: Flags) -> None:
@@ -143,12 +174,22 @@ def check(host: Host, plan: Plan, cluster_ahead_s: float = 0.0) -> None:
         data=str(layout.data),
         home=str(layout.home),
     )
-    preflight.check_host(host, required, plan.agent, Flags.parse(plan.settings.control_flags))
+    cluster_flags = Flags.parse(plan.settings.control_flags)
+    overlaps = []
+    if not layout.unit(MEMBER if plan.agent is None else AGENT).exists():  # a host that runs must stay manageable
+        members = list(map(host_of, plan.servers))
+        overlaps = ranges.problems(cluster_flags, plan.address, members, runs_pods=plan.agent is not None)
+    preflight.check_host(host, required, plan.agent, cluster_flags, overlaps)
+    if plan.move:
+        move.check(host, plan.move)
     host.progress(f"checked this host: {plan.name}, at {plan.address}")
 
 
 def prepare(host: Host, plan: Plan) -> None:
-    """Install a release and prepare the system. An installed host keeps its release until `steer cluster upgrade`."""
+    """Install a release, prepare the system, and move an installed host to its new address.
+
+    An installed host keeps its release until `steer cluster upgrade`.
+    """
     if host.layout.unit(MEMBER).exists() or host.layout.unit(AGENT).exists():
         directory = release.in_use(host) or release.install_running(host)
     else:
@@ -159,6 +200,10 @@ def prepare(host: Host, plan: Plan) -> None:
         host.write(host.layout.without_agent, "")
     else:
         host.remove(host.layout.without_agent)
+    if plan.move:
+        move.carry_out(host, plan.move)
+    else:
+        move.follow_interface(host)
 
 
 def init(host: Host, options: Options) -> dict[str, Any]:
@@ -169,6 +214,8 @@ def init(host: Host, options: Options) -> dict[str, Any]:
     keys = existing_keys(host) or _new_keys(host)
     cluster_name = options.cluster_name or recorded_cluster(host).partition(" ")[0] or DEFAULT_CLUSTER
     shared = replace(Settings.read(host) or Settings(""), cluster=f"{cluster_name} {cluster_identity(keys['ca.crt'])}")
+    if _creates_cluster(host):
+        shared = replace(shared, control_flags=ranges.choose(host, options.control_flags).words)
     plan = make_plan(host, options, shared, [], ca_hash(pem_blocks(keys["ca.crt"])[0]), control=True)
     assert plan.member is not None
     must_rejoin = member.has_raft(plan.member) and not has_log(layout.member_data) and not founding.is_allowed(host)
@@ -190,15 +237,26 @@ def init(host: Host, options: Options) -> dict[str, Any]:
         member.apply(host, plan.member, options.timeout_s)
     host.progress("the control plane is ready")
     with member.connect(host, [member.grpc_address(plan.member)]) as client:
-        if any(other.name == plan.name and other.role == other.LEARNER for other in client.members().members):
+        members = member.read_members(host, client).members
+        if any(other.name == plan.name and other.role == other.LEARNER for other in members):
             member.join(host, plan.member, [member.grpc_address(plan.member)], options.timeout_s)  # resume the join
         result = finish_control_host(host, plan, client, options.timeout_s)
         for key, control, ttl_s in (("join", False, NODE_TOKEN_TTL_S), ("joinControl", True, CONTROL_TOKEN_TTL_S)):
-            created = client.create_join_token(ttl_seconds=ttl_s, control=control, description="steer cluster init")
+            create = partial(
+                client.create_join_token, ttl_seconds=ttl_s, control=control, description="steer cluster init"
+            )
+            created = services.retry(create, options.timeout_s)
             token = JoinToken(created.ca_hash, created.token)
             command = token.command(member.grpc_address(plan.member), control=control)
             result[key] = {"token": str(token), "expires": created.expires, "command": command}
     return result
+
+
+def _creates_cluster(host: Host) -> bool:
+    """Whether the ranges are still open. Keys that were put here by hand may belong to a cluster in an external etcd."""
+    if Settings.read(host) or host.layout.unit(MEMBER).exists() or not founding.is_allowed(host):
+        return False
+    return founding.is_under_way(host) or not existing_keys(host)
 
 
 def recorded_cluster(host: Host) -> str:
@@ -230,7 +288,7 @@ def install_member(host: Host, plan: Plan, keys: dict[str, bytes]) -> None:
     plan.settings.write(host, member.USER)  # from here on, a repeated join needs no valid token
     prepare(host, plan)
     open_ports = "--no-manage-firewall" not in plan.settings.node_flags
-    member.configure(host, plan.member, plan.settings, open_ports=open_ports)
+    member.configure(host, plan.member, plan.settings, plan.external_ip, open_ports=open_ports)
 
 
 def finish_control_host(host: Host, plan: Plan, client: Client, timeout_s: float) -> dict[str, Any]:
@@ -239,10 +297,11 @@ def finish_control_host(host: Host, plan: Plan, client: Client, timeout_s: float
     if plan.agent is not None:
         token = ""
         if agent.needs_token(host, plan.name):
-            token = client.create_join_token(ttl_seconds=CONTROL_TOKEN_TTL_S, uses=1, description=plan.name).token
+            create = partial(client.create_join_token, ttl_seconds=CONTROL_TOKEN_TTL_S, uses=1, description=plan.name)
+            token = services.retry(create, timeout_s).token
         start_agent(host, plan, token, timeout_s)
         agent.label_control_host(host, client, plan.name)
-    members = client.members()
+    members = member.read_members(host, client)
     member.warn_if_even(host, members.voters)
     server = member.server_url(plan.member)
     written = userconfig.add(host, plan.settings.cluster.split()[0], plan.member, members)

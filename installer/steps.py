@@ -17,13 +17,15 @@ from control.ca import files
 from control.ca.certificates import CertificateError, server_names
 from control.config.member import ConfigError
 from control.member.joining import has_log
-from installer import agent, member, preflight, release, rollback, services, system, units, upgradeorder
+from installer import agent, firewall, member, preflight, release, rollback, services, system, units, upgradeorder
 from installer.flags import Flags
 from installer.host import Host, InstallError, Layout, prepare_environment, run
 from installer.settings import Settings, check_not_reserved
 from installer.units import AGENT, MEMBER
+from node.controlplane.credentials import split_address
 from steersman.clock import SystemClock
 from steersman.errors import ApiError
+from steersman_common.cluster.relocation import is_own_address
 from steersman_common.network.ipfamilies import host_of
 
 
@@ -105,13 +107,22 @@ def configure_member(host: Host, request: Request) -> None:
     if not host.dry_run:
         preflight.check_member_flags(flags)
     others = [server for server in request.servers if server != member.grpc_address(flags)]
-    settings = Settings.of(request.cluster, flags, Flags.from_lines(request.node_flags), request.tls_sans)
+    node_flags = Flags.from_lines(request.node_flags)
+    settings = Settings.of(request.cluster, flags, node_flags, request.tls_sans)
     _activate(host, request, MEMBER, flags)
     member.set_first_start(host, flags, initial_cluster=request.initial_cluster, servers=others)
     member.install_keys(host, request.keys)
     if request.restart:
         host.change("mark the member for a restart", restart=[MEMBER])
-    member.configure(host, flags, settings, open_ports=request.open_firewall)
+    external_ip = node_flags.get("--node-external-ip")
+    # The playbooks need the API from the workstation, which may use steersman_client_address.
+    api_ports = [split_address(read(flags))[1] for read in (member.rest_address, member.grpc_address)]
+    public_ports = api_ports if set(request.tls_sans) - {request.address} else []
+    installed = units.installed_flags(host.layout, MEMBER)
+    if installed and member.address_of(installed) != request.address:
+        keeps_origin = is_own_address(member.address_of(installed))
+        firewall.follow(host, request.address, member.ports(flags), public_ports if keeps_origin else None)
+    member.configure(host, flags, settings, external_ip, open_ports=request.open_firewall, public_ports=public_ports)
     if host.needs_restart(MEMBER) and not host.dry_run:
         run("systemctl", "daemon-reload")  # a member that keeps exiting gets its corrected flags at once
     if request.initial_cluster or has_log(host.layout.member_data):
@@ -124,6 +135,7 @@ def apply_member(host: Host, request: Request) -> None:
         pki = files.PkiFolder(host.layout.pki)
         files.replace_member(pki, request.name, server_names(pki.read(pki.certificate)), SystemClock())
     member.join(host, _installed_flags(host, MEMBER), request.servers, request.timeout_s)
+    firewall.close_former(host)
 
 
 def configure_agent(host: Host, request: Request) -> dict[str, bool]:
@@ -180,9 +192,11 @@ def main() -> None:
     result: dict[str, Any] = {}
     try:
         request = msgspec.json.decode(sys.stdin.buffer.read(), type=Request, strict=False)
-        host = Host(Layout(Path(request.home), Path(request.etc), Path(request.data)), dry_run=request.check)
+        layout = Layout(Path(request.home), Path(request.etc), Path(request.data))
+        host = Host(layout, dry_run=request.check, timeout_s=request.timeout_s)
         with host.locked():
             result |= STEPS[request.step](host, request) or {}
     except (InstallError, ApiError, CertificateError, ConfigError, OSError, msgspec.MsgspecError) as error:
         result = {"failed": True, "msg": str(error)}
-    print(json.dumps(result | {"changed": bool(host.changes), "changes": host.changes, "warnings": host.warnings}))
+    warnings = [*host.warnings, *host.notices]
+    print(json.dumps(result | {"changed": bool(host.changes), "changes": host.changes, "warnings": warnings}))

@@ -12,7 +12,9 @@ import steersman_servers
 from installer.flags import Flag, Flags
 from installer.host import FILES, InstallError, Layout
 from node.checks.servers import Server
+from steersman._interfaces import with_host
 from steersman_common.cluster.relocation import Location
+from steersman_common.network.ipfamilies import host_of
 
 MEMBER, AGENT, PODS = "steersman-control", "steersman-node", "steersman-pods"
 PODS_CGROUP: Final = "steersman.slice/steersman-pods.service"
@@ -115,6 +117,25 @@ def relocated(flags: Flags, location: Location) -> Flags:
     return Flags(
         tuple(
             Flag(name, location.relocated(value) if value and name.endswith(ADDRESS_FLAGS) else value)
+            for name, value in flags
+        )
+    )
+
+
+def own_address(flags: Flags) -> str:
+    """Return the host's address in the flags of a member or an agent."""
+    return flags.get("--address") or host_of(flags.get("--raft-listen"))
+
+
+def at_address(flags: Flags, address: str) -> Flags:
+    """Replace the host's address in the flags of a member or an agent."""
+    former = own_address(flags)
+    return Flags(
+        tuple(
+            Flag(
+                name,
+                with_host(value, former, address) if value and name.endswith((*ADDRESS_FLAGS, "--server")) else value,
+            )
             for name, value in flags
         )
     )

@@ -36,7 +36,7 @@ from steersman.errors import ApiError
 from steersman.types import Lease, Node
 from steersman_cli.machine import sshcommand
 from steersman_common.cluster import versions
-from steersman_common.network.ipfamilies import host_of
+from steersman_common.network.ipfamilies import canonical, host_of
 
 LEASE, LEASE_NAMESPACE = "steersman-upgrade", "kube-system"
 AS_ROOT: Final = 'sudo=; [ "$(id -u)" = 0 ] || sudo="sudo -n"; $sudo'
@@ -187,6 +187,8 @@ def _write_units(host: Host, servers: dict[str, Flags]) -> None:
     if MEMBER in servers:
         system.install_http2_library(host)
         firewall.warn_about_closed_ports(host, member.address_of(servers[MEMBER]), member.ports(servers[MEMBER]))
+        if external_ip := canonical(servers.get(AGENT, Flags()).get("--node-external-ip")):
+            member.issue_certificate(host, servers[MEMBER], [external_ip])
         member.write_unit(host, servers[MEMBER])
         if Settings.read(host) is None:
             cluster = host.layout.cluster_file.read_text().strip()
@@ -216,7 +218,7 @@ def _only_control_host(host: Host, flags: Flags | None, timeout_s: float) -> Ite
     name = flags.get("--name")
     if not member.readiness_problem(host, flags):
         with member.connect(host, [member.grpc_address(flags)]) as client:
-            if unhealthy := set(member.unhealthy_voters(client.members())) - {name}:
+            if unhealthy := set(member.unhealthy_voters(member.read_members(host, client))) - {name}:
                 raise InstallError(
                     f"nothing was changed, because the member {min(unhealthy)} is unhealthy: see `steer cluster members`"
                 )

@@ -51,7 +51,7 @@ def check(host: Host, directory: Path) -> None:
 def _member_versions(host: Host, identity: Identity) -> dict[str, str]:
     """Return the version of each member that answers, by its REST address."""
     try:
-        addresses = _rest_addresses(identity)
+        addresses = _rest_addresses(host, identity)
     except ApiError as error:
         host.warn(f"cannot check that the control hosts were upgraded first: {error}")
         return {}
@@ -61,14 +61,14 @@ def _member_versions(host: Host, identity: Identity) -> dict[str, str]:
     by_address = {}
     for address in addresses:
         try:
-            by_address[address] = _version_at(address, tls)
+            by_address[address] = _version_at(address, tls, host.request_timeout_s)
         except (OSError, HTTPException) as error:
             host.warn(f"cannot check that the member at {address} was upgraded first: {error}")
     return by_address
 
 
-def _rest_addresses(identity: Identity) -> list[str]:
-    with agent.connect(identity) as client:
+def _rest_addresses(host: Host, identity: Identity) -> list[str]:
+    with agent.connect(host, identity) as client:
         endpoints = client.get("endpoints", "kubernetes", "default")
     addresses = []
     for subset in endpoints.get("subsets") or ():
@@ -87,9 +87,9 @@ def _tls_context(host: Host, identity: Identity) -> ssl.SSLContext:
     return tls
 
 
-def _version_at(address: str, tls: ssl.SSLContext) -> str:
+def _version_at(address: str, tls: ssl.SSLContext, timeout_s: float) -> str:
     """Raises OSError or HTTPException."""
-    with closing(HTTPSConnection(address, timeout=agent.REQUEST_TIMEOUT_S, context=tls)) as connection:
+    with closing(HTTPSConnection(address, timeout=timeout_s, context=tls)) as connection:
         connection.request("GET", "/version")
         response = connection.getresponse()
         if response.status != HTTPStatus.OK:

@@ -46,7 +46,7 @@ def _reported() -> Iterator[None]:
 
 
 @contextmanager
-def this_host() -> Iterator[Host]:
+def this_host(timeout_s: float) -> Iterator[Host]:
     """Yield the local host while holding the installer's lock. This requires Linux and root."""
     if sys.platform != "linux":
         raise click.ClickException("this command needs Linux with systemd")
@@ -58,7 +58,7 @@ def this_host() -> Iterator[Host]:
 
     prepare_environment()
     with _reported():
-        host = Host(units.installed_layout(Layout()), timed())
+        host = Host(units.installed_layout(Layout()), timed(), timeout_s=timeout_s)
         try:
             with host.locked():
                 yield host
@@ -108,7 +108,7 @@ def init(output: str, **given: Any) -> None:
     """
     if not re.fullmatch(r"([a-z0-9][a-z0-9.-]*)?", given["cluster_name"]):
         raise click.BadParameter("use lowercase letters, digits, '-' and '.'", param_hint="--cluster-name")
-    with this_host() as host:
+    with this_host(given["timeout"]) as host:
         from installer import setup
 
         result = setup.init(host, setup_options(given))
@@ -151,7 +151,7 @@ def join(server: str, control: bool, token_file: str, output: str, **given: Any)
     """
     if server.startswith(jointokens.PREFIX):
         raise click.UsageError("give a control host's address as the argument, and the token on standard input")
-    with this_host() as host:
+    with this_host(given["timeout"]) as host:
         from installer import join as joining
 
         with click.open_file(token_file, encoding="utf-8-sig", errors="replace") as file:
@@ -242,7 +242,7 @@ def _upgrade_host(archive: Path | None, rollback: bool, checks: Checks, timeout:
     from installer import upgrade as steps
     from installer.packing import Release
 
-    with this_host() as host:
+    with this_host(timeout) as host:
         steps.installed_servers(host)
         if rollback:
             directory = steps.previous_release(host)
@@ -327,7 +327,7 @@ def uninstall(yes: bool, delete_volumes: bool | None, force: bool, timeout: floa
       steer cluster uninstall
       steer cluster uninstall --yes --keep-volumes
     """
-    with this_host() as host:
+    with this_host(timeout) as host:
         from installer import uninstall as steps
 
         volumes = steps.volumes(host)

@@ -50,7 +50,7 @@ def _users_backup_settings() -> Iterator[str]:
 @on_interrupt(cli.REPEAT)
 def recover(*, yes: bool, timeout_s: float, output: str) -> None:
     """Carry out `steer cluster recover --apply`."""
-    with cli.this_host() as host, _recovery_errors():
+    with cli.this_host(timeout_s) as host, _recovery_errors():
         from installer import quorum
 
         result = quorum.recover(host, lambda question: confirm(question, yes=yes), timeout_s)
@@ -67,7 +67,7 @@ def recover(*, yes: bool, timeout_s: float, output: str) -> None:
 
 @click.command()
 @click.argument("control_hosts", metavar="[CONTROL_ADDRESS]...", nargs=-1)
-@click.option("--address", default="", help="New IP address of this host, if it was not chosen automatically.")
+@click.option("--address", default="", help="Move this host to another of its IP addresses.")
 @timeout_option
 @format_option
 @on_interrupt(cli.REPEAT)
@@ -84,9 +84,11 @@ def reconnect(control_hosts: tuple[str, ...], address: str, timeout: float, outp
       steer cluster reconnect 10.0.0.61
       steer cluster reconnect --address 10.0.0.62
     """
+    if address and not canonical(address):
+        raise click.UsageError(f"--address {address!r} is not an IP address")
     if invalid := [text for text in control_hosts if not canonical(text)]:
         raise click.UsageError(f"{invalid[0]!r} is not an IP address: give each control host's address without a port")
-    with cli.this_host() as host, _recovery_errors():
+    with cli.this_host(timeout) as host, _recovery_errors():
         from installer import reconnect as steps
 
         result = steps.reconnect(host, list(map(canonical, control_hosts)), address, timeout)
@@ -130,7 +132,7 @@ def restore(
       steer cluster restore --repo /mnt/backups --password-file ~/backup-password --delete-missing-nodes
     """
     with (
-        cli.this_host() as host,
+        cli.this_host(given["timeout"]) as host,
         _recovery_errors(),
         _users_backup_settings() as default_repo,
         open_repository(repo or default_repo, password_file, restic_flags) as (restic, progress),

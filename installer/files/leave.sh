@@ -128,7 +128,7 @@ rm -rf "$etc/pki" "$etc/node" /run/steersman-installer/restart-* /run/steersman-
 ! grep -q "^steersman:.*:$data:[^:]*\$" /etc/passwd || userdel steersman || true
 systemctl reset-failed steersman-control steersman-node steersman-pods steersman-clock 2>/dev/null || true
 # A repeated run finds the directories through the units, and needs the programs, so these go last.
-rm -f "$etc/cluster" "$etc/first-start" "$etc/no-agent" "$etc/firewall" "$etc/autoscaler.yaml" "$home/upgrade.json" \
+rm -f "$etc/cluster" "$etc/first-start" "$etc/no-agent" "$etc/firewall" "$etc/move.json" "$etc/autoscaler.yaml" "$home/upgrade.json" \
   $units/steersman-clock.timer $units/steersman-clock.service $units/steersman-pods.service \
   $units/steersman-node.service $units/steersman-control.service "$etc/uninstall.json"
 systemctl daemon-reload

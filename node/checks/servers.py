@@ -15,10 +15,12 @@ from typing import Final
 import msgspec
 
 from net.dns import resolvconf
+from net.firewall.privateports import has_private_ports
 from node.checks import (
     addresses,
     clock,
     envoy,
+    exposure,
     firewall,
     host,
     limits,
@@ -39,6 +41,7 @@ from steersman.clock import Clock
 from steersman_common.checks import certificates
 from steersman_common.checks.findings import Finding, error, ok, skipped, warning
 from steersman_common.cluster import relocation
+from steersman_common.network import proxyhealth
 from steersman_common.transport import http2library
 
 NODE, CONTROL = "steer-node", "steer-control"
@@ -158,7 +161,20 @@ def check(servers: list[Server], time: Clock) -> list[Finding]:
         else:
             findings += firewall.judge_control(firewall.read(("input",)), sorted(port.number for port in server.ports))
             findings.append(check_http2_library())
-    return findings
+    return findings + _check_exposure(servers, agent)
+
+
+def _check_exposure(servers: list[Server], agent: Server | None) -> list[Finding]:
+    if os.geteuid() != 0:
+        return []
+    address = servers[0].location().address
+    listeners = [port for server in servers for port in server.ports]
+    opened_by_agent = []
+    if agent and ports.read({proxyhealth.PORT}, owners=False):
+        listeners.append(ports.Port("", proxyhealth.PORT, ""))
+        if "--no-manage-firewall" not in agent.arguments and not has_private_ports(agent.data_directory, address):
+            opened_by_agent.append(proxyhealth.PORT)
+    return exposure.check(address, agent.flag("--node-external-ip", "") if agent else "", listeners, opened_by_agent)
 
 
 def check_http2_library() -> Finding:

@@ -30,7 +30,7 @@ def host(control, tmp_path: Path, monkeypatch) -> Host:
     """A node that runs version 0.1.0. The member's loopback address is added to the Endpoints, which cannot hold it."""
     read_endpoints = upgradeorder._rest_addresses
     loopback = control.members[0].rest
-    monkeypatch.setattr(upgradeorder, "_rest_addresses", lambda identity: [*read_endpoints(identity), loopback])
+    monkeypatch.setattr(upgradeorder, "_rest_addresses", lambda *given: [*read_endpoints(*given), loopback])
     host = Host(Layout(*(tmp_path / name for name in ("opt", "etc", "data", "units", "run"))))
     for directory in (host.layout.agent_data, host.layout.units, host.layout.run):
         directory.mkdir(parents=True)

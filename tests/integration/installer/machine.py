@@ -55,6 +55,8 @@ from tests.interruptions import Result, run
 from tests.interruptions.steps import INJECTED, Injector
 
 NAME, ADDRESS = "this", "127.0.0.11"
+SECOND_ADDRESS, ISOLATED = "127.0.1.11", "127.0.2.11"  # no other host reaches the latter
+OWN_ADDRESSES = (ADDRESS, SECOND_ADDRESS, ISOLATED)
 OTHERS = {"second": "127.0.0.12", "third": "127.0.0.13"}
 BROKEN = "broken"  # the servers of this release never become ready
 SECRET = "abcdef.0123456789abcdef"
@@ -205,11 +207,15 @@ class Machine:
                 del model.running[unit]
                 return
             (layout.member_data / "raft" / "snapshot-0").mkdir(parents=True)
+        if unit == MEMBER and NAME in model.cluster.addresses:
+            model.cluster.addresses[NAME] = units.own_address(units.installed_flags(layout, MEMBER))
         if unit == AGENT and layout.token.exists():
             certificate = (self.root / "ca" / "ca.crt").read_bytes()
             members = tuple(units.installed_flags(layout, AGENT).values("--server"))
             IdentityFile(layout.agent_data).save(Identity(certificate, b"", certificate, members))
-            model.cluster.register_node(ADDRESS)
+        if unit == AGENT and (layout.token.exists() or (Node.KIND, NAME) in model.cluster.objects):
+            flags = units.installed_flags(layout, AGENT)
+            model.cluster.register_node(flags.get("--address"))
 
     # The rest runs in the command's process.
 
@@ -223,7 +229,13 @@ class Machine:
             "system.SYSCTL_FILE": self.root / "sysctls",
             "system.CHRONY_FILE": self.root / "chrony",
             "system.VAGRANT_HOME": self.root / "vagrant",
-            "firewall.hostfacts.interfaces": list,
+            "frontends.hostfacts.interfaces": list,
+            "frontends.Firewalld._destination": lambda firewalld: f' destination address="{firewalld.address}"',
+            "overlaps.read": list,
+            "ranges.addresses.read": list,
+            "nodes.missing": lambda *_: [],
+            "nodes.unanswered": lambda source, addresses: set(addresses) if source == ISOLATED else set(),
+            "move.is_own_address": lambda address: address in OWN_ADDRESSES,
             "interpreter.save": lambda *_: None,
             "system._install": lambda *_: None,
             "system.packages.find": lambda _: None,
@@ -237,8 +249,8 @@ class Machine:
             "member.USER": pwd.getpwuid(os.getuid()).pw_name,
             "member.connect": lambda _, addresses: self._client(addresses),
             "member.readiness_problem": lambda *_: "" if self.read().is_ready(MEMBER) else "the member is down",
-            "agent.connect": lambda identity: self._client(identity.members),
-            "agent.health_problem": lambda _: "" if self.read().is_ready(AGENT) else "the agent is down",
+            "agent.connect": lambda _, identity: self._client(identity.members),
+            "agent.health_problem": lambda *_: "" if self.read().is_ready(AGENT) else "the agent is down",
             "services.POLL_S": 0,
             "services.SystemClock": lambda: SimpleNamespace(monotonic=iter(range(0, 10**6, 50)).__next__),
         }.items():
@@ -252,8 +264,8 @@ class Machine:
         return 0
 
     @contextmanager
-    def _host(self) -> Iterator[Host]:
-        host = Host(self.layout, print)
+    def _host(self, timeout_s: float) -> Iterator[Host]:
+        host = Host(self.layout, print, timeout_s=timeout_s)
         with host.locked():
             yield host
 
@@ -288,7 +300,9 @@ class Machine:
                 model.running.pop(unit, None)
             case ["firewall-cmd", "--list-all-zones"]:
                 runtime = " ".join(rule for rule in model.firewall if "--permanent" not in rule)
-                return f"public\n  ports: {runtime.replace('--add-port=', '')}"
+                return "public\n  rich rules:" + runtime.replace("--add-rich-rule=", "\n\t")
+            case ["firewall-cmd", *rule] if "--remove-" in rule[-1]:
+                model.firewall.discard(" ".join(rule).replace("--remove-", "--add-"))
             case ["firewall-cmd", *rule]:
                 model.firewall.add(" ".join(rule))
         return ""
@@ -307,9 +321,11 @@ class Machine:
             reads = method in ("members", "get", "list")
             with Injector.current.simulated(method, unavailable(INJECTED), reads=reads), self.model() as model:
                 if not any(
-                    model.is_ready(MEMBER) if address == ADDRESS else model.others_are_up
-                    for address in model.cluster.addresses.values()
-                    if f"{address}:7443" in addresses
+                    model.is_ready(MEMBER) if name == NAME else model.others_are_up
+                    for name, address in model.cluster.addresses.items()
+                    if any(
+                        f"{ip}:7443" in addresses for ip in (OWN_ADDRESSES if address in OWN_ADDRESSES else [address])
+                    )
                 ):
                     raise unavailable("connection refused")
                 return getattr(model.cluster, method)(*arguments, **options)

@@ -12,17 +12,20 @@ from unittest.mock import patch
 
 import pytest
 
-from installer import userconfig
+from control.ca.certificates import server_names
+from control.ca.files import PkiFolder
+from installer import units, userconfig
 from installer.commands.upgradecheck import Checks
 from installer.host import Host
 from installer.units import AGENT, MEMBER
 from steersman_common.annotations import AGENT_RESTARTED_AT
-from tests.integration.installer.machine import ADDRESS, NAME, OTHERS, Machine
+from tests.integration.installer.machine import ADDRESS, ISOLATED, NAME, OTHERS, SECOND_ADDRESS, Machine
 from tests.interruptions import Result, Scenario, interrupt_each_step, run
 from tests.unit.installer.checks import checks
 
 INIT = f"init --name {NAME} --address {ADDRESS}"
 JOIN = f"join {OTHERS['second']} --name {NAME} --address {ADDRESS} --token-file token"
+MOVE = f"init --address {SECOND_ADDRESS}"
 UNINSTALL = "uninstall --yes --keep-volumes -o json"
 ROLLBACK = "upgrade --rollback"
 NEW_FLAGS = f"{INIT} --node-flag=--pod-max-pids=5000 --control-flag=--snapshot-interval=1h"
@@ -96,6 +99,7 @@ def state(machine: Machine) -> object:
         pytest.param(removed_without_data, INIT, id="rejoin"),
         pytest.param(add_other_members, JOIN, id="join-node"),
         pytest.param(add_other_members, f"{JOIN} --control", id="join-control"),
+        pytest.param(first_of_three, MOVE, id="move"),
         pytest.param(upgraded, "upgrade v3.tgz", id="upgrade"),
         pytest.param(upgraded, "upgrade broken.tgz", id="failing-upgrade"),
         pytest.param(reconfigured, ROLLBACK, id="rollback"),
@@ -345,3 +349,62 @@ def test_failed_upgrades_do_not_pile_up_releases(machine: Machine) -> None:
     machine.steer("upgrade v3.tgz", interrupt="fail at systemctl restart #1", status=None)
     machine.steer("upgrade broken.tgz", status=1)
     assert {path.name for path in machine.layout.releases.iterdir()} == {*releases(machine)} == {"v1", "v2"}
+
+
+@pytest.mark.parametrize("role", ["", "--no-agent"])
+def test_an_external_address_that_is_added_later_gets_into_the_certificate(machine: Machine, role: str) -> None:
+    machine.steer(f"{INIT} {role}")
+    assert "restarted the member" in machine.steer(f"{INIT} --node-external-ip 203.0.113.11").output
+    assert "203.0.113.11" in server_names(PkiFolder(machine.layout.pki).certificate.read_bytes())
+    assert "restarted the member" not in machine.steer(INIT).output
+
+
+@pytest.mark.parametrize("call", ["members #1", "members #2", "create_join_token #1", "create_join_token #3"])
+def test_init_repeats_a_call_that_fails_after_the_member_is_ready(machine: Machine, call: str) -> None:
+    result = run(machine.command(INIT), machine.env, target=f"fail at {call}")
+    assert result.status == 0, result.output
+
+
+def flags_and_rules(machine: Machine) -> str:
+    """The flags of both servers, and the firewall's rules."""
+    flags = (units.installed_flags(machine.layout, unit) or () for unit in (MEMBER, AGENT))
+    return " ".join((*(str(flag) for server in flags for flag in server), *machine.read().firewall))
+
+
+def test_a_moved_host_stays_at_its_new_address(machine: Machine) -> None:
+    machine.steer(f"{INIT} --node-flag=--kubelet-listen={ADDRESS}:10250")
+    machine.steer("upgrade v2.tgz")
+    for line in (MOVE, "init", ROLLBACK, "upgrade v3.tgz"):
+        machine.steer(line)
+        assert ADDRESS not in flags_and_rules(machine)
+        assert f"--kubelet-listen={SECOND_ADDRESS}:10250" in flags_and_rules(machine)
+        assert f'destination address="{SECOND_ADDRESS}"' in flags_and_rules(machine)
+
+
+def test_a_node_moves_with_join(machine: Machine) -> None:
+    add_other_members(machine)
+    machine.steer(JOIN)
+    machine.steer(f"{JOIN} --address {SECOND_ADDRESS}")
+    assert ADDRESS not in flags_and_rules(machine)
+
+
+def test_init_without_an_address_finishes_a_killed_move(machine: Machine) -> None:
+    first_of_three(machine)
+    machine.steer(MOVE, interrupt=FIRST_RESTART)
+    machine.steer("init")
+    assert ADDRESS not in flags_and_rules(machine)
+
+
+def test_a_host_does_not_move_to_an_address_that_the_others_cannot_reach(machine: Machine) -> None:
+    first_of_three(machine)
+    before = state(machine)
+    assert f"{OTHERS['third']} cannot exchange packets" in machine.steer(f"init --address {ISOLATED}", status=1).output
+    assert state(machine) == before
+
+
+def test_a_host_moves_back_if_its_member_does_not_start(machine: Machine) -> None:
+    first_of_three(machine)
+    before = sorted(flags_and_rules(machine).split())
+    result = run(machine.command(MOVE), machine.env, target="fail at systemctl restart #1")
+    assert (result.status, f"back at {ADDRESS}" in result.output) == (1, True)
+    assert sorted(flags_and_rules(machine).split()) == before

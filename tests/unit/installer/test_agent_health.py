@@ -26,7 +26,7 @@ async def test_the_former_port_is_tried_unless_the_flag_is_set(monkeypatch: pyte
         monkeypatch.setattr(formerport, "PORT", former.getsockname()[1])
         serving = asyncio.ensure_future(httpserver.serve(former, healthy_agent))
         problems = [
-            await asyncio.to_thread(agent.health_problem, flags)
+            await asyncio.to_thread(agent.health_problem, flags, 5)
             for flags in (Flags(), Flags.of(metrics_listen=unanswered))
         ]
         serving.cancel()

@@ -2,10 +2,11 @@
 
 import pytest
 
-from installer import firewall, hostfacts
+from installer import firewall, frontends, hostfacts
 from installer.host import Host, Layout
 
 ADDRESS, PORTS = "192.0.2.11", [6443, 7443]
+PRIVATE = "10.0.0.11"
 ZONES = """FedoraServer (default, active)
   interfaces: eth0
   sources:
@@ -29,6 +30,7 @@ def host(tmp_path):
 def answer(monkeypatch, replies):
     """Answer commands by their first argument. Return a list that collects the other commands."""
     commands = []
+    replies = {"-json": "[]", "status": "", "--get-default-zone": "FedoraServer", **replies}
 
     def run(*words, **_):
         if words[1] not in replies:
@@ -36,7 +38,10 @@ def answer(monkeypatch, replies):
         return replies.get(words[1], "")
 
     monkeypatch.setattr(firewall, "run", run)
-    monkeypatch.setattr(hostfacts, "interfaces", lambda: [{"name": "eth1", "address": ADDRESS}])
+    monkeypatch.setattr(frontends, "run", run)
+    monkeypatch.setattr(
+        hostfacts, "interfaces", lambda: [{"name": "eth1", "address": ADDRESS}, {"name": "ens10", "address": PRIVATE}]
+    )
     return commands
 
 
@@ -85,4 +90,32 @@ def test_an_upgrade_names_the_command_instead_of_opening_ports(host, monkeypatch
     commands = answer(monkeypatch, {"status": "Status: active\n"})
     firewall.warn_about_closed_ports(host, ADDRESS, PORTS)
     assert not commands
-    assert "ufw allow 6443,7443/tcp" in host.warnings[0]
+    assert "ufw allow from ADDRESS to any port 6443,7443 proto tcp" in host.warnings[0]
+
+
+def test_a_private_address_admits_only_its_interface_and_the_pods(host, monkeypatch):
+    commands = answer(monkeypatch, {"status": "Status: active\n"})
+    firewall.open_ports(host, PRIVATE, PORTS)
+    assert [command.split()[4] for command in commands] == ["ens10"] * 4 + ["st-+"]
+    assert "ufw allow from ADDRESS" in host.notices[0]
+
+
+def test_the_rule_of_an_earlier_release_is_narrowed_only_by_a_deliberate_move(host, monkeypatch):
+    (host.layout.etc / firewall.RECORD).write_text("ufw delete allow 6443,7443/tcp\n")
+    commands = answer(monkeypatch, {"status": "Status: active\n6443,7443/tcp ALLOW IN Anywhere\n"})
+    firewall.follow(host, PRIVATE, PORTS)
+    firewall.close_former(host)
+    assert commands == []
+    firewall.follow(host, PRIVATE, PORTS, public=())
+    assert not any("delete" in command for command in commands)
+    firewall.close_former(host)
+    assert commands[-1] == "ufw delete allow 6443,7443/tcp"
+
+
+def test_a_move_leaves_the_administrators_rules_alone(host, monkeypatch):
+    commands = answer(monkeypatch, {"status": "Status: active\n6443 ALLOW IN 198.51.100.7\n"})
+    firewall.open_ports(host, ADDRESS, PORTS)
+    firewall.follow(host, PRIVATE, PORTS, public=())
+    firewall.close_former(host)
+    assert not any("6443" in command for command in commands)
+    assert f"reach {PRIVATE}" in host.warnings[-1]

@@ -43,6 +43,25 @@ def test_joining_hosts_inherit_the_clusters_flags_but_not_the_first_hosts_own(ho
         plan(host, first.settings, ("192.0.2.11:7443",), control_flags=Flags.of(service_cidr="10.98.0.0/16"))
 
 
+@pytest.mark.parametrize(
+    ("stored", "inherited"),
+    [
+        ("--kubelet-listen=10.0.0.11:10251", "--kubelet-listen=192.0.2.12:10251"),
+        ("--kubelet-listen=one.example:10250", "--kubelet-listen=192.0.2.12:10250"),
+        ("--kubelet-listen=", "--kubelet-listen="),
+        ("--kubelet-listen=[::]:10251", "--kubelet-listen=[::]:10251"),
+        ("--metrics-listen=127.0.0.1:9000", "--metrics-listen=127.0.0.1:9000"),
+        ("--metrics-listen=192.0.2.11:9000", "--metrics-listen=192.0.2.12:9000"),
+        ("--metrics-listen=10.0.0.11:9000", ""),
+    ],
+)
+def test_a_joining_host_listens_at_its_own_address(host: Host, stored: str, inherited: str) -> None:
+    shared = Settings("c 1", ["--grpc-listen=10.0.0.11:7443", "--bootstrap-listen=10.0.0.11:7445"], [stored])
+    second = plan(host, shared, ("192.0.2.11:7443",), address="192.0.2.12")
+    assert " ".join(word for word in second.agent.words if "-listen" in word) == inherited
+    assert "10.0.0.11" not in " ".join(second.member.words)
+
+
 @pytest.mark.parametrize(("mode", "address"), [("ipv4", "192.0.2.12"), ("dual", "192.0.2.12"), ("ipv6", "2001:db8::2")])
 def test_a_restore_chooses_an_address_of_the_saved_clusters_family(
     host: Host, monkeypatch: pytest.MonkeyPatch, mode: str, address: str

@@ -67,3 +67,19 @@
     problems: >-
       {{ common_look.problems + ([clock_problem] if off_s | int > common_clock_limit_s | int else [])
       + ([nat_problem] if common_look.is_behind_nat and has_peers | bool and not common_look.cluster else []) }}
+
+- name: Check that the cluster's ranges would not cut a new host off
+  ansible.builtin.raw: >-
+    /usr/bin/python3 -I -S -c {{ lookup('ansible.builtin.file', role_path ~ '/../../../installer/overlaps.py') | quote }}
+    {{ plan | to_json | quote }}
+  vars:
+    plan:
+      ranges:
+        steersman_cluster_cidr: "{{ steersman_cluster_cidr | steersman_ranges(steersman_ip_family, 'fd00:10:244::/48') }}"
+        steersman_service_cidr: "{{ steersman_service_cidr | steersman_ranges(steersman_ip_family, 'fd00:10:96::/112') }}"
+      address: "{{ steersman_address }}"
+      members: "{{ groups['control'] | map('extract', hostvars, 'steersman_address') | list }}"
+      runs_pods: "{{ inventory_hostname in groups['nodes'] | default([]) }}"
+  when: not (common_look.has_joined if inventory_hostname in groups['nodes'] | default([]) else common_look.has_member)
+  changed_when: false
+  check_mode: false

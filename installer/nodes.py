@@ -1,0 +1,55 @@
+"""Asks whether the cluster's other hosts can reach this one."""
+
+from __future__ import annotations
+
+import select
+import socket
+from collections.abc import Collection
+from contextlib import suppress
+from typing import Final
+
+from installer import services
+from installer.host import Host
+from net.selftest import ICMP, ICMP_HEADER_BYTES, echo_request, is_reply
+from steersman import Client
+from steersman.clock import SystemClock
+from steersman.types import Node
+from steersman_cli.volumes.listing import list_volumes
+from steersman_common.network.ipfamilies import family_of
+
+PING_WAITS_S: Final = (0.2, 0.5, 1, 2)  # kernels answer pings, so a busy host is no slower
+
+
+def missing(host: Host, client: Client, timeout_s: float) -> list[str]:
+    """Return the nodes that have not connected to a restarted member. They are Ready until their leases expire."""
+    host.progress("waiting for the other nodes")
+    names: list[str] = []
+
+    def undecided() -> str:
+        unsearched, nodes = client.call(list_volumes).unsearched, client.list(Node).items
+        names[:] = sorted(node.name for node in nodes if node.name in unsearched)
+        ready = [node.name for node in nodes if node.ready and node.name in names]
+        return f"{', '.join(ready)} is Ready, but does not respond" if ready else ""
+
+    services.wait(undecided, timeout_s)
+    return names
+
+
+def unanswered(source: str, addresses: Collection[str]) -> set[str]:
+    """Ping addresses from one of this host's addresses, and return those whose reply does not arrive. Raises OSError."""
+    family = family_of(source)
+    size = family.header_bytes + ICMP_HEADER_BYTES
+    clock = SystemClock()
+    silent = set(addresses)
+    with socket.socket(family.socket_family, socket.SOCK_RAW, ICMP[family]) as icmp:
+        icmp.bind((source, 0))
+        for wait_s in PING_WAITS_S:
+            for address in silent:
+                with suppress(OSError):  # there is no route, or a firewall refuses
+                    icmp.sendto(echo_request(family, size), (address, 0))
+            deadline = clock.monotonic() + wait_s
+            while silent and select.select([icmp], [], [], max(deadline - clock.monotonic(), 0))[0]:
+                packet, (sender, *_) = icmp.recvfrom(1 << 16)
+                if is_reply(family, packet, size):
+                    silent.discard(sender)
+    return silent
