@@ -20,7 +20,7 @@ from dataclasses import replace
 
 from net import apiconnections, metrics
 from net.clusterstate import ClusterState
-from net.diagnosis import HOOKS, Problem, diagnose
+from net.diagnosis import HOOKS, Problem, Site, diagnose, diagnose_paths, has_own_fault
 from net.dns.nameserver import Nameserver
 from net.encryption.keeper import Encryption, EncryptionStatus
 from net.familyrules import FamilyRules, host_ports_owner
@@ -30,13 +30,16 @@ from net.kernel.links import Attachment, NetworkError
 from net.kernel.nft import NftError
 from net.kernel.ruleset import NO_RULES, Rules
 from net.linkkeeper import LinkKeeper
+from net.paths import NO_PATIENCE, Paths, Round
 from net.plan import Underlay, pod_link
 from net.rulekeeper import RuleKeeper
 from net.running import NetworkResources
-from net.selftest import peers_to_test
+from net.selftest import Check
 from net.view import DualStack, HostNetwork, NetworkView, OpenPort, PolicyView, Protection
 from steersman.clock import Clock
+from steersman.types import Node
 from steersman.types.core import ContainerPort
+from steersman_common.network import nat
 from steersman_common.network.mesh import API
 from steersman_common.process.logs import fields
 
@@ -360,8 +363,10 @@ class PodNetwork:
 
     # --- faults ----------------------------------------------------------------------------------------------------
 
-    async def self_test(self) -> Problem | None:
+    async def self_test(self, paths: Paths | None = None) -> Problem | None:
         """Send packets along the paths that pods use; return what is broken, if anything.
+
+        `paths` keeps the results for other nodes from call to call. Without it, their first failure counts.
 
         Raises:
             NetworkError, OSError: the test could not be run.
@@ -371,16 +376,39 @@ class PodNetwork:
             return None
         if self._links.conflict:  # the packets below would show only its symptoms
             return self._links.conflict
-        ready = self._cluster.ready(self._links.routed)
-        failure = await running.self_test.run(
-            self._links.pod_gateway(running.underlay), peers_to_test(self.host.node_name, ready)
-        )
-        if failure is None:
-            return self._rules.problem()
-        suspects = await running.firewall.suspects(HOOKS[failure.check], failure.family)
-        return diagnose(
-            failure, suspects, self.host, running.underlay.name, running.underlay.mtu, encrypted=self._encrypted
-        )
+        bridge = self._links.pod_gateway(running.underlay)
+        site = Site(self.host, running.underlay, encrypted=self._encrypted)
+        if failure := await running.self_test.run(bridge):
+            suspects = await running.firewall.suspects(HOOKS[failure.check], failure.family)
+            return diagnose(failure, replace(site, suspects=suspects))
+        problem = await self._test_paths(paths or Paths(self.host.node_name, NO_PATIENCE), bridge.mtu, site)
+        return problem if problem and problem.is_own else self._rules.problem() or problem
+
+    async def _test_paths(self, paths: Paths, mtu: int, site: Site) -> Problem | None:
+        running, routed = self._require_resources(), self._links.routed
+        chosen = paths.choose(routed)
+        results = await running.self_test.measure(mtu, routed, chosen)
+        nodes = {name: node for name in chosen if (node := self._cluster.view.nodes.get(name)) is not None}
+        not_ready = {name for name in chosen if name not in nodes or not nodes[name].ready}
+        obstacles = self._nat_obstacles(nodes)
+        failed = {name: loss for name, loss in results.items() if loss and name in nodes}
+        broken = {name for name, loss in failed.items() if name not in obstacles and has_own_fault(nodes[name], loss)}
+        heard = running.self_test.heard({name: routed[name] for name in failed})
+        paths.record(Round(results, not_ready, broken, heard), self._clock.monotonic())
+        if not paths.losses:
+            return None
+        if silent := [loss for loss in paths.losses.values() if loss.is_total]:
+            site = replace(site, suspects=await running.firewall.suspects(HOOKS[Check.TUNNEL], silent[0].family))
+        return diagnose_paths(paths, site, obstacles, not_ready)
+
+    def _nat_obstacles(self, nodes: Mapping[str, Node]) -> dict[str, Problem]:
+        """Return the cause that a failed path would have, for those of the nodes that NAT separates from this one."""
+        own_node = self._cluster.view.nodes.get(self.host.node_name)
+        obstacles = {}
+        for name, node in nodes.items():
+            if own_node is not None and (obstacle := nat.obstacle(own_node, node, encrypted=self._encrypted)):
+                obstacles[name] = Problem(obstacle.reason, obstacle.cause, obstacle.fix)
+        return obstacles
 
     async def repair(self, *, links: bool = True, rules: bool = True) -> int:
         """Compare the actual state with the desired one and repair it; return how many things were wrong.

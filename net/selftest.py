@@ -6,8 +6,8 @@ and the last address of the node's range, which no pod is given, and they vanish
 A busy host does not fail the test. The kernel delivers these packets, and a socket is always read once more after the last
 wait. Only the DNS query depends on another process, so it is given much longer.
 
-Each node tests the tunnel to a few Ready nodes, and reports it only if all of them keep failing. So a dead node causes
-no condition on the others. In a cluster of two nodes, both report a blocked tunnel.
+The paths to other nodes are tested with pings inside the tunnel, which the other node's kernel answers whatever its agent
+is doing. `net.paths` chooses the nodes, and decides when a failure counts.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ import ipaddress
 import os
 import socket
 import struct
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, nullcontext, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
@@ -28,17 +28,20 @@ from dnslib import DNSRecord
 from net.ipam import gateway
 from net.kernel.links import Gateway, HostLinks
 from net.kernel.netns import NamespaceThread
+from net.paths import Loss, SizeSearch
 from net.plan import Peer
 from net.view import HostNetwork
 from steersman_common.network.ipfamilies import IPV4, IPV6, Family, family_of
 
 PROBE_LINKS: Final = ("st-probe0", "st-probe1")
-PEERS: Final = 3  # the number of other nodes that each node tests, however large the cluster is
 WAITS_S: Final = (0.005, 0.1, 0.4, 1.0)  # the wait for a packet after each attempt
 DNS_WAITS_S: Final = (*WAITS_S, 2.0, 4.0, 8.0)
 ECHO_REQUEST, ECHO_REPLY = {IPV4: 8, IPV6: 128}, {IPV4: 0, IPV6: 129}
 ICMP: Final = {IPV4: socket.IPPROTO_ICMP, IPV6: socket.IPPROTO_ICMPV6}
 ICMP_HEADER_BYTES: Final = 8
+REPLY_BUFFER_BYTES: Final = 4 << 20  # for the replies to one burst of jumbo frames
+SO_RCVBUFFORCE: Final = 33
+MAX_READS: Final = 1000  # packets at a time, so that a flood of pings cannot hold up the agent
 
 
 class Check(Enum):
@@ -55,17 +58,10 @@ class Check(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """The first check that failed, and for the checks of the tunnel, the nodes that were tried."""
+    """The first check of this host that failed."""
 
     check: Check
-    peers: tuple[str, ...] = ()
     family: Family = IPV4
-
-
-def peers_to_test(node_name: str, ready_peers: Mapping[str, Peer]) -> dict[str, Peer]:
-    """The nodes that follow this one in the order of names, so that no node is tested by more than `PEERS` others."""
-    names = sorted(ready_peers.keys() - {node_name}, key=lambda name: (name < node_name, name))
-    return {name: ready_peers[name] for name in names[:PEERS]}
 
 
 def probe_addresses(pod_cidr: str) -> tuple[str, str]:
@@ -83,19 +79,46 @@ class SelfTest:
         self._namespaces: list[int] = []  # file descriptors of the probes' namespaces
         self._bridge: Gateway | None = None  # as it was when the probes were attached
         self._failed = False  # after a failure, the next run recreates the probes in case they were the cause
+        self._listener: socket.socket | None = None  # in the second probe, which other nodes ping
 
-    async def run(self, bridge: Gateway, peers: Mapping[str, Peer]) -> Failure | None:
-        """Test every path once. Raises NetworkError or OSError when the probes cannot be set up."""
+    async def run(self, bridge: Gateway) -> Failure | None:
+        """Test the paths within this host. Raises NetworkError or OSError when the probes cannot be set up."""
         if self._failed or not self._namespaces or bridge != self._bridge:
             await self._thread.run(self.attach, bridge)
         for host, pod_cidr in self.stacks:
-            failure = await self._test_this_host(host, pod_cidr) or await self._test_tunnel(host.family, bridge, peers)
-            self._failed = failure is not None and not failure.peers
-            if failure is not None:
-                return replace(failure, family=host.family)
+            check = await self._test_this_host(host, pod_cidr)
+            self._failed = check is not None
+            if check is not None:
+                return Failure(check, host.family)
         return None
 
-    async def _test_this_host(self, host: HostNetwork, pod_cidr: str) -> Failure | None:
+    async def measure(
+        self, mtu: int, peers: Mapping[str, Peer], latest: Mapping[str, Loss | None]
+    ) -> dict[str, Loss | None]:
+        """Test the paths to the nodes in `latest`, after `run`. Return each one's loss in the first family that has one."""
+        results: dict[str, Loss | None] = dict.fromkeys(latest)
+        for host, _ in self.stacks:
+            family = host.family
+            searches: dict[str, SizeSearch] = {}
+            for name, loss in latest.items():
+                if results[name] is None and peers[name].cidr(family):
+                    searches[name] = SizeSearch(family.header_bytes + ICMP_HEADER_BYTES, mtu, loss)
+            if not searches:
+                continue
+            targets = [_Target(peers[name].cidr(family), search) for name, search in searches.items()]
+            with await self._socket(self._namespaces[0], socket.SOCK_RAW, family.unspecified) as icmp:
+                with suppress(PermissionError):  # in a user namespace
+                    icmp.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, REPLY_BUFFER_BYTES)
+                await _search(icmp, family, targets)
+            results |= {name: Loss(search.largest, family) for name, search in searches.items() if search.largest < mtu}
+        return results
+
+    def heard(self, peers: Mapping[str, Peer]) -> set[str]:
+        """Return those of the nodes whose own tests have arrived since the last call."""
+        sources = {source for _, source in _received(self._listener)} if self._listener else set()
+        return {name for name, peer in peers.items() if probe_addresses(peer.pod_cidr)[0] in sources}
+
+    async def _test_this_host(self, host: HostNetwork, pod_cidr: str) -> Check | None:
         addresses = probe_addresses(pod_cidr)
         first, second = self._namespaces
         with ExitStack() as stack:
@@ -108,11 +131,11 @@ class SelfTest:
                 (Check.FORWARDING, pod, other_pod),
                 (Check.FORWARDING, other_pod, pod),
             ):
-                if not await _arrives(sender, b"self-test", [receiver.getsockname()], receiver):
-                    return Failure(check)
+                if not await _arrives(sender, b"self-test", receiver.getsockname(), receiver):
+                    return check
         return await self._test_dns(host) if host.dns_ip else None
 
-    async def _test_dns(self, host: HostNetwork) -> Failure | None:
+    async def _test_dns(self, host: HostNetwork) -> Check | None:
         server = (host.dns_ip, 53)
         with await self._socket(self._namespaces[0], socket.SOCK_STREAM, host.family.unspecified) as stream:
             for wait_s in WAITS_S:  # the kernel accepts the connection even while the server is busy
@@ -122,34 +145,11 @@ class SelfTest:
                     stream.getpeername()
                     break
             else:
-                return Failure(Check.DNS_PORT)
+                return Check.DNS_PORT
         query = bytes(DNSRecord.question(host.cluster_domain, "SOA").pack())
         with await self._socket(self._namespaces[0], socket.SOCK_DGRAM, host.family.unspecified) as client:
-            answered = await _arrives(client, query, [server], client, waits_s=DNS_WAITS_S)
-        return None if answered else Failure(Check.DNS_SERVER)
-
-    async def _test_tunnel(self, family: Family, bridge: Gateway, peers: Mapping[str, Peer]) -> Failure | None:
-        """Ping the peers' bridges and probes. One reply is enough: a single silent peer is that peer's problem."""
-        peers = {name: peer for name, peer in peers.items() if peer.cidr(family)}
-        if not peers:
-            return None
-        addresses = [
-            (address, 0)
-            for peer in peers.values()
-            for address in (gateway(peer.cidr(family)), probe_addresses(peer.cidr(family))[1])
-        ]
-        with await self._socket(self._namespaces[0], socket.SOCK_RAW, family.unspecified) as icmp:
-
-            async def replies(size: int) -> bool:
-                return await _arrives(
-                    icmp, echo_request(family, size), addresses, icmp, lambda packet: is_reply(family, packet, size)
-                )
-
-            if await replies(bridge.mtu):
-                return None
-            if not await replies(family.header_bytes + ICMP_HEADER_BYTES):
-                return Failure(Check.TUNNEL, tuple(peers))
-            return None if await replies(bridge.mtu) else Failure(Check.MTU, tuple(peers))
+            answered = await _arrives(client, query, server, client, waits_s=DNS_WAITS_S)
+        return None if answered else Check.DNS_SERVER
 
     async def _socket(self, namespace: int | None, kind: int, address: str) -> socket.socket:
         return await self._thread.run(self._open_socket, namespace, kind, address)
@@ -177,12 +177,17 @@ class SelfTest:
             for name, *addresses in zip(PROBE_LINKS, *(probe_addresses(cidr) for _, cidr in self.stacks), strict=True):
                 self._namespaces.append(self._thread.new_namespace())
                 self._links.attach_probe(name, self._namespaces[-1], addresses, bridge)
+            family = self.stacks[0][0].family  # of the tunnel
+            self._listener = self._open_socket(self._namespaces[1], socket.SOCK_RAW, family.unspecified)
         except BaseException:
             self.detach()
             raise
 
     def detach(self) -> None:
         """Remove the probes. Raises NetworkError."""
+        if self._listener is not None:
+            self._listener.close()
+            self._listener = None
         if self._namespaces:
             while self._namespaces:
                 os.close(self._namespaces.pop())
@@ -192,22 +197,71 @@ class SelfTest:
 async def _arrives(
     sender: socket.socket,
     payload: bytes,
-    destinations: Sequence[tuple[str, int]],
+    destination: tuple[str, int],
     receiver: socket.socket,
-    expected: Callable[[bytes], bool] = bool,
     waits_s: Sequence[float] = (),
 ) -> bool:
-    """Send a few times; return whether the receiver got a packet that is expected."""
+    """Send a few times; return whether the receiver got a packet."""
     for wait_s in waits_s or WAITS_S:
-        for destination in destinations:
-            with suppress(OSError):  # a firewall's output chain refuses the call itself
-                sender.sendto(payload, destination)
+        with suppress(OSError):  # a firewall's output chain refuses the call itself
+            sender.sendto(payload, destination)
         await asyncio.sleep(wait_s)
-        with suppress(OSError):  # nothing more to read
-            while True:
-                if expected(receiver.recv(1 << 16)):
-                    return True
+        if list(_received(receiver)):
+            return True
     return False
+
+
+def _received(receiver: socket.socket) -> Iterator[tuple[bytes, str]]:
+    """Yield the waiting packets, each with its source address."""
+    with suppress(OSError):  # nothing more to read
+        for _ in range(MAX_READS):
+            packet, (source, *_) = receiver.recvfrom(1 << 16)
+            yield packet, source
+
+
+class _Target:
+    """The two addresses at which another node is pinged.
+
+    A reply of either is enough: a host may ignore pings, and a probe vanishes with its agent.
+    """
+
+    def __init__(self, pod_cidr: str, search: SizeSearch) -> None:
+        self.bridge = gateway(pod_cidr)
+        self.probe = probe_addresses(pod_cidr)[1]
+        self.search = search
+        self.replied: set[str] = set()
+
+    def unanswered(self) -> Iterator[tuple[str, int]]:
+        """Yield the address and the size of each ping that is still needed."""
+        search = self.search
+        for size in search.sizes:
+            if size <= search.largest:
+                continue
+            yield self.bridge, size
+            # A node with a smaller MTU would refuse to forward a size in between. Its ICMP error would make this side
+            # fragment later pings, which would hide that pods' large packets are lost.
+            if size in (search.smallest, search.full) or self.replied == {self.probe}:
+                yield self.probe, size
+
+
+async def _search(icmp: socket.socket, family: Family, targets: Sequence[_Target]) -> None:
+    """Run the targets' searches side by side."""
+    by_address = {address: target for target in targets for address in (target.bridge, target.probe)}
+    while any(target.search.sizes for target in targets):
+        for wait_s in WAITS_S:
+            pings = [ping for target in targets for ping in target.unanswered()]
+            if not pings:
+                break
+            for address, size in pings:
+                with suppress(OSError):  # the send buffer is full
+                    icmp.sendto(echo_request(family, size), (address, 0))
+            await asyncio.sleep(wait_s)
+            for packet, source in _received(icmp):
+                if source in by_address and (size := reply_size(family, packet)):
+                    by_address[source].replied.add(source)
+                    by_address[source].search.passed(size)
+        for target in targets:
+            target.search.advance()
 
 
 def echo_request(family: Family, size: int) -> bytes:
@@ -219,6 +273,11 @@ def echo_request(family: Family, size: int) -> bytes:
     )
 
 
-def is_reply(family: Family, packet: bytes, size: int) -> bool:
+def reply_size(family: Family, packet: bytes) -> int:
+    """The size of the IP packet that carried an echo reply, or 0 for any other message."""
     icmp = packet[(packet[0] & 0xF) * 4 :] if family is IPV4 else packet  # IPv6 sockets omit the IP header
-    return len(icmp) == size - family.header_bytes and icmp[0] == ECHO_REPLY[family]
+    return family.header_bytes + len(icmp) if icmp and icmp[0] == ECHO_REPLY[family] else 0
+
+
+def is_reply(family: Family, packet: bytes, size: int) -> bool:
+    return reply_size(family, packet) == size

@@ -275,8 +275,9 @@ class NodeDocument(RawObject, frozen=True):
             for condition in node.status.conditions
             if condition.type == "MeshReady"
         ]
-        # The network self-test probes only Ready nodes.
+        # The network self-test reports no path to a node that is not Ready, or that has a fault of its own.
         ready = [{"type": "Ready", "status": "True"}] if node.ready else []
+        broken = conditionfields.PodNetworkProblem.for_other_nodes(node)
         keys = podencryption.published_keys(node)
         encrypting = [{"type": podencryption.CONDITION, "status": "True", "message": str(keys)}] if keys else []
         messages: dict[conditionfields.ConditionFields, str] = {}
@@ -296,7 +297,10 @@ class NodeDocument(RawObject, frozen=True):
             "kind": cls.KIND,
             "metadata": {**metadata, "labels": zone},
             "spec": spec,
-            "status": {"addresses": node.status.addresses, "conditions": [*ready, *meshed, *encrypting, *serving]},
+            "status": {
+                "addresses": node.status.addresses,
+                "conditions": [*ready, *broken, *meshed, *encrypting, *serving],
+            },
         }
         return cls(
             metadata=node.metadata,
@@ -312,6 +316,7 @@ class NodeDocument(RawObject, frozen=True):
                     observed,
                     bool(meshed),
                     bool(ready),
+                    *(condition["reason"] for condition in broken),
                     is_eligible,
                     keys,
                     ports,

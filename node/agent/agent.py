@@ -169,7 +169,7 @@ class Agent:
             "usage sampling": parts.sampler.run,
             "CPU surges": parts.surge_watch.run,
             "session": partial(parts.control.run, self),
-            "network self-test": parts.data_plane.network.health.run,
+            "network self-test": parts.network_health.run,
         }
 
     async def _restore_assignments(self, records: Mapping[str, PodRecord]) -> None:

@@ -16,6 +16,7 @@ import msgspec
 from net.dns.resolvconf import ResolvConf
 from node.agent.configz import kubelet_configuration
 from node.agent.streams import StreamServer
+from node.checks.readiness import Readiness
 from node.cleanup.housekeeping import Housekeeping
 from node.cleanup.image_gc import ImageCollector
 from node.cleanup.imageroom import ImageRoom
@@ -40,6 +41,7 @@ from node.metrics.storage import StorageUsage
 from node.metrics.surges import SurgeWatch
 from node.metrics.usage import Reader, Size
 from node.network.dataplane import DataPlane
+from node.network.networkhealth import NetworkHealth
 from node.network.networking import MakeNetwork
 from node.plugins.watcher import PluginWatcher
 from node.pods.checkpoint import Checkpoint
@@ -144,6 +146,13 @@ class Parts:
             self.events,
             self.status_changed,
             self.control.cluster_clock,
+            self.sleep,
+        )
+        self.network_health = NetworkHealth(
+            self.config.name,
+            self.data_plane.network.self_test,
+            lambda: self.control.lease.lease_s if self.control.connected else None,
+            self.status_changed,
             self.sleep,
         )
 
@@ -326,6 +335,7 @@ class Parts:
             self.reporter,
             partial(self.room.floors, self.signals.directories),
             disk_problem=lambda: self.disk_watch.problem,
+            network_problem=lambda: self.network_health.problem,
         )
         self.status_changed.subscribe(self.status.update)
         self.sampler = Sampler(
@@ -351,6 +361,7 @@ class Parts:
         sources = PageSources(
             node=config.name,
             problem=self.status.problem,
+            readiness=self._readiness,
             pods=self._pod_documents,
             configuration=lambda: kubelet_configuration(config, data_plane.cluster, data_plane.network.facts),
             identity={
@@ -416,6 +427,17 @@ class Parts:
 
     def _runtime_connection_changed(self, connected: bool) -> None:
         self.status.runtime_connection_changed(connected)
+
+    def _readiness(self) -> Readiness:
+        control, network = self.control, self.network_health.problem
+        return Readiness(
+            self.config.name,
+            problem=self.status.problem(),
+            connected=control.connected,
+            lease_expired=self.clock.monotonic() > control.lease.acknowledged + control.lease.lease_s,
+            session_problem=control.problem,
+            network=network.fields if network and network.is_own else None,
+        )
 
     def _pod_documents(self) -> list[bytes]:
         """The assigned pods with their current status. The leader does not send back what the agent has reported."""

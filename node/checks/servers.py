@@ -27,6 +27,7 @@ from node.checks import (
     ports,
     processes,
     python,
+    readiness,
     resolver,
     runtime,
     storage,
@@ -155,6 +156,10 @@ def check(servers: list[Server], time: Clock) -> list[Finding]:
         findings += _check_location(server)
         sockets = ports.read({port.number for port in server.ports})
         findings += [judge_running(server), *ports.judge(sockets, server.ports, server.program, server.pid)]
+        if server.program == NODE and server.pid:
+            findings += readiness.check(
+                next((port for port in server.ports if port.flag == listening.METRICS_FLAG), None)
+            )
         if server.program == NODE:
             managed = "--no-manage-firewall" not in server.arguments
             findings += firewall.judge_node(firewall.read(("input", "forward")), managed=managed)
@@ -220,7 +225,7 @@ def _accepts(address: str) -> bool:
 
 def _check_network(agent: Server, machine: system.System) -> list[Finding]:
     path = agent.flag("--resolv-conf", resolvconf.DEFAULT_PATH)
-    findings = resolver.judge(resolver.read(path), machine) if path else []
+    findings = resolver.judge(resolver.read(path, query=True), machine) if path else []
     try:
         network = msgspec.json.decode(read_text(agent.data_directory / "network.json"), type=NetworkRecord)
     except msgspec.MsgspecError:

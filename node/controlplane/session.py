@@ -134,6 +134,7 @@ class ControlPlane:
         ca_pem: the CAs that the leader trusts; empty until the leader sends them.
         is_direct: whether the last session used a member's own address.
         had_session: whether this process has ever had a session.
+        problem: why the last session ended or was refused.
     """
 
     def __init__(
@@ -154,6 +155,7 @@ class ControlPlane:
         self.revoked = False
         self.had_session = False
         self.is_direct = False
+        self.problem = ""
         self._has_started = False
         self._initial_members = tuple(members)
         self.lease = lease
@@ -215,6 +217,7 @@ class ControlPlane:
                 welcomed, leader, problem, retry_after = await self._session(target, channel, handler)
                 if is_cancelled():  # gRPC may report a cancellation as a failed call
                     raise asyncio.CancelledError
+                self.problem = f"{target}: {problem}"
                 if reasons.get(target) != problem:
                     log.info("no session with %s: %s", target, problem)
                     reasons[target] = problem

@@ -5,6 +5,7 @@
     metrics/resource    CPU and memory                    configz    how this agent is set up
     metrics/probes      how containers' probes went       stats/summary    CPU, memory, disks as a document
     metrics/envoy       requests by route, of the proxy for Ingresses and Gateways; empty while there are none
+    readiness           whether the node is Ready, and the self-test's result, for `steer doctor` on this host
     volumes             the local volumes on this node's disks; `?parent=DIRECTORY` names more places to search
 
 The control plane authorizes the requests that come through it or through the kubelet API. The loopback listener has no
@@ -22,6 +23,7 @@ from urllib.parse import parse_qs
 import msgspec
 from prometheus_client import REGISTRY, generate_latest
 
+from node.checks.readiness import Readiness
 from node.host.isolation import in_thread
 from node.metrics import cadvisor, exposition, resource, summary
 from node.metrics.agent import NodeMetrics
@@ -40,6 +42,7 @@ PUBLIC: Final = frozenset(
         "metrics/resource",
         "stats/summary",
         "healthz",
+        "readiness",
     )
 )
 TRUE: Final = ("true", "1")
@@ -67,6 +70,7 @@ class PageSources:
         spare: the device of a directory, and the bytes that a restore may write there. It may wait for a disk.
         unreadable: by directory, why `stored` cannot search it.
         hand_made: the names of the hand-made volumes that have data on the node's disks. It may wait for a disk.
+        readiness: what the agent knows about its node's health.
     """
 
     node: str
@@ -83,6 +87,7 @@ class PageSources:
     unreadable: Callable[[Sequence[str]], Mapping[str, str]] = lambda _parents: {}
     hand_made: Callable[[], Sequence[str]] = tuple
     spare: Callable[[str], Mapping[str, int]] | None = None
+    readiness: Callable[[], Readiness] | None = None
 
 
 class Pages:
@@ -106,6 +111,8 @@ class Pages:
             case "healthz":
                 problem = sources.problem()
                 return Response(503 if problem else 200, PLAIN, (problem or "ok").encode())
+            case "readiness" if sources.readiness is not None:
+                return Response(200, JSON, msgspec.json.encode(sources.readiness()))
             case "pods":
                 items = b",".join(sources.pods())
                 body = b'{"kind":"PodList","apiVersion":"v1","metadata":{},"items":[' + items + b"]}\n"

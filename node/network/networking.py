@@ -12,9 +12,10 @@ from typing import Protocol
 
 import msgspec
 
-from net.diagnosis import Problem
+from net.diagnosis import IPV6_UNAVAILABLE, Problem
 from net.encryption.keeper import EncryptionStatus
 from net.ipam import gateway
+from net.paths import Paths
 from net.plan import Underlay, mtu_obstacle
 from net.view import DualStack, MeshView, NetworkView, NodeEndpoint, OpenPort, PolicyView, Protection
 from node.host.isolation import Sleep
@@ -22,7 +23,6 @@ from node.network import hostipv6
 from node.network.addresses import AddressBook
 from node.network.balancers import NodeBalancers
 from node.network.mesh import NamespaceLinks
-from node.network.networkhealth import NetworkHealth
 from node.pods.checkpoint import Checkpoint, NetworkRecord
 from node.pods.host import ClusterFacts, NoAddressError
 from node.state.assignments import Assignments
@@ -55,7 +55,7 @@ class PodNetworking(Protocol):
     async def sync(self, view: NetworkView) -> None: ...
     async def apply_policies(self, policies: PolicyView) -> None: ...
     async def protect(self, protection: Protection) -> EncryptionStatus | None: ...
-    async def self_test(self) -> Problem | None: ...
+    async def self_test(self, paths: Paths) -> Problem | None: ...
     async def stop(self) -> None: ...
 
 
@@ -87,7 +87,6 @@ class Networking:
     Attributes:
         facts: the last network settings received, or None before the first session.
         problem: why pods cannot be attached; "" when they can.
-        health: the periodic self-test of the pod network.
         encryption: the status for the Node's condition; None while the cluster does not encrypt pod traffic.
     """
 
@@ -118,7 +117,6 @@ class Networking:
         self._proxy_ports = proxy_ports
         self._reaches_members = reaches_members
         self._endpoint_slices = endpoint_slices or (lambda: dict(assignments.objects["EndpointSlice"]))
-        self.health = NetworkHealth(self._self_test, changed, sleep)
         self._namespaces = namespaces
         self.facts: NetworkRecord | None = None
         self.problem = "the pod network is not set up yet"
@@ -166,7 +164,7 @@ class Networking:
         self.facts = facts
         if facts.dual_stack:
             cause, _, fix = self.ipv6_obstacle().partition("; ")
-            self._ipv6_problem = Problem("IPv6Unavailable", f"pods have only IPv4: {cause}", fix) if cause else None
+            self._ipv6_problem = Problem(IPV6_UNAVAILABLE, f"pods have only IPv4: {cause}", fix) if cause else None
             if cause:
                 self.facts = facts = msgspec.structs.replace(facts, dual_stack=None)
         try:
@@ -215,10 +213,12 @@ class Networking:
                 self.encryption = status
                 self._changed()
 
-    async def _self_test(self) -> Problem | None:
+    async def self_test(self, paths: Paths) -> Problem | None:
+        """Test the pod network once, and return its fault."""
         if self._network is None or self.problem:
             return None
-        return await self._network.self_test() or self._ipv6_problem
+        problem = await self._network.self_test(paths)
+        return problem if problem and problem.is_own else self._ipv6_problem or problem
 
     async def stop(self) -> None:
         if self._network is not None:

@@ -160,8 +160,8 @@ class NodeStatus:
             conditions.append({"type": "MeshReady", "status": "True", **details})
         if network_problem:
             details = {"reason": network_problem.reason, "message": network_problem.message}
-            conditions.append({"type": POD_NETWORK_PROBLEM, "status": "True", **details})
-            messages[PodNetworkProblem(network_problem.cause, network_problem.fix)] = details["message"]
+            conditions.append({"type": POD_NETWORK_PROBLEM, "status": str(network_problem.is_own), **details})
+            messages[network_problem.fields] = details["message"]
         else:
             self._since.pop(POD_NETWORK_PROBLEM, None)
         if ports_in_use:

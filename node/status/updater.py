@@ -13,6 +13,7 @@ from typing import Any
 
 import msgspec
 
+from net.diagnosis import Problem
 from node.cleanup.image_gc import ImageCollector
 from node.controlplane.reporter import Reporter
 from node.devices.registry import DeviceCount
@@ -44,6 +45,7 @@ class StatusUpdater:
         reporter: Reporter,
         disk_floors: Callable[[], tuple[DiskFloor, ...]] = tuple,
         disk_problem: Callable[[], str] = str,
+        network_problem: Callable[[], Problem | None] = lambda: None,
     ) -> None:
         self._host = host
         self._data_plane = data_plane
@@ -53,6 +55,7 @@ class StatusUpdater:
         self._reporter = reporter
         self._measure_floors = disk_floors
         self._disk_problem = disk_problem
+        self._network_problem = network_problem
         self._floors: tuple[DiskFloor, ...] = ()
         self._status: NodeStatus | None = None
         self._recorded_reasons: dict[str, str] = {}  # by condition type: the reason in the latest event
@@ -156,7 +159,7 @@ class StatusUpdater:
             volumes=self._volumes_in_use(),
             devices=self._device_counts(),
             meshed=self._data_plane.envoy.serves_mesh,
-            network_problem=self._data_plane.network.health.problem,
+            network_problem=self._network_problem(),
             ports_in_use=self._data_plane.balancers.ports_in_use,
             encryption=self._data_plane.network.encryption,
             ipv6=self._data_plane.refresh_ipv6(),
@@ -191,12 +194,12 @@ class StatusUpdater:
 
     def _record_network_problem(self) -> None:
         """Record an event when the pod network breaks, and when it works again."""
-        problem = self._data_plane.network.health.problem
-        reason = problem.reason if problem else ""
+        problem = self._network_problem()
+        reason = problem.reason if problem and problem.is_own else ""
         if self._recorded_reasons.get(POD_NETWORK_PROBLEM, "") == reason:
             return
         self._recorded_reasons[POD_NETWORK_PROBLEM] = reason
-        if problem:
+        if problem and reason:
             self._host.events.node(POD_NETWORK_PROBLEM, problem.message, warning=True)
         else:
             self._host.events.node("PodNetworkRecovered", "The pod network works again")

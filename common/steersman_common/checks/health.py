@@ -44,9 +44,10 @@ def judge_nodes(nodes: Sequence[Node]) -> list[Finding]:
     check = "nodes"
     if not nodes:
         return [warning(check, "the cluster has no nodes, so no pod can run", "steer token create")]
+    reporting = [node for node in nodes if node.condition(PodNetworkProblem.TYPE) is not None]
     affected: dict[tuple[str, str], list[str]] = {}
     for node in nodes:
-        for problem in _problems(node):
+        for problem in _problems(node, reporting):
             affected.setdefault(problem, []).append(node.name)
     findings = [
         error(check, f"{_format_names(names)}: {problem}", fix or shell_command("steer why node/{}", names[0]))
@@ -107,17 +108,19 @@ def judge_encryption(nodes: Sequence[Node]) -> list[Finding]:
     return findings or [ok(check, "all Ready nodes encrypt pod traffic with WireGuard")]
 
 
-def _problems(node: Node) -> Iterator[tuple[str, str]]:
+def _problems(node: Node, others: Sequence[Node]) -> Iterator[tuple[str, str]]:
     """Yield a node's problems as (description, fix). The fix is empty if the node's condition suggests none."""
     ready = node.condition("Ready")
     if not node.ready:
         is_silent = ready is not None and ready.status == "Unknown"
         fix = f"run `steer doctor` on the node; {FIND_MEMBERS} there" if is_silent else ""
         yield f"NotReady ({ready.message if ready else 'the agent has not reported yet'})", fix
+        if is_silent and (path := PodNetworkProblem.large_packets_lost_to(node.name, others)):
+            yield path.cause, path.fix
     if ready is not None and ready.status != "Unknown":  # the other conditions of a silent node are out of date
         for condition in node.status.conditions:
             if condition.type == PodNetworkProblem.TYPE and (problem := PodNetworkProblem.of(node)):
-                yield f"{condition.type} ({problem.cause})", problem.fix
+                yield from ((f"{condition.type} ({cause})", fix) for cause, fix in problem.faults())
             elif condition.status == "True" and condition.type.endswith(PROBLEM_SUFFIXES):
                 yield f"{condition.type} ({condition.message})", ""
 

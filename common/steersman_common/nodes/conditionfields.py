@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import zlib
 from abc import abstractmethod
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import ClassVar, Final, Self
 
@@ -34,7 +34,13 @@ class ConditionFields(msgspec.Struct, frozen=True, rename="camel", omit_defaults
     def of(cls, node: Node) -> Self | None:
         """Return the fields, or None unless the condition is True and its fields are valid."""
         condition = node.condition(cls.TYPE)
-        if condition is None or condition.status != "True":
+        return cls.reported_by(node) if condition is not None and condition.status == "True" else None
+
+    @classmethod
+    def reported_by(cls, node: Node) -> Self | None:
+        """Return the fields whatever the condition's status is, or None without the condition or valid fields."""
+        condition = node.condition(cls.TYPE)
+        if condition is None:
             return None
         with suppress(KeyError, TypeError, RecursionError, msgspec.MsgspecError):
             entry = msgspec.json.decode(node.metadata.annotations[ANNOTATION])[cls.TYPE]
@@ -49,13 +55,73 @@ class ConditionFields(msgspec.Struct, frozen=True, rename="camel", omit_defaults
         raise NotImplementedError
 
 
+class FailedPath(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
+    """The path to another node's pods. `largest_packet` is the size of the largest IP packet that passes.
+
+    `cause` and `fix` are stored only if they differ from those of the condition.
+    """
+
+    node: str
+    reachable: bool
+    largest_packet: int
+    cause: str = ""
+    fix: str = ""
+
+
 class PodNetworkProblem(ConditionFields, frozen=True):
-    """The fault that the pod network's self-test found. A node has this condition only while it is True."""
+    """The fault that the pod network's self-test found. A node without a finding does not have this condition.
+
+    The status is False if the only finding is that large packets do not reach a node that is not Ready.
+
+    Attributes:
+        paths: the failed paths to other nodes, up to a limit.
+        partial: whether the fault affects only these paths. Otherwise it affects all of the node's pods.
+    """
 
     TYPE: ClassVar[str] = "PodNetworkProblem"
 
     cause: str
     fix: str
+    paths: tuple[FailedPath, ...] = ()
+    partial: bool = False
+
+    @classmethod
+    def affects_all_pods(cls, node: Node) -> bool:
+        problem = cls.of(node)
+        return problem is not None and not problem.partial
+
+    @classmethod
+    def for_other_nodes(cls, node: Node) -> list[Document]:
+        """Return the condition as other agents get it: only its reason, and only if it affects all pods."""
+        condition = node.condition(cls.TYPE)
+        if condition is None or not cls.affects_all_pods(node):
+            return []
+        return [{"type": cls.TYPE, "status": "True", "reason": condition.reason}]
+
+    @classmethod
+    def path(cls, source: Node, destination: str) -> FailedPath | None:
+        """Return the failed path that a node reports, with its cause and fix. Only a Ready node's report is current."""
+        problem = cls.reported_by(source) if source.ready else None
+        if problem is None:
+            return None
+        return next((path for path in problem.explained_paths() if path.node == destination), None)
+
+    @classmethod
+    def large_packets_lost_to(cls, name: str, nodes: Iterable[Node]) -> FailedPath | None:
+        """Return another node's report that only small packets reach a node, which may be unable to report that itself."""
+        paths = (cls.path(node, name) for node in nodes)
+        return next((path for path in paths if path is not None and path.reachable), None)
+
+    def explained_paths(self) -> list[FailedPath]:
+        """Return the paths, each with its cause and fix."""
+        return [
+            path if path.cause else msgspec.structs.replace(path, cause=self.cause, fix=self.fix) for path in self.paths
+        ]
+
+    def faults(self) -> list[tuple[str, str]]:
+        """Return each distinct cause with its fix."""
+        of_paths = ((path.cause, path.fix) for path in self.explained_paths())
+        return list(dict.fromkeys(((self.cause, self.fix), *of_paths)))
 
     @classmethod
     def from_old_message(cls, message: str) -> Self:

@@ -460,6 +460,22 @@ groups:
           description: >-
             The node evicts pods and rejects new ones. `steer describe node` shows its events.
 
+      # A node that is not Ready has KubeNodeNotReady, and its other conditions are out of date.
+      - alert: SteersmanPodNetworkBroken
+        expr: |
+          group by (node) (
+            last_over_time(kube_node_status_condition{job="kube-state-metrics", condition="PodNetworkProblem", status="true"}[1m]) == 1
+          )
+          unless on (node)
+            last_over_time(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[1m]) == 0
+        for: 2m
+        labels: *node
+        annotations:
+          summary: "The pod network of node {{ $labels.node }} has a fault"
+          description: >-
+            Its self-test fails, so some connections between pods may fail or hang. No pod is moved because of it.
+            `steer why node/{{ $labels.node }}` names the cause and the fix.
+
       - alert: SteersmanAgentReconnects
         expr: |
           increase(steersman_node_sessions_total[15m]) > 5 + scalar(cluster:members_started:count15m)
@@ -888,7 +904,7 @@ groups:
             unless object:steersman_object_health:alerting{group="", kind="ReplicaSet", origin=~"deployment/.*"}
           )
           unless on (group, namespace, object)
-            ALERTS{alertname=~"Kube.*|ContainerOOMKilled", alertname!~".*FillingUp", severity!="info"}
+            ALERTS{alertname=~"Kube.*|ContainerOOMKilled|SteersmanPodNetworkBroken", alertname!~".*FillingUp", severity!="info"}
         for: 15m
         labels:
           severity: warning

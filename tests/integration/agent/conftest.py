@@ -83,7 +83,7 @@ class FakePodNetwork:
 
     underlay = None
 
-    async def self_test(self) -> None:
+    async def self_test(self, _paths: object) -> None:
         return
 
     async def sync(self, view: Any) -> None:

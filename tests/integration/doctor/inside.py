@@ -19,6 +19,7 @@ CHECKS = {
     "disk": lambda: storage.judge_space(storage.read(Path("/mnt"))),
     "inotify": lambda: limits.judge_inotify(limits.read_inotify()),
     "resolver": lambda: resolver.judge(resolver.read("/mnt/resolv.conf"), machine),
+    "nameservers": lambda: resolver.judge(resolver.read("/mnt/resolv.conf", query=True), machine),
     "addresses": lambda: addresses.judge(addresses.read(), preflight.ranges(Topology(), addresses.read())),
     "servers": lambda: servers.check(servers.read(), SystemClock()),
 }

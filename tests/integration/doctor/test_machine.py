@@ -135,6 +135,26 @@ subprocess.run([sys.executable, *sys.argv[1:]])' $inside resolver
     assert dangling[0]["fix"] == silent[0]["fix"] == "sudo systemctl enable --now systemd-resolved"
 
 
+@pytest.mark.parametrize(
+    ("nameservers", "status", "text"),
+    [
+        (["192.0.2.1"], "ok", "lists 192.0.2.1"),
+        (["192.0.2.9"], "warning", "do not resolve"),
+        (["2001:db8::9", "192.0.2.1"], "warning", "2001:db8::9, listed in"),
+    ],
+)
+def test_nameservers_are_asked(nameservers, status, text):
+    ((finding,),) = run(f"""
+        ip address add 192.0.2.1/32 dev lo; ip address add 192.0.2.9/32 dev lo
+        printf 'nameserver %s\\n' {" ".join(nameservers)} >/mnt/resolv.conf
+        python -c 'import socket, subprocess, sys, threading
+server = socket.socket(type=socket.SOCK_DGRAM); server.bind(("192.0.2.1", 53))
+threading.Thread(target=lambda: server.sendto(*server.recvfrom(512)), daemon=True).start()
+subprocess.run([sys.executable, *sys.argv[1:]])' $inside nameservers
+    """)
+    assert (finding["status"], text in finding["message"]) == (status, True), finding
+
+
 def test_a_vpn_route_in_its_own_table():
     clear, overlapping = run("""
         ip link add vpn0 up type veth peer name peer0; ip link set peer0 up; ip address add 192.0.2.2/24 dev vpn0

@@ -271,6 +271,12 @@ CASES: dict[str, Case] = {
         1,
         'node="n",condition="DiskPressure",status="true"',
     ),
+    "SteersmanPodNetworkBroken": Case(
+        {'kube_node_status_condition{node="n",condition="PodNetworkProblem",status="true"}': "1x99"},
+        {'kube_node_status_condition{node="n",condition="PodNetworkProblem",status="true"}': "0x99"},
+        2,
+        'node="n"',
+    ),
     "SteersmanAgentReconnects": Case(
         {'steersman_node_sessions_total{node="n"}': "0+1x99"},
         {'steersman_node_sessions_total{node="n"}': "1 2 2x99"},

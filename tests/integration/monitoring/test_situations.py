@@ -73,6 +73,14 @@ def test_the_watchdog_fires_without_any_series(tmp_path: Path) -> None:
 # --- one cause gives one page ---
 
 
+def test_a_broken_pod_network_has_one_alert_however_long_it_lasts(tmp_path: Path) -> None:
+    broken = {'kube_node_status_condition{node="n",condition="PodNetworkProblem",status="true"}': ALWAYS}
+    fires(
+        tmp_path, broken | node(ALWAYS) | health("Node/n", reason="Failed"), "20m", "SteersmanPodNetworkBroken node/n"
+    )
+    fires(tmp_path, broken | node(NEVER) | DEAD, "20m", "KubeNodeNotReady node/n")
+
+
 def test_a_dead_node_has_one_alert_however_long_it_lasts(tmp_path: Path) -> None:
     series = node(NEVER) | agent(NEVER) | deployment(NEVER) | pod("left") | pod("new", phase="Pending", node="")
     series |= workload_of("left", "deployment", "web") | workload_of("new", "deployment", "web")

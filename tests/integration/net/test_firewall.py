@@ -176,18 +176,6 @@ async def test_the_self_test_names_the_path_that_a_specific_rule_blocks(world):
     assert await host.network.repair() == 0, "the probes are no drift"
 
 
-async def test_a_dead_peer_is_not_this_nodes_fault(world):
-    host, dead, alive = world.hosts
-    world.ip("link", "set", "eth0", "down", netns=dead.netns)
-    await make_ready(world, *world.hosts)
-    assert await is_healthy(host), "another peer replies"
-    world.ip("link", "set", "eth0", "down", netns=alive.netns)
-    assert (await host.network.self_test()).needs_peers
-    world.nodes |= {dead.name: dead.node(), alive.name: alive.node()}
-    await host.network.sync(world.view)
-    assert await is_healthy(host), "nodes that are not ready are not tested"
-
-
 @pytest.mark.dns(1)
 async def test_the_nodes_health_check_passes_the_firewall_and_outlives_the_agent(world):
     host, firewall = world.hosts[0], FIREWALLS["iptables-nft"]

@@ -74,7 +74,7 @@ class Network:
 
     underlay = None
 
-    async def self_test(self) -> None:
+    async def self_test(self, _paths: object) -> None:
         return
 
     async def sync(self, _view: Any) -> None:

@@ -8,8 +8,9 @@ import pytest
 from control.sessions.documents import NodeDocument
 from control.sessions.registration import CACHE_TTL
 from control.sessions.reports import node_status_request
-from net.diagnosis import Problem
+from net.diagnosis import Problem, has_own_fault
 from net.encryption.keeper import EncryptionStatus
+from net.paths import Loss
 from node.settings.pressure import PressureSettings
 from node.settings.registration import Registration
 from node.status.nodestatus import HostFacts, NodeStatus
@@ -36,6 +37,17 @@ def test_other_nodes_are_sent_new_keys_but_not_the_rest_of_the_message() -> None
     assert reported(encrypting, str(KEYS._replace(generation=5))).digest != encrypting.digest
     assert reported(encrypting, f"{KEYS}; the rotation is blocked").digest == encrypting.digest
     assert reported(encrypting).digest == plain.digest
+
+
+@pytest.mark.parametrize("partial", [True, False])
+def test_other_nodes_are_sent_only_a_fault_that_affects_all_pods(partial: bool) -> None:
+    plain = NodeDocument.decode(b'{"metadata": {"name": "a"}}')
+    condition = {"type": PodNetworkProblem.TYPE, "status": "True", "reason": "TunnelBlocked", "message": "text"}
+    fields = annotation({PodNetworkProblem("cause", "fix", partial=partial): "text"})
+    status = msgspec.json.encode({"conditions": [condition], "conditionFields": fields})
+    broken = NodeDocument.decode(node_status_request("a", plain, status, ManualClock().now()).object.json)
+    assert has_own_fault(Node.decode(broken.for_nodes), Loss()) is not partial
+    assert (broken.digest == plain.digest) is partial
 
 
 @pytest.mark.parametrize("by", ["first hello", "later hello", "report"])

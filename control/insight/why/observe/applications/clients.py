@@ -162,6 +162,10 @@ class _Connection:
             self.steps += listening.findings
         if failures:
             return
+        # A connection shows only that small packets pass, and only for the pods that were tried.
+        if fault := podnetwork.of_paths(view, client, endpoints):
+            yield fault.behind(f"is unreliable from pod {client.name}")
+            return
         if through_service is Outcome.CONNECTED:
             self.steps.append(
                 Finding(text=f"Service rules: connected to {host_port(service.spec.cluster_ip, port.port)}")
@@ -227,7 +231,7 @@ class _Connection:
             self.steps.append(
                 unchecked.finding("policies") if verdict.doubt else Finding(text=f"policies: {verdict.text}")
             )
-            return next(podnetwork.of_pods(self._view, [client, pod], ""), None)
+            return podnetwork.known_fault(self._view, client, pod)
         if not listens:
             return None
         return podnetwork.between(self._view, client, pod, attempt, verdict.doubt)

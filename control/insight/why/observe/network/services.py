@@ -67,7 +67,7 @@ def examine(view: View, service: Service, only_port: str = "") -> Iterator[Expla
         yield without_endpoints(view, service)
         yield from podnetwork.of_pods(view, _running_pods(view, service), UNREACHABLE)
         return
-    yield from podnetwork.of_pods(view, ready, "may be unreachable")
+    yield from podnetwork.of_pods(view, ready, "may be unreachable", partial=True)
     verdicts = [_of_port(view, service, port, ready) for port in ports[: listeners.MAX_PORTS]]
     faults = [verdict for verdict in verdicts if verdict.grade is not Grade.FINE]
     # A headless Service's ports may be placeholders, and a chart may declare a port for a feature that is turned off.

@@ -38,6 +38,8 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
                 f"can reach the control plane; {FIND_MEMBERS} there"
             )
             remedy = deadnodes.recover(node.name, check) if deadnodes.has_applications(view, node.name) else check
+            if lost_packets := podnetwork.of_silent_node(view, node):
+                cause, remedy = lost_packets
         yield wrong(f"has not been ready{since}", cause, remedy)
     if problem := podnetwork.of_node(node):
         yield problem

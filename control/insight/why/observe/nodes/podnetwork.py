@@ -6,12 +6,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from itertools import permutations
 from typing import Final
 
+from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, label, listed, symptom, wrong
 from control.insight.why.fixes import advise
+from control.insight.why.ranking import MAX_OTHER_CAUSES
 from steersman.answers import Finding
 from steersman.types import Node, Pod
 from steersman_common.nodes.conditionfields import PodNetworkProblem
@@ -24,21 +27,68 @@ def of_node(node: Node) -> Explanation | None:
     problem = PodNetworkProblem.of(node) if node.ready else None
     if problem is None:
         return None
-    finding = Finding(text=f"node {node.name} has the condition {problem.TYPE}", object=label("node", node.name))
-    return wrong("", quoted("pod-network-broken", problem.cause), problem.fix).behind(
-        "has a broken pod network", finding
+    # The two ends of a path are one entry in the list of all problems.
+    ends = [path.node for path in problem.paths] if problem.partial or len(problem.paths) == 1 else []
+    return replace(
+        _reported(node, problem.cause, problem.fix),
+        state="has a partly broken pod network" if problem.partial else "has a broken pod network",
+        origin=Ref.node(min([node.name, *ends[:1]])),
+        also=tuple(quoted("pod-network-broken", cause) for cause, _ in problem.faults()[1:MAX_OTHER_CAUSES]),
     )
 
 
-def of_pods(view: View, pods: Sequence[Pod], state: str) -> Iterator[Explanation]:
-    """One explanation, if any of the pods is on a node with a broken pod network."""
+def of_silent_node(view: View, node: Node) -> tuple[Cause, str] | None:
+    """The cause and the fix, if other nodes find that large packets are lost. That also stalls the agent's session."""
+    path = PodNetworkProblem.large_packets_lost_to(node.name, view.list(Node))
+    if path is None:
+        return None
+    cause = quoted("pod-network-broken", path.cause).wrapped("its heartbeats have stopped, and {cause}")
+    return cause, f"{path.fix}; if the node does not return, run `steer doctor` on it"
+
+
+def of_pods(view: View, pods: Sequence[Pod], state: str, *, partial: bool = False) -> Iterator[Explanation]:
+    """One explanation, if any of the pods is on a node with a broken pod network.
+
+    A fault of only some paths counts with `partial`, as for a Service, whose clients may be on any node.
+    """
     names = sorted({pod.spec.node_name for pod in pods if not pod.finished and not pod.spec.host_network} - {""})
-    nodes = (view.get(Node, "", name) for name in names[:MAX_EXAMINED_NODES])
-    broken = {node.name: problem for node in nodes if node is not None and (problem := of_node(node))}
+    broken: dict[str, Explanation] = {}
+    for name in names[:MAX_EXAMINED_NODES]:
+        node = view.get(Node, "", name)
+        if node is not None and (partial or PodNetworkProblem.affects_all_pods(node)) and (problem := of_node(node)):
+            broken[name] = problem
     if broken:
         name, problem = next(iter(broken.items()))
         others = [Finding(text=f"the pod network is broken on {listed(broken)}")] if len(broken) > 1 else []
         yield replace(problem.behind(state, *others), cause=problem.cause.wrapped("on node {node}, {cause}", node=name))
+
+
+def of_paths(view: View, client: Pod, servers: Sequence[Pod]) -> Explanation | None:
+    """The first fault that either end has found on a path from the client's node to a server's."""
+    names = sorted({pod.spec.node_name for pod in servers if not pod.spec.host_network})  # the others need no tunnel
+    for name in names[:MAX_EXAMINED_NODES]:
+        for source, destination in permutations((client.spec.node_name, name)):
+            node = view.get(Node, "", source)
+            if node is not None and (path := PodNetworkProblem.path(node, destination)):
+                return _reported(node, path.cause, path.fix)
+    return None
+
+
+def known_fault(view: View, client: Pod, server: Pod) -> Explanation | None:
+    """The fault of the path between two pods, or of either pod's node."""
+    if path := of_paths(view, client, [server]):
+        return path
+    if client.spec.node_name == server.spec.node_name:
+        node = view.get(Node, "", client.spec.node_name)
+        if node is not None and (problem := PodNetworkProblem.of(node)) and problem.paths:
+            return None  # the checks within the node have passed
+    return next(of_pods(view, [client, server], ""), None)
+
+
+def _reported(node: Node, cause: str, fix: str) -> Explanation:
+    text = f"node {node.name} has the condition {PodNetworkProblem.TYPE}"
+    finding = Finding(text=text, object=label("node", node.name))
+    return wrong("", quoted("pod-network-broken", cause), fix).behind("", finding)
 
 
 def between(view: View, client: Pod, server: Pod, attempt: Cause, doubt: str) -> Explanation:
@@ -46,7 +96,7 @@ def between(view: View, client: Pod, server: Pod, attempt: Cause, doubt: str) ->
 
     `doubt`, if set, says why a policy may be hidden from the caller.
     """
-    if known := next(of_pods(view, [client, server], ""), None):
+    if known := known_fault(view, client, server):
         return known.behind("", Finding(text=str(attempt)))
     source = client.spec.node_name
     destination = server.spec.node_name
