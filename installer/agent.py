@@ -56,7 +56,9 @@ def identity(host: Host) -> Identity | None:
 def connect(host: Host, node_identity: Identity) -> Client:
     """A client with the node's certificate."""
     tls = node_identity.channel_credentials()
-    return Client(lambda: AsyncClient(InstallerTransport(host, node_identity.members, tls)))
+    servers = (units.installed_flags(host.layout, AGENT) or Flags()).values("--server")
+    addresses = credentials.member_addresses(node_identity, servers)
+    return Client(lambda: AsyncClient(InstallerTransport(host, addresses, tls)))
 
 
 def needs_token(host: Host, name: str) -> bool:

@@ -6,7 +6,9 @@ import ipaddress
 import socket
 import ssl
 from collections.abc import Sequence
-from typing import Final
+from concurrent.futures import ThreadPoolExecutor
+from itertools import compress
+from typing import Final, NamedTuple
 
 import grpc
 
@@ -21,6 +23,18 @@ from steersman_common.transport import networkerrors
 
 CONNECT_TIMEOUT_S: Final = 5.0
 CALL_TIMEOUT_S: Final = 15.0
+
+
+class Offer(NamedTuple):
+    """The leader's answer, and the addresses that the host should use.
+
+    Attributes:
+        gateway: if no member answers at its own address, the IP address at which one does.
+    """
+
+    response: node_pb2.PrepareJoinResponse
+    servers: list[str]
+    gateway: str = ""
 
 
 class UnreachableError(InstallError):
@@ -66,36 +80,88 @@ def resolve(server: str) -> str:
         raise InstallError(f"cannot resolve the control host {name!r}: {error}") from None
 
 
-def prepare_join(
-    server: str, token: JoinToken, name: str, *, control: bool, has_joined: bool, take_keys: bool = False
-) -> node_pb2.PrepareJoinResponse:
-    """Ask the leader whether this host may join. The token is sent only to servers with the CA that it names.
+class Bootstrap:
+    """Asks the members whether this host may join. The token is sent only to servers with the CA that it names.
 
-    Raises:
-        InstallError: the member is unreachable, belongs to another cluster, or refuses.
+    Args:
+        server: the address that the user gave, which may be that of NAT or a load balancer.
+        timeout_s: how long to wait for one response.
     """
-    request = node_pb2.PrepareJoinRequest(
-        token=token.secret, name=name, control=control, take_keys=take_keys, has_joined=has_joined
-    )
-    offer = _ask(server, token.ca_hash, request)
-    others, unreachable = [other for other in offer.members if other != server], ""
-    while not offer.from_leader:
-        if not others:
-            raise InstallError(
-                unreachable or "the control plane has no leader: check `steer cluster status`, and try again"
-            )
-        try:
-            offer = _ask(others.pop(0), token.ca_hash, request)
-        except UnreachableError as error:
-            unreachable = str(error)
-    return offer
+
+    def __init__(self, server: str, token: JoinToken, name: str, timeout_s: float) -> None:
+        self._server = server
+        self._token = token
+        self._name = name
+        self._timeout_s = timeout_s
+
+    def offer(self, *, control: bool, has_joined: bool) -> Offer:
+        """Get the leader's answer, at a member's own address if possible. Raises InstallError."""
+        request = node_pb2.PrepareJoinRequest(
+            token=self._token.secret, name=self._name, control=control, has_joined=has_joined
+        )
+        first = _ask(self._server, self._token.ca_hash, request, self._timeout_s)
+        members = list(first.members) or [self._server]
+        if self._server in members:
+            return Offer(self._from_leader(request, members, first), members)
+        answering = self._answering([*members, *first.external_members])
+        if direct := [member for member in members if member in answering]:
+            return Offer(self._from_leader(request, direct), [*members, self._server])
+        servers = list(dict.fromkeys((self._server, *answering)))
+        return Offer(self._from_leader(request, servers, first), servers, gateway=host_of(self._server))
+
+    def keys(self, members: Sequence[str]) -> dict[str, bytes]:
+        """Get the keys that members share. This uses up the token. Raises InstallError."""
+        request = node_pb2.PrepareJoinRequest(
+            token=self._token.secret, name=self._name, control=True, take_keys=True, has_joined=True
+        )
+        return dict(self._from_leader(request, sorted(members, key=lambda member: member != self._server)).keys)
+
+    def _from_leader(
+        self,
+        request: node_pb2.PrepareJoinRequest,
+        servers: Sequence[str],
+        first: node_pb2.PrepareJoinResponse | None = None,
+    ) -> node_pb2.PrepareJoinResponse:
+        """Ask each server until the leader answers. `first` is the answer that the user's address has given."""
+        if first is not None and first.from_leader:
+            return first
+        problem = (
+            f"no leader answers at {', '.join(servers)}: check `steer cluster status`, and try again. Behind NAT, "
+            "every control host needs its public address as --node-external-ip"
+        )
+        for server in servers:
+            try:
+                response = _ask(server, self._token.ca_hash, request, self._timeout_s)
+            except UnreachableError as error:
+                problem = str(error)
+            else:
+                if response.from_leader:
+                    return response
+        raise InstallError(problem)
+
+    def _answering(self, servers: Sequence[str]) -> list[str]:
+        """Return the servers with the cluster's CA. This host's own network may use the members' private addresses."""
+
+        def answers(server: str) -> bool:
+            try:
+                _pinned_ca(server, self._token.ca_hash, self._timeout_s)
+            except InstallError:
+                return False
+            return True
+
+        with ThreadPoolExecutor(len(servers)) as pool:
+            return list(compress(servers, pool.map(answers, servers)))
 
 
-def _ask(server: str, ca_hash: str, request: node_pb2.PrepareJoinRequest) -> node_pb2.PrepareJoinResponse:
+def _bootstrap_address(server: str) -> tuple[str, int]:
     address, port = credentials.split_address(server)
-    port += credentials.BOOTSTRAP_PORT_OFFSET
+    return address, port + credentials.BOOTSTRAP_PORT_OFFSET
+
+
+def _pinned_ca(server: str, ca_hash: str, timeout_s: float) -> bytes:
+    address, port = _bootstrap_address(server)
     try:
-        ca = credentials.pinned(credentials.server_chain(address, port), ca_hash)
+        return credentials.pinned(credentials.server_chain(address, port, timeout_s), ca_hash)
     except (OSError, ssl.SSLError) as error:
         raise UnreachableError(host_port(address, port), error) from None
     except credentials.JoinError:
@@ -103,9 +169,16 @@ def _ask(server: str, ca_hash: str, request: node_pb2.PrepareJoinRequest) -> nod
             f"the server at {address} does not have the CA that the token names, so the token was not sent: check the "
             "address, or create a new token there with `steer token create`"
         ) from None
-    with grpc.secure_channel(host_port(address, port), grpc.ssl_channel_credentials(ca)) as channel:
+
+
+def _ask(
+    server: str, ca_hash: str, request: node_pb2.PrepareJoinRequest, timeout_s: float
+) -> node_pb2.PrepareJoinResponse:
+    tls = grpc.ssl_channel_credentials(_pinned_ca(server, ca_hash, timeout_s))
+    address = host_port(*_bootstrap_address(server))
+    with grpc.secure_channel(address, tls, credentials.member_options(address)) as channel:
         try:
-            return node_pb2_grpc.NodeBootstrapStub(channel).PrepareJoin(request, timeout=CALL_TIMEOUT_S)
+            return node_pb2_grpc.NodeBootstrapStub(channel).PrepareJoin(request, timeout=max(timeout_s, CALL_TIMEOUT_S))
         except grpc.RpcError as error:
             raise InstallError(_refusal(server, request.name, error)) from None
 

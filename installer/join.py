@@ -4,16 +4,22 @@ from __future__ import annotations
 
 from typing import Any
 
+from msgspec.structs import replace
+
 from control.ca.certificates import ca_hash, pem_blocks
 from control.ca.rotation import cluster_identity
-from installer import agent, bootstrap, founding, member, reachability, setup, system
+from installer import agent, bootstrap, founding, member, natcheck, reachability, setup, system
+from installer.bootstrap import Bootstrap, Offer
 from installer.flags import Flags
 from installer.host import Host, InstallError
 from installer.settings import Settings
-from installer.setup import Options
+from installer.setup import Options, Plan
+from installer.units import AGENT
 from node.controlplane import credentials
+from steersman import _interfaces
 from steersman.clock import SystemClock, parse_time
 from steersman_cli.machine.jointokens import JoinToken
+from steersman_common.network import nat
 from steersman_common.network.ipfamilies import host_of
 
 
@@ -37,24 +43,29 @@ def join(host: Host, options: Options, server: str, token: JoinToken, *, control
     shared, cluster_ahead_s = Settings.read(host), 0.0
     servers = founding.join_servers(host) if server in founding.join_servers(host) else [server]
     is_new = shared is None if control else agent.needs_token(host, name)
+    members, offer = Bootstrap(server, token, name, host.request_timeout_s), None
     if is_new:
-        offer = bootstrap.prepare_join(server, token, name, control=control, has_joined=identity is not None)
-        if not offer.settings and control:
+        offer = members.offer(control=control, has_joined=identity is not None)
+        answer, servers = offer.response, offer.servers
+        if not answer.settings and control:
             raise InstallError(f"{server} was not installed by `steer cluster init` or Ansible: add the member by hand")
         cluster = (
-            setup.recorded_cluster(host) if trusted else f"{setup.DEFAULT_CLUSTER} {cluster_identity(offer.ca_pem)}"
+            setup.recorded_cluster(host) if trusted else f"{setup.DEFAULT_CLUSTER} {cluster_identity(answer.ca_pem)}"
         )
-        shared = Settings.decode(offer.settings) if offer.settings else Settings(cluster)
-        servers = list(offer.members) or servers
-        cluster_ahead_s = (parse_time(offer.time) - SystemClock().now()).total_seconds()
+        shared = Settings.decode(answer.settings) if answer.settings else Settings(cluster)
+        if control:  # members use only each other's own addresses
+            servers = [other for other in servers if other in answer.members] or servers
+        elif answer.protection.encrypt:
+            shared = replace(shared, control_flags=[*shared.control_flags, "--encrypt-pod-traffic"])
+        cluster_ahead_s = (parse_time(answer.time) - SystemClock().now()).total_seconds()
     plan = setup.make_plan(
         host, options, shared or Settings(setup.recorded_cluster(host)), servers, token.ca_hash, control=control
     )
-    if is_new:
+    if offer is not None:
+        _check_nat(host, plan, offer)
         address, port = credentials.split_address(server)
-        bootstrap.check_ports(
-            address, member.ports(plan.member) if plan.member and member.has_raft(plan.member) else [port]
-        )
+        is_raft_peer = plan.member is not None and member.has_raft(plan.member) and server in servers
+        bootstrap.check_ports(address, member.ports(plan.member) if plan.member and is_raft_peer else [port])
     setup.check(host, plan, cluster_ahead_s)
     member_flags = plan.member or member.own_flags(host.layout, plan.name, plan.address)
     reachability.check_outbound(host, member_flags, servers, control=control)
@@ -63,10 +74,23 @@ def join(host: Host, options: Options, server: str, token: JoinToken, *, control
         setup.prepare(host, plan)
         setup.start_agent(host, plan, token.secret if is_new else "", options.timeout_s)
         return setup.summary(plan)
-    keys = keys or dict(bootstrap.prepare_join(server, token, name, control=True, has_joined=True, take_keys=True).keys)
+    keys = keys or members.keys(servers)
     member.set_first_start(host, plan.member, servers=servers)
     setup.install_member(host, plan, keys)
     member.join(host, plan.member, servers, options.timeout_s)
     with member.connect(host, [member.grpc_address(plan.member)]) as client:
         reachability.check_inbound(host, client, plan.name)
         return setup.finish_control_host(host, plan, client, options.timeout_s)
+
+
+def _check_nat(host: Host, plan: Plan, offer: Offer) -> None:
+    """Raises InstallError if NAT would keep this host from working."""
+    host_addresses = [own.ip for own in _interfaces.read()]
+    observed = nat.observed_address(offer.response.source_address, host_addresses, is_direct=not offer.gateway)
+    own = nat.Addresses(plan.name, plan.address, plan.external_ip, observed)
+    situation = natcheck.Situation(own, offer.response, offer.gateway)
+    if plan.member is not None:
+        natcheck.check_member(situation)
+    if plan.agent is not None:
+        for warning in natcheck.check_node(situation, is_installed=host.layout.unit(AGENT).exists()):
+            host.warn(warning)

@@ -17,7 +17,7 @@ from installer.host import Host, InstallError
 from installer.overlaps import LOCAL_BRIDGE
 from installer.settings import address_plan
 from net.view import DualStack
-from node.checks import addresses, envoy, ports, runtime
+from node.checks import addresses, envoy, kernel, ports, runtime
 from node.checks import host as host_checks
 from node.checks import system as system_checks
 from node.checks.servers import NODE, Server
@@ -140,7 +140,7 @@ def check_host(
 ) -> None:
     """Report warnings. Raises InstallError with every reason not to install here.
 
-    `agent` has the agent's flags if the host is to run pods. `ranges` has the cluster's address ranges, and
+    `agent` has the agent's flags if the host is to run pods. `ranges` has the members' flags, and
     `overlaps` the reasons why this host cannot use them.
     """
     facts = hostfacts.read(required)
@@ -172,6 +172,8 @@ def _node_findings(host: Host, agent: Flags, ranges: Flags) -> Iterator[Finding]
     findings = host_checks.check(machine, host.layout.data, runtime.images_directory(), SystemClock(), has_peers=False)
     yield from (finding for finding in findings if finding.check != "inotify")  # the installer raises those limits
     yield from runtime.judge(runtime.read(), machine)
+    if "--encrypt-pod-traffic" in ranges.names:
+        yield from kernel.require_wireguard(kernel.read(machine.kernel), machine)
     if not agent.get("--envoy-path"):
         yield from envoy.check()
     missing = system.missing_programs(runs_pods=True)

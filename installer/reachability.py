@@ -16,16 +16,20 @@ from installer import bootstrap, member
 from installer.flags import Flags
 from installer.host import Host, InstallError, run
 from net.ipam import gateway
-from net.plan import ROUTE_PROTOCOL, TUNNELS, VXLAN_PORT, WIREGUARD_PORTS
+from net.plan import ROUTE_PROTOCOL, TUNNEL, TUNNELS, VXLAN_PORT
 from net.selftest import ICMP, ICMP_HEADER_BYTES, echo_request, is_reply
 from node.controlplane.credentials import split_address
 from steersman import Client
+from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
+from steersman_common.network import nat
 from steersman_common.network.ipfamilies import family_of
 
 MAX_NODES: Final = 10  # the most nodes to ping
-PING_WAITS_S: Final = (0.05, 0.5, 1, 2, 4, 8)  # the other agents first have to learn about the new node
+PING_PERIOD_S: Final = 0.25
+VXLAN_WAIT_S: Final = 15.0  # the other agents first have to learn about the new node
+WIREGUARD_WAIT_S: Final = 45.0  # and to try each of its endpoints
 
 
 def check_outbound(host: Host, flags: Flags, servers: list[str], *, control: bool) -> None:
@@ -63,38 +67,40 @@ def check_inbound(host: Host, client: Client, name: str) -> None:
 def check_tunnel(host: Host) -> None:
     """Ping other nodes through the pod network. The reply is a new UDP flow, so it tests this host's port too."""
     try:  # a node may not list Nodes, but it has a route to each
-        tunnelled = _tunnelled_ranges("-4") or _tunnelled_ranges("-6")
-        ranges = {gateway(pod_cidr): pod_cidr for pod_cidr in tunnelled[:MAX_NODES]}
-        silent = sorted(ranges[address] for address in _unanswered(set(ranges))) if ranges else []
+        links = _tunnelled_ranges("-4") or _tunnelled_ranges("-6")
+        ranges = {gateway(pod_cidr): pod_cidr for pod_cidr in list(links)[:MAX_NODES]}
+        is_plain = TUNNEL in links.values()
+        wait_s = min(host.timeout_s, VXLAN_WAIT_S if is_plain else WIREGUARD_WAIT_S)
+        silent = sorted(ranges[address] for address in _unanswered(set(ranges), wait_s)) if ranges else []
     except (InstallError, OSError, ValueError) as error:
         host.warn(f"the pod network was not tested: {error}")
         return
     if silent:
+        ports = f"UDP port {VXLAN_PORT}" if is_plain else nat.PORTS
         host.warn(
             f"the pod network does not reach the nodes with the pod ranges {', '.join(silent)}. If they are running, "
-            f"allow UDP port {VXLAN_PORT} between the nodes in both directions, "
-            f"or {' and '.join(map(str, WIREGUARD_PORTS))} with --encrypt-pod-traffic"
+            f"`steer why` names the cause within a minute. The nodes need {ports} between them"
         )
 
 
-def _tunnelled_ranges(family: str) -> list[str]:
+def _tunnelled_ranges(family: str) -> dict[str, str]:
+    """Return the link that leads to each other node's pod range."""
     routes = json.loads(run("ip", family, "-json", "route", "show", "proto", str(ROUTE_PROTOCOL), check=False) or "[]")
-    return [route["dst"] for route in routes if route.get("dev") in TUNNELS]
+    return {route["dst"]: route["dev"] for route in routes if route.get("dev") in TUNNELS}
 
 
-def _unanswered(addresses: set[str]) -> set[str]:
-    family = family_of(min(addresses))
-    size = family.header_bytes + ICMP_HEADER_BYTES
+def _unanswered(addresses: set[str], wait_s: float) -> set[str]:
+    family, clock = family_of(min(addresses)), SystemClock()
+    size, deadline = family.header_bytes + ICMP_HEADER_BYTES, clock.monotonic() + wait_s
     with socket.socket(family.socket_family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, ICMP[family]) as icmp:
-        for wait_s in PING_WAITS_S:
+        while addresses and clock.monotonic() < deadline:
             for address in addresses:
                 with suppress(OSError):  # there is no route yet, or a firewall refuses
                     icmp.sendto(echo_request(family, size), (address, 0))
-            time.sleep(wait_s)
+            time.sleep(PING_PERIOD_S)
             with suppress(BlockingIOError):
                 while addresses:
                     packet, (source, *_) = icmp.recvfrom(1 << 16)
                     if is_reply(family, packet, size):
                         addresses = addresses - {source}
-                break
     return addresses

@@ -9,6 +9,7 @@ import grpc
 from google.protobuf.message import Message
 
 from installer.host import Host
+from node.controlplane.credentials import member_options
 from steersman.transport import DEFAULT_TIMEOUT_S, GrpcTransport
 
 CONNECTIONS_PER_REQUEST: Final = 5  # a member that is frozen must leave time to ask the others
@@ -28,6 +29,7 @@ class InstallerTransport(GrpcTransport):
             patience_s=REFUSED_FOR_S,
             connect_timeout_s=max(MIN_CONNECT_TIMEOUT_S, self._timeout_s / CONNECTIONS_PER_REQUEST),
         )
+        self._options += member_options(members[0])
 
     async def unary(
         self,

@@ -26,7 +26,7 @@ from control.ca.identity import MEMBER_PREFIX, NODE_PREFIX, Caller, holder_of
 from control.ca.node_keys import NodeKeys, fingerprint, refusal
 from control.ca.tokens import JoinTokens, TokenError
 from control.ca.users import UserRecord, UserRecords
-from control.sessions import natdetection
+from control.sessions import joinaddresses
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.lease import NodeLease
 from control.sessions.servingcertificates import serving_names
@@ -130,7 +130,7 @@ class Bootstrap:
             nodes = [Addresses.of(node) for node in await self._client.list(Node) if node.name != request.name]
             members = list(self._members())
             response = node_pb2.PrepareJoinResponse(
-                members=members, external_members=natdetection.external_members(members, nodes)
+                members=members, external_members=joinaddresses.external_members(members, nodes)
             )
             try:
                 self._serving()
@@ -140,7 +140,7 @@ class Bootstrap:
             response.time = rfc3339(self._authority.clock.now())
             response.source_address = peer_address(context)
             response.protection.CopyFrom(self._protection)
-            response.nodes.extend(node_pb2.NodeAddresses(**node._asdict()) for node in natdetection.sample(nodes))
+            response.nodes.extend(node_pb2.NodeAddresses(**node._asdict()) for node in joinaddresses.sample(nodes))
             if not request.has_joined and self._is_connected(request.name):
                 raise ApiError("AlreadyExists", f'node "{request.name}" is already connected')
             with suppress(FileNotFoundError):

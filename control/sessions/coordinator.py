@@ -34,6 +34,7 @@ from control.transport.rpc import ReferralError
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2
+from steersman_common.annotations import OBSERVED_ADDRESS
 from steersman_common.network.ipfamilies import IPV4
 
 log = logging.getLogger(__name__)
@@ -138,7 +139,7 @@ class Coordinator:
         self._added_cidrs: tuple[str, ...] = ()
         self._ipv6: Ipv6Ranges | None = None
         self._presences: dict[str, _Presence] = {}
-        self._images = ImageTracker(self._node_address)
+        self._images = ImageTracker(self._node_address, self._observed_address)
         # When each node was first referred to a follower, by the event loop's clock.
         self._referred: dict[str, float] = {}
         self._leaving: dict[str, _Presence] = {}  # the leader's own sessions that the next round hands over
@@ -157,6 +158,10 @@ class Coordinator:
     def _node_address(self, name: str) -> str:
         node = self._feeds.nodes.get("", name)
         return node.address("InternalIP") if node else ""
+
+    def _observed_address(self, name: str) -> str:
+        node = self._feeds.nodes.get("", name)
+        return node.metadata.annotations.get(OBSERVED_ADDRESS, "") if node else ""
 
     # --- settings that change while the cluster runs ---
 

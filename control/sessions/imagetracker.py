@@ -30,10 +30,16 @@ REFERRAL_BURST: Final = 10
 
 
 class ImageTracker:
-    """The sources of each key, among the nodes with a session. `address_of` returns a node's IP address, or ""."""
+    """The sources of each key, among the nodes with a session.
 
-    def __init__(self, address_of: Callable[[str], str]) -> None:
+    Args:
+        address_of: returns a node's IP address, or "".
+        nat_of: returns the address of the NAT in front of a node, or "". Nodes share only behind the same one.
+    """
+
+    def __init__(self, address_of: Callable[[str], str], nat_of: Callable[[str], str] = lambda _: "") -> None:
         self._address_of = address_of
+        self._nat_of = nat_of
         self._ports: dict[str, int] = {}
         self._keys: dict[str, array[int]] = {}  # by node
         self._sources: dict[int, dict[str, float]] = {}  # by key and node: when its referrals so far are paid off
@@ -58,6 +64,8 @@ class ImageTracker:
         """Name a source. If there is none, the node will use the registry, so it becomes a source itself."""
         sources = self._sources.get(query.key, {})
         for source in sorted(sources.keys() - {node, *query.avoid}, key=sources.__getitem__):
+            if self._nat_of(source) != self._nat_of(node):
+                continue
             paid_off_at = max(sources[source], now) + REFERRAL_PERIOD_S
             if paid_off_at <= now + REFERRAL_BURST * REFERRAL_PERIOD_S and (address := self._address_of(source)):
                 sources[source] = paid_off_at

@@ -11,7 +11,6 @@ import grpc.aio
 from control.ca.identity import MEMBER_PREFIX, Caller
 from control.sessions import relay_pb2
 from control.sessions.bootstrap import peer_address, peer_certificate
-from control.sessions.natdetection import observed_address
 from control.sessions.service import SessionService
 from control.sessions.sessions import hello_of
 from control.sessions.streams import Frame, serve_frames, serve_logs
@@ -19,6 +18,7 @@ from control.transport.duplex import Duplex
 from control.transport.rpc import ReferralError, Service
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2, streams_pb2
+from steersman_common.network import nat
 
 # Asks webhooks and policies about a stream, given its first frame. Raises ApiError.
 Admit = Callable[[Caller, Frame], Awaitable[None]]
@@ -49,7 +49,8 @@ class NodeGateway:
     async def _hello(self, context: Any) -> node_pb2.Hello:
         """Read the agent's Hello. Raises ApiError if the agent belongs to another cluster."""
         hello = await hello_of(context)
-        hello.observed_address = observed_address(hello, peer_address(context), self._sessions.member_addresses())
+        is_direct = hello.dialled in self._sessions.member_addresses()
+        hello.observed_address = nat.observed_address(peer_address(context), hello.host_addresses, is_direct=is_direct)
         self._sessions.identity.check(hello, peer_certificate(context))
         return hello
 

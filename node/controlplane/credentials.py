@@ -29,6 +29,7 @@ from steersman_common.network.ipfamilies import canonical, host_of, host_port
 from steersman_common.transport import networkerrors
 
 BOOTSTRAP_PORT_OFFSET = 2  # a member's bootstrap port is its gRPC port plus this offset (node.proto)
+MEMBER_NAME = "kubernetes.default.svc"
 CONNECT_TIMEOUT_S = 5.0
 JOIN_TIMEOUT_S = 15.0
 REFUSALS = ("Unauthorized", "Forbidden", "Invalid", "BadRequest", "Conflict", "AlreadyExists")
@@ -83,13 +84,26 @@ class IdentityFile:
 def member_channel(
     address: str, tls: grpc.ChannelCredentials, options: Sequence[tuple[str, object]] = ()
 ) -> grpc.aio.Channel:
-    """Open a channel that only a member can serve.
+    """Open a channel that only a member can serve."""
+    return grpc.aio.secure_channel(address, tls, options=(*options, *member_options(address)))
 
-    A certificate for the IP address is not enough: a node that gets a member's former address has one for its kubelet API.
+
+def member_options(address: str) -> tuple[tuple[str, str], ...]:
+    """Return the gRPC options that verify a member by a name that only members have, instead of by its IP address.
+
+    A node that gets a member's former address has a certificate for it, and a member behind NAT may have none for its
+    public address.
     """
-    if canonical(host_of(address)):
-        options = (*options, ("grpc.ssl_target_name_override", "kubernetes.default.svc"))
-    return grpc.aio.secure_channel(address, tls, options=options)
+    return (("grpc.ssl_target_name_override", MEMBER_NAME),) if canonical(host_of(address)) else ()
+
+
+def member_addresses(identity: Identity, servers: Sequence[str]) -> list[str]:
+    """Return the members' own addresses and the agent's `--server` addresses, the likeliest to answer first.
+
+    A node that cannot reach the members' own addresses was installed with none of them.
+    """
+    is_elsewhere = set(servers).isdisjoint(identity.members)
+    return list(dict.fromkeys((*servers, *identity.members) if is_elsewhere else (*identity.members, *servers)))
 
 
 def split_address(address: str) -> tuple[str, int]:
@@ -100,17 +114,16 @@ def split_address(address: str) -> tuple[str, int]:
     return host.strip("[]"), int(port)
 
 
-def server_chain(host: str, port: int) -> list[bytes]:
+def server_chain(host: str, port: int, handshake_timeout_s: float = CONNECT_TIMEOUT_S) -> list[bytes]:
     """Return the DER certificates that a TLS server presents, without verifying them."""
     import socket  # noqa: PLC0415 - needed once in a node's life
 
     context = _trust.unverified_context()
     context.set_alpn_protocols(["h2"])
-    with (
-        socket.create_connection((host, port), timeout=CONNECT_TIMEOUT_S) as raw,
-        context.wrap_socket(raw, server_hostname=host) as tls_socket,
-    ):
-        return _trust.unverified_chain(tls_socket)
+    with socket.create_connection((host, port), timeout=CONNECT_TIMEOUT_S) as raw:  # a slow server's kernel is not slow
+        raw.settimeout(handshake_timeout_s)
+        with context.wrap_socket(raw, server_hostname=host) as tls_socket:
+            return _trust.unverified_chain(tls_socket)
 
 
 def pinned(chain: list[bytes], ca_hash: str) -> bytes:

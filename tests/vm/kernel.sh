@@ -44,7 +44,8 @@ run_tests() {
 case \$suite in # the kernel passes its unknown arguments on as environment variables
   features)
     run_tests tests/integration/net/test_proxymodes.py tests/integration/volumes/test_guest.py \
-      tests/integration/runtime/test_guest.py tests/integration/net/test_guest.py -k 'ipvs or guest' ;;
+      tests/integration/runtime/test_guest.py tests/integration/net/test_guest.py \
+      tests/integration/net/test_guest_nat.py -k 'ipvs or guest' ;;
   selinux)
     mount -t securityfs none /sys/kernel/security; mount -t selinuxfs none /sys/fs/selinux
     run_tests tests/integration/runtime/test_guest_selinux.py ;;

@@ -12,7 +12,7 @@ from steersman.v1 import cluster_pb2
 from steersman_common.annotations import EVENT_CAUSE, EVENT_CHECK, EVENT_FIX
 from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED, Finding, Status, error, ok, warning
 from steersman_common.cluster.relocation import FIND_MEMBERS
-from steersman_common.network import podencryption
+from steersman_common.network import nat, podencryption
 from steersman_common.nodes import silences
 from steersman_common.nodes.conditionfields import PodNetworkProblem
 from steersman_common.text.durations import human_duration
@@ -84,11 +84,12 @@ def judge_silences(nodes: Sequence[Node], now: dt.datetime) -> list[Finding]:
 
 
 def judge_encryption(nodes: Sequence[Node]) -> list[Finding]:
-    """Check that all Ready nodes encrypt pod traffic. Return no findings if no node encrypts it."""
+    """Check that all Ready nodes encrypt pod traffic. If none does, only warn about public addresses."""
     check = "encryption"
     conditions = {node.name: node.condition(podencryption.CONDITION) for node in nodes if node.ready}
     if not any(conditions.values()):
-        return []
+        exposure = nat.clear_text(nat.Addresses.of(node) for node in nodes if node.ready)
+        return [warning(check, exposure, nat.ENCRYPT)] if exposure else []
     findings = []
     if unencrypted := [name for name, condition in conditions.items() if condition is None]:
         message = f"{_format_names(unencrypted)}: no WireGuard keys, so the other nodes exchange no pod traffic with it"

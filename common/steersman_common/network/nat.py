@@ -10,6 +10,8 @@ never decides that one is down.
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable
+from ipaddress import ip_address
 from typing import Final, NamedTuple, Self
 
 from steersman.types import Node
@@ -19,9 +21,10 @@ from steersman_common.network.podencryption import WIREGUARD_PORTS
 
 NOT_ENCRYPTED: Final = "NATWithoutEncryption"
 DIFFERENT_NATS: Final = "DifferentNATs"
+PORTS: Final = f"UDP ports {WIREGUARD_PORTS[0]} and {WIREGUARD_PORTS[1]}"
 ENCRYPT: Final = (
-    "run `steer cluster init --encrypt-pod-traffic` on each control host, because WireGuard can cross NAT, and allow "
-    f"UDP ports {WIREGUARD_PORTS[0]} and {WIREGUARD_PORTS[1]} to the nodes with public addresses"
+    f"allow {PORTS} between the nodes in any external firewall, and turn on WireGuard with `steer cluster init "
+    "--encrypt-pod-traffic` on each control host"
 )
 
 
@@ -61,6 +64,26 @@ class Obstacle(NamedTuple):
     fix: str
 
 
+def observed_address(source: str, host_addresses: Collection[str], *, is_direct: bool) -> str:
+    """Return the address that NAT gives a host's connections, or "" if there is no sign of NAT.
+
+    `source` is what a member has seen. `is_direct` means that the host has connected to that member's own address.
+    """
+    source = canonical(source)
+    if not source or not host_addresses or source in host_addresses:
+        return ""
+    may_be_proxy = not is_direct and is_private(source)  # such as a load balancer for the API
+    return "" if may_be_proxy or ip_address(source).is_loopback else source
+
+
+def clear_text(nodes: Iterable[Addresses]) -> str:
+    """Describe what a cluster without encryption exposes, or return "" if at most one node has a public address."""
+    public = sorted(node.name for node in nodes if node.internal and not is_private(node.internal))
+    if len(public) < 2:
+        return ""
+    return f"pod traffic between public addresses, such as those of {public[0]} and {public[1]}, is sent in clear text"
+
+
 def obstacle(one: Node, other: Node, *, encrypted: bool) -> Obstacle | None:
     """Return how NAT explains a failed path between two nodes, or None if it does not."""
     return obstacle_between(Addresses.of(one), Addresses.of(other), encrypted=encrypted)
@@ -80,12 +103,11 @@ def obstacle_between(one: Addresses, other: Addresses, *, encrypted: bool) -> Ob
         return Obstacle(NOT_ENCRYPTED, f"{described} {verb} behind NAT, which the VXLAN tunnel cannot cross", ENCRYPT)
     if len(hidden) == 1:
         return None
-    ports = f"UDP ports {WIREGUARD_PORTS[0]} and {WIREGUARD_PORTS[1]}"
     if stated := next((node for node in hidden if node.external), None):
-        fix = f"allow {ports} to {stated.name} at {stated.external}, or connect the nodes with a VPN"
+        fix = f"allow {PORTS} to {stated.name} at {stated.external}, or connect the nodes with a VPN"
     else:
         fix = (
-            f"connect the nodes with a VPN, and make its addresses their --address. Or forward {ports} to one of "
+            f"connect the nodes with a VPN, and make its addresses their --address. Or forward {PORTS} to one of "
             "them, and give it that public address as --node-external-ip"
         )
     return Obstacle(DIFFERENT_NATS, f"{described} are behind different NATs", fix)

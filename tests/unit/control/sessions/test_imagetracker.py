@@ -26,6 +26,11 @@ def test_only_other_nodes_that_can_serve_are_named():
     assert (find(tracker, "c"), find(tracker, "d")) == ("", "c")
 
 
+def test_no_source_is_named_across_nat():
+    tracker = ImageTracker(lambda _: "192.168.1.10", lambda node: "198.51.100.1" if node.startswith("home") else "")
+    assert [find(tracker, node) for node in ("home-1", "vps", "home-2")] == ["", "", "home-1"]
+
+
 def test_an_offer_that_found_no_room_counts_when_it_is_repeated():
     tracker, offer = ImageTracker(lambda _: "192.0.2.1"), ImageOffer(port=10250, keys=[7])
     others = [f"node-{number}" for number in range(MAX_SOURCES)]

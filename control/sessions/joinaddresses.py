@@ -1,25 +1,14 @@
-"""What the members can tell about NAT: where a node's session comes from, and what a joining host must know. Pure."""
+"""What a joining host must know about the cluster's addresses, in case NAT separates them. Pure."""
 
 from __future__ import annotations
 
-import ipaddress
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
-from steersman.v1 import node_pb2
-from steersman_common.network.ipfamilies import canonical, host_of, host_port, is_private
+from steersman_common.network.ipfamilies import host_of, host_port, is_private
 from steersman_common.network.nat import Addresses
 
 MAX_SAMPLE: Final = 50
-
-
-def observed_address(hello: node_pb2.Hello, source: str, members: Collection[str]) -> str:
-    """Return the address that NAT gives a node's connections, or "" if there is no sign of NAT."""
-    source = canonical(source)
-    if not source or not hello.host_addresses or source in hello.host_addresses:
-        return ""
-    may_be_proxy = hello.dialled not in members and is_private(source)  # such as a load balancer for the API
-    return "" if may_be_proxy or ipaddress.ip_address(source).is_loopback else source
 
 
 def external_members(members: Sequence[str], nodes: Iterable[Addresses]) -> list[str]:

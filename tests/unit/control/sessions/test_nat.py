@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from control.sessions.natdetection import external_members, observed_address, sample
+from control.sessions.joinaddresses import external_members, sample
 from steersman.types import Node
-from steersman.v1 import node_pb2
-from steersman_common.network.nat import Addresses
+from steersman_common.network.nat import Addresses, observed_address
 from tests.unit.control.sessions.plane import running_plane
 
 MEMBER, OTHER = "10.0.0.11:7443", "203.0.113.11:7443"
@@ -27,12 +26,11 @@ NODE = b'{"metadata": {}, "status": {"addresses": [{"type": "InternalIP", "addre
     ],
 )
 def test_only_a_foreign_source_address_is_a_sign_of_nat(dialled, source, expected):
-    hello = node_pb2.Hello(dialled=dialled, host_addresses=["192.168.1.10", "100.64.0.3"])
-    assert observed_address(hello, source, [MEMBER]) == expected
+    assert observed_address(source, ["192.168.1.10", "100.64.0.3"], is_direct=dialled == MEMBER) == expected
 
 
 def test_an_older_agent_gives_no_evidence():
-    assert observed_address(node_pb2.Hello(), "198.51.100.1", [MEMBER]) == ""
+    assert observed_address("198.51.100.1", [], is_direct=True) == ""
 
 
 async def test_other_nodes_get_the_address_of_each_new_session():
