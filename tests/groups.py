@@ -62,7 +62,7 @@ def arrange(items: list[pytest.Item]) -> None:
 
 
 def has_own_lab(module: Path) -> bool:
-    return module.parent == TESTS / "provisioning" or (
+    return module.is_relative_to(TESTS / "provisioning") or (
         module.is_relative_to(TESTS / "e2e") and module.stem in LONG + SHORT
     )
 

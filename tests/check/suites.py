@@ -418,6 +418,11 @@ _SOAK = (
         {"INSTALLATIONS": "all"},
     ),
     Suite(
+        "layouts",
+        "The manual's network recipes, and faults between routers, on installed hosts",
+        packages=("wireguard-go", "wireguard-tools"),
+    ),
+    Suite(
         "releases",
         "Upgrades from each release with both installers, their checks, and old backups",
         (_UPGRADES, f"{_UPGRADES} --ansible", "tests/e2e/backups/test_released_data.py"),
@@ -446,6 +451,14 @@ _SOAK = (
         "IPVS, WireGuard, quotas, NFS, SELinux and power cuts",
         ("bash tests/vm/kernel.sh",),
         packages=("qemu-system-x86", "ipvsadm", "kmod", "nbdkit", "xfsprogs"),
+        lock="guest",
+        whole_core=True,
+    ),
+    Suite(
+        "nat",
+        "Installed hosts behind NAT, with the kernel's WireGuard",
+        tuple(f"STEERSMAN_GUESTS={name} bash tests/vm/kernel.sh" for name in ("home-nodes", "cloud-nat")),
+        packages=("qemu-system-x86", "kmod", "e2fsprogs"),
         lock="guest",
         whole_core=True,
     ),

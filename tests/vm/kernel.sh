@@ -4,7 +4,7 @@
 # `./check kernel` installs its packages and runs it. Arguments go to pytest in the guest.
 # QEMU boots Debian's kernel on this machine's files, which the guest cannot change. It has no network. The kernel is kept in
 # build/guest.
-# SELinux gets a boot of its own, as does a whole lab with WireGuard.
+# SELinux gets a boot of its own, as does a whole lab with WireGuard. `./check nat` boots installed hosts behind routers.
 # STEERSMAN_GUESTS=selinux runs only that boot.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -32,7 +32,8 @@ cat >"$start/tests" <<END
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root
 mount -t proc proc /proc; mount -t sysfs sys /sys; mount -t devtmpfs dev /dev; mount -t tmpfs run /run
 mount -t cgroup2 none /sys/fs/cgroup; mount -t tmpfs tmp /tmp
-mkdir -p /lib/modules; mount --bind ${guest@Q}/kernel/lib/modules /lib/modules
+mkdir -p /lib/modules/$release; cp ${guest@Q}/kernel/lib/modules/$release/modules.* /lib/modules/$release # for bare hosts
+mount --bind ${guest@Q}/kernel/lib/modules /lib/modules
 tar -C ${guest@Q}/tools -c . | tar -C / -x --keep-directory-symlink; touch /etc/exports /var/lib/nfs/etab
 modprobe -a loop quota_v2 nfsd
 ip link set lo up
@@ -40,6 +41,12 @@ cd ${PWD@Q}
 run_tests() {
   STEERSMAN_OFFLINE=1 .venv/bin/python -m pytest -v -p no:cacheprovider --basetemp=/run/tests "\$@" ${*@Q}
   echo "pytest ended with \$?"
+}
+run_layout() {
+  modprobe -a virtio_blk ext4 wireguard
+  mkdir -p /var/lib/steersman /var/cache/steersman /dev/pts /dev/shm; mount -t devpts pts /dev/pts
+  mount /dev/vda /var/lib/steersman; mount --bind /var/lib/steersman/cache /var/cache/steersman
+  STEERSMAN_UNPACKED_RELEASE=/var/lib/steersman/release run_tests --capture=no --exitfirst "\$1"
 }
 case \$suite in # the kernel passes its unknown arguments on as environment variables
   features)
@@ -52,6 +59,8 @@ case \$suite in # the kernel passes its unknown arguments on as environment vari
   wireguard)
     mkdir -p /var/lib/steersman /dev/pts /dev/shm; mount -t tmpfs labs /var/lib/steersman; mount -t devpts pts /dev/pts
     run_tests tests/e2e/network/test_guest_wireguard.py ;;
+  home-nodes) run_layout tests/provisioning/layouts/test_guest_home_nodes.py ;;
+  cloud-nat) run_layout tests/provisioning/layouts/test_guest_cloud_nat.py ;;
   power)
     modprobe -a virtio_blk ext4 xfs
     timeout 900 .venv/bin/python -m tests.vm.powercut ;;
@@ -78,6 +87,11 @@ for suite in ${STEERSMAN_GUESTS:-features selinux wireguard power}; do
   qemu=(qemu-system-x86_64 -cpu Nehalem -m 3072 -nic none -display none -serial stdio -no-reboot
     -kernel "$guest/kernel/boot/vmlinuz-$release" -initrd "$guest/initrd" -append "$arguments"
     -virtfs "local,path=/,mount_tag=machine,security_model=none,readonly=on,multidevs=remap")
+  if [ "$suite" = home-nodes ] || [ "$suite" = cloud-nat ]; then
+    .venv/bin/python -m tests.provisioning.layouts.guest_disk "$start/disk"
+    # The guest's clock counts instructions, so that several hosts on one emulated CPU keep their time limits.
+    qemu+=(-m 4096 -icount shift=0 -device virtio-rng-pci -drive "file=$start/disk,if=virtio,format=raw,cache=unsafe")
+  fi
   if [ "$suite" = power ]; then
     .venv/bin/python -m tests.vm.powercut "${qemu[@]}" | tee "build/check-kernel-$suite.log"
     continue
