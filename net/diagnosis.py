@@ -147,7 +147,7 @@ def _tunnel_blocked(peers: Sequence[str], paths: Paths, site: Site) -> Problem:
     elif not paths.is_partial and any(_unopened(suspect, managed=managed) for suspect in site.suspects):
         cause, fix = _blame(site.suspects, f"{ports} between the nodes", managed=managed)
     elif not paths.is_partial and 1 < len(peers) == len(paths.losses):
-        cause = f"no other node's {protocol} packets arrive at {node}"
+        cause = f"all {protocol} packets to or from {node} are lost"
         fix = f"allow {ports} to and from {node} ({site.host.host_ip}) {firewalls}"
     else:
         cause = f"{protocol} packets are lost on one of the nodes or in between"

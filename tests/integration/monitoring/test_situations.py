@@ -75,9 +75,7 @@ def test_the_watchdog_fires_without_any_series(tmp_path: Path) -> None:
 
 def test_a_broken_pod_network_has_one_alert_however_long_it_lasts(tmp_path: Path) -> None:
     broken = {'kube_node_status_condition{node="n",condition="PodNetworkProblem",status="true"}': ALWAYS}
-    fires(
-        tmp_path, broken | node(ALWAYS) | health("Node/n", reason="Failed"), "20m", "SteersmanPodNetworkBroken node/n"
-    )
+    fires(tmp_path, broken | health("Node/n", reason="Failed"), "20m", "SteersmanPodNetworkBroken node/n")
     fires(tmp_path, broken | node(NEVER) | DEAD, "20m", "KubeNodeNotReady node/n")
 
 
