@@ -96,12 +96,8 @@ class HostRoutes:
         options = self._next_hop(route)
         if route.source:
             options["prefsrc"] = route.source
-        if route.local:
-            options |= {"type": "local", "scope": "host"}
-        elif route.gateway:
+        if route.gateway:
             options["flags"] = RTNH_F_ONLINK
-        elif route.link:
-            options["scope"] = "link"
         try:
             self._netlink.route("append" if previous else "add", **options)
         except NetlinkError as error:
@@ -131,8 +127,13 @@ class HostRoutes:
         options: dict[str, Any] = {"dst": route.destination, "proto": ROUTE_PROTOCOL}
         if not route.link:
             return options | {"type": "blackhole"}
-        if route.gateway:
+        # An IPv4 deletion finds a route only with the right type and scope.
+        if route.local:
+            options |= {"type": "local", "scope": "host"}
+        elif route.gateway:
             options["gateway"] = route.gateway
+        else:
+            options["scope"] = "link"
         return options | {"oif": self._index_of(route.link)}
 
     def add_rule(self, rule: RoutingRule) -> None:

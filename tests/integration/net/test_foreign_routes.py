@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import socket
 import subprocess
 from ipaddress import ip_network
 from typing import Any
 
 import pytest
 
+from net.kernel.pyroute import IPRoute
+from net.kernel.routes import HostRoutes
+from net.plan import WIREGUARD_LINKS, Route
 from net.view import Protection
 from steersman_common.network.ipfamilies import IPV4, IPV6_SERVICE_RANGE
+from tests.integration.net.conftest import inside
 from tests.integration.net.packets import answering, tcp
 from tests.support.patience import until
 
@@ -224,3 +229,22 @@ async def test_with_encryption_packets_for_a_node_without_keys_do_not_enter_the_
     await host.network.protect(Protection(encrypt=True))
     with pytest.raises(subprocess.CalledProcessError):  # the blackhole
         ip(world, host, "route get 10.244.2.9")
+
+
+@BOTH_FAMILIES
+def test_a_route_moves_between_the_wireguard_links_as_in_a_key_rotation(bare_world):
+    world, host = bare_world, bare_world.hosts[0]
+    cidr = world.hosts[1].pod_cidrs[-1]
+    first, second = WIREGUARD_LINKS
+    ip(world, host, f"link add {first} up type veth peer name {second}")
+    ip(world, host, f"link set {second} up")
+
+    def rotate() -> None:
+        with IPRoute() as netlink:
+            routes = HostRoutes(netlink, socket.if_nametoindex)
+            for link in (first, second, first, second):
+                routes.add(Route(cidr, link))
+
+    inside(host.netns, rotate)
+    (route,) = ip(world, host, f"route show {cidr}").splitlines()
+    assert f"dev {second} proto 83" in route
