@@ -69,6 +69,8 @@ class Internet:
         self._numbers = count(FIRST_DEVICE)
         self._ports: dict[tuple[str, str], str] = {}  # a namespace and its interface -> the other end, in the switch
         self.shell("sysctl -q net.ipv4.ip_forward=1; ip route add blackhole default")
+        # With br_netfilter, a bridge fragments large packets, which no real switch does.
+        self.shell("sysctl --quiet --ignore net.bridge.bridge-nf-call-iptables=0")
         for address in (GATEWAY, *NAMESERVERS):
             self.shell(f"ip address add {address}/32 dev lo")
         for host in topology.hosts:

@@ -17,14 +17,16 @@ PUBLIC = "203.0.113.10"
 
 @pytest.fixture(scope="module")
 def joined(layout: Layout) -> None:
-    """The first join is refused. The second follows the command that the first has printed."""
+    """The first join is refused. The administrator runs only commands that the installer has printed."""
     control, node = layout.hosts
     vpc = layout.internet.lan_behind_nat("172.31.0.1", "203.0.113.1", {"172.31.0.10": PUBLIC})
     layout.internet.connect(control, vpc, "172.31.0.10")
     home = layout.internet.lan_behind_nat("192.168.1.1", "198.51.100.1")
     layout.internet.connect(node, home, "192.168.1.11")
     layout.enable_ufw(control)
-    layout.on(control, f"steer cluster init --node-external-ip {PUBLIC}")
+    created = layout.on(control, f"steer cluster init --node-external-ip {PUBLIC}")
+    (admit,) = re.findall(r"sudo (ufw allow from ADDRESS .*)", created)
+    layout.on(control, admit.replace("ADDRESS", "198.51.100.1"))
     join = f"echo {layout.token()} | steer cluster join {PUBLIC}"
     refusal = layout.attempt(node, join).stdout
     assert not layout.is_installed(node)
