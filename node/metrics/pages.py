@@ -23,7 +23,6 @@ from urllib.parse import parse_qs
 import msgspec
 from prometheus_client import REGISTRY, generate_latest
 
-from node.checks.readiness import Readiness
 from node.host.isolation import in_thread
 from node.metrics import cadvisor, exposition, resource, summary
 from node.metrics.agent import NodeMetrics
@@ -87,7 +86,7 @@ class PageSources:
     unreadable: Callable[[Sequence[str]], Mapping[str, str]] = lambda _parents: {}
     hand_made: Callable[[], Sequence[str]] = tuple
     spare: Callable[[str], Mapping[str, int]] | None = None
-    readiness: Callable[[], Readiness] | None = None
+    readiness: Callable[[], msgspec.Struct] | None = None
 
 
 class Pages:
