@@ -150,13 +150,16 @@ def carry_out(host: Host, move: Move) -> None:
         firewall.follow(host, move.target, member.ports(flags), public=() if keeps_origin else None)
     if keeps_origin and host.layout.unit(AGENT).exists():
         agent.keep_ports_private(host, move.target)
+    before = {unit: units.at_address(flags, move.origin) for unit, flags in _installed(host).items()}
+    servers = flags_after(host, move)
     try:
-        _restart_servers(host, move)
+        _restart_servers(host, move, servers)
     except InstallError as error:
         if keeps_origin:
-            _move_back(host, move, error)
+            _move_back(host, move, before, error)
         raise
-    servers = _installed(host)
+    if MEMBER in servers and keeps_origin:
+        _warn_about_shared_addresses(host, move, servers[MEMBER])
     if AGENT in servers and keeps_origin:
         _explain_application_address(host, move, servers[AGENT])
     left_behind = keeps_origin and _warn_about_other_hosts(host, move)
@@ -171,8 +174,7 @@ def carry_out(host: Host, move: Move) -> None:
     host.remove(host.layout.move_journal)
 
 
-def _restart_servers(host: Host, move: Move) -> None:
-    servers = flags_after(host, move)
+def _restart_servers(host: Host, move: Move, servers: dict[str, Flags]) -> None:
     if flags := servers.get(MEMBER):
         member.issue_certificate(host, flags)
         if joined_through := founding.join_servers(host):
@@ -206,11 +208,11 @@ def _node_problem(host: Host, flags: Flags) -> str:
     return "" if reported == flags.get("--address") else f"node {name} still has the address {reported}"
 
 
-def _move_back(host: Host, move: Move, error: InstallError) -> None:
+def _move_back(host: Host, move: Move, servers: dict[str, Flags], error: InstallError) -> None:
     """Raises InstallError, which says where the host is now."""
     host.progress(f"the move failed; going back to {move.origin}")
     try:
-        _restart_servers(host, Move(move.target, move.origin))
+        _restart_servers(host, Move(move.target, move.origin), servers)
     except (InstallError, ApiError) as second:
         raise InstallError(f"{error}\nThe move back to {move.origin} failed too: {second}") from None
     firewall.close_new(host)
@@ -218,6 +220,12 @@ def _move_back(host: Host, move: Move, error: InstallError) -> None:
     raise InstallError(
         f"{error}\nThis host is back at {move.origin}. Check that the other hosts can reach {move.target}"
     ) from None
+
+
+def _warn_about_shared_addresses(host: Host, move: Move, flags: Flags) -> None:
+    for name in ("--api-address", "--load-balancer-addresses"):
+        if value := flags.get(name):
+            host.warn(f"{name} is still {value}: it must be in the network of {move.target}, or its clients lose it")
 
 
 def _explain_application_address(host: Host, move: Move, flags: Flags) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from control.ca.files import PkiFolder
-from installer import agent, member, move, services, units, userconfig
+from installer import agent, member, move, reachability, services, units, userconfig
 from installer.flags import Flags
 from installer.host import Host, InstallError
 from node.checks import servers
@@ -42,6 +42,8 @@ def reconnect(host: Host, control_hosts: Sequence[str], address: str, timeout_s:
         host.progress(f"waiting for {server.program} to reach the cluster")
         flags = units.relocated(Flags.parse(word for word in server.arguments if not word.startswith("$")), location)
         _wait(host, server, flags, timeout_s)
+    if planned and host.layout.unit(units.AGENT).exists():
+        reachability.check_tunnel(host)
     if (installed := units.installed_flags(host.layout, units.MEMBER)) and host.layout.cluster_file.exists():
         with member.connect(host, [member.grpc_address(installed)]) as client:
             userconfig.add(

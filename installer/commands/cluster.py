@@ -222,7 +222,7 @@ def upgrade(
     from installer.commands.upgradecheck import Checks
 
     ignored = [name for names in ignore_check for name in names.split(",") if name]
-    checks = Checks(session.connect, ignored, ssh)
+    checks = Checks(session.connect, ignored, ssh, timeout_s=timeout)
     if for_playbook and rollback:
         checks.before_playbook_rollback()
     elif for_playbook:

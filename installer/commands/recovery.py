@@ -79,6 +79,8 @@ def reconnect(control_hosts: tuple[str, ...], address: str, timeout: float, outp
     updates your configuration of steer and kubectl on a control host. Containers keep running, and no data is changed.
     It needs root, but no token.
 
+    --address moves this host to another of its addresses, even if other hosts cannot reach that one yet.
+
     \b
     Examples:
       steer cluster reconnect 10.0.0.61

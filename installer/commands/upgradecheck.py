@@ -15,7 +15,7 @@ import click
 import msgspec
 
 from installer import member, units
-from installer.host import Host, Layout
+from installer.host import DEFAULT_TIMEOUT_S, Host, Layout
 from installer.upgradecheck import downgrade, hosts
 from installer.upgradecheck.report import Report, examine
 from installer.upgradecheck.table import NAMES
@@ -38,6 +38,7 @@ class Checks:
     ignored: Sequence[str]
     ssh: Sequence[str]
     facts: Mapping[str, hosts.HostFacts] = field(default_factory=dict)
+    timeout_s: float = DEFAULT_TIMEOUT_S
 
     def __post_init__(self) -> None:
         names = NAMES.union(downgrade.CHECKS)
@@ -49,15 +50,24 @@ class Checks:
         """Return checks that use this host's facts and member certificate, or None unless root runs them on a member."""
         if sys.platform != "linux" or os.geteuid() != 0 or not (flags := units.installed_flags(Layout(), units.MEMBER)):
             return None
-        host, addresses = Host(units.installed_layout(Layout())), [member.grpc_address(flags)]
-        facts = {flags.get("--name"): hosts.read()}
+        host = Host(units.installed_layout(Layout()), timeout_s=self.timeout_s)
+        addresses = [member.grpc_address(flags)]
+        facts = {flags.get("--name"): hosts.read(timeout_s=self.timeout_s)}
         return replace(self, connect=lambda: member.connect_async(host, addresses), facts=facts)
 
     def _run(self, *, start: bool) -> Report:
         async def run() -> Report:
             async with self.connect() as client:
                 now = SystemClock().now()
-                return await examine(client, now, facts=self.facts, ssh=self.ssh, ignored=self.ignored, start=start)
+                return await examine(
+                    client,
+                    now,
+                    facts=self.facts,
+                    ssh=self.ssh,
+                    ignored=self.ignored,
+                    start=start,
+                    timeout_s=self.timeout_s,
+                )
 
         click.echo(f"Checking the cluster for an upgrade to version {VERSION}", err=True)
         return asyncio.run(run())

@@ -7,16 +7,16 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from installer import units
 from installer.flags import Flags
-from installer.host import FILES
+from installer.host import DEFAULT_TIMEOUT_S, FILES
 from installer.upgrade import AS_ROOT
 from steersman_cli.machine import sshcommand
 
 SCRIPT: Final = FILES / "upgrade-facts.sh"
-TIMEOUT_S: Final = 60.0
 PARALLEL_HOSTS: Final = 8  # below the 10 unauthenticated connections that sshd accepts on a jump host
 
 
@@ -38,11 +38,11 @@ class HostFacts:
         return units.expanded(command[1]) if command else None
 
 
-def read(shell: Sequence[str] = ("sh", "-c")) -> HostFacts:
+def read(shell: Sequence[str] = ("sh", "-c"), timeout_s: float = DEFAULT_TIMEOUT_S) -> HostFacts:
     """Run the script through a command that takes a command line as its last argument."""
     command = [*shell, shlex.join(["sh", "-c", f"{AS_ROOT} sh"])]
     try:
-        done = subprocess.run(command, input=SCRIPT.read_bytes(), capture_output=True, timeout=TIMEOUT_S, check=False)
+        done = subprocess.run(command, input=SCRIPT.read_bytes(), capture_output=True, timeout=timeout_s, check=False)
     except (OSError, subprocess.TimeoutExpired) as error:
         return HostFacts(failure=str(error))
     if done.returncode or not done.stdout:
@@ -50,7 +50,9 @@ def read(shell: Sequence[str] = ("sh", "-c")) -> HostFacts:
     return HostFacts(done.stdout.decode(errors="replace"))
 
 
-def read_over_ssh(addresses: Mapping[str, str], ssh: Sequence[str]) -> dict[str, HostFacts]:
+def read_over_ssh(
+    addresses: Mapping[str, str], ssh: Sequence[str], timeout_s: float = DEFAULT_TIMEOUT_S
+) -> dict[str, HostFacts]:
     commands = [sshcommand.for_host(ssh, name, address) for name, address in addresses.items()]
     with ThreadPoolExecutor(PARALLEL_HOSTS) as pool:
-        return dict(zip(addresses, pool.map(read, commands), strict=True))
+        return dict(zip(addresses, pool.map(partial(read, timeout_s=timeout_s), commands), strict=True))

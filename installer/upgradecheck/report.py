@@ -14,6 +14,7 @@ from typing import Final
 
 import msgspec
 
+from installer.host import DEFAULT_TIMEOUT_S
 from installer.upgradecheck import hosts, refusals, state
 from installer.upgradecheck.table import CHECKS, KINDS
 from steersman.client import AsyncClient
@@ -112,6 +113,7 @@ async def examine(
     ssh: Sequence[str] = (),
     ignored: Collection[str] = (),
     start: bool = False,
+    timeout_s: float = DEFAULT_TIMEOUT_S,
 ) -> Report:
     """Check a cluster. With `start`, record that the upgrade begins, unless the report stops it."""
     try:
@@ -119,7 +121,7 @@ async def examine(
     except ApiError as error:
         return Report(not_checked={f"cannot read the cluster: {error}": ["all"]})
     addresses = cluster.members | {node.name: node.internal_ip for node in cluster.nodes}
-    cluster.hosts = await asyncio.to_thread(hosts.read_over_ssh, addresses, ssh) if ssh else dict(facts)
+    cluster.hosts = await asyncio.to_thread(hosts.read_over_ssh, addresses, ssh, timeout_s) if ssh else dict(facts)
     in_progress = _is_in_progress(cluster, now)
     # Once the upgrade has begun, reading every object again for each host would take long, and stop nothing.
     if min(cluster.versions) <= max(CHECKS) and not (start and in_progress):

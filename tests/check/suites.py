@@ -203,7 +203,7 @@ _ALL = (
     # Installations on bare hosts, which are namespaces with their own systemd.
     Suite("cluster", "steer cluster init, join, upgrade and uninstall", budget_min=4),
     Suite("recovery", "steer cluster recover and restore", budget_min=3),
-    Suite("host-networks", "Firewalls, network managers and new addresses", budget_min=2.5),
+    Suite("host-networks", "Firewalls, network managers and new addresses", budget_min=4),
     Suite(
         "upgrade",
         "The upgrade from the previous release, and the rollback",

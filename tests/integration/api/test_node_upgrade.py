@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import os
+import signal
+import threading
 from pathlib import Path
 
 import pytest
 
 from installer import agent, announcement, packing, steps, upgrade, upgradeorder
-from installer.host import Host, InstallError, Layout
+from installer.host import MIN_REQUEST_TIMEOUT_S, Host, InstallError, Layout
 from node.controlplane.credentials import Identity, IdentityFile, new_key
 from steersman import Client
 from steersman.version import VERSION
@@ -73,3 +76,16 @@ def test_needrestarts_announcement_lasts_until_the_node_is_ready(host: Host, con
         assert AGENT_RESTARTED_AT in admin.get("nodes", NAME)["metadata"]["annotations"]
         announcement.run(host, "withdraw")
         assert AGENT_RESTARTED_AT not in admin.get("nodes", NAME)["metadata"].get("annotations", {})
+
+
+@pytest.mark.slow
+def test_a_request_waits_for_a_slow_member_as_long_as_the_timeout_allows(control, host: Host) -> None:
+    pid = control.members[0].pid
+    resume = threading.Timer(MIN_REQUEST_TIMEOUT_S + 1.5, os.kill, (pid, signal.SIGCONT))
+    os.kill(pid, signal.SIGSTOP)
+    resume.start()
+    try:
+        with agent.connect(host, agent.identity(host)) as client:
+            assert client.get("nodes", NAME)["metadata"]["name"] == NAME
+    finally:
+        resume.join()
