@@ -103,10 +103,10 @@ class Bootstrap:
         members = list(first.members) or [self._server]
         if self._server in members:
             return Offer(self._from_leader(request, members, first), members)
-        answering = self._answering([*members, *first.external_members])
-        if direct := [member for member in members if member in answering]:
-            return Offer(self._from_leader(request, direct), [*members, self._server])
-        servers = list(dict.fromkeys((self._server, *answering)))
+        answering = self._answering(members)
+        if answering:
+            return Offer(self._from_leader(request, answering), [*members, self._server])
+        servers = list(dict.fromkeys((self._server, *first.external_members)))
         return Offer(self._from_leader(request, servers, first), servers, gateway=host_of(self._server))
 
     def keys(self, members: Sequence[str]) -> dict[str, bytes]:
@@ -126,8 +126,8 @@ class Bootstrap:
         if first is not None and first.from_leader:
             return first
         problem = (
-            f"no leader answers at {', '.join(servers)}: check `steer cluster status`, and try again. Behind NAT, "
-            "every control host needs its public address as --node-external-ip"
+            f"no leader answers at {', '.join(servers)}: check `steer cluster status`, and try again. If the "
+            "control hosts are behind NAT, join through the leader's public address"
         )
         for server in servers:
             try:

@@ -13,7 +13,7 @@ from installer.bootstrap import Bootstrap, Offer
 from installer.flags import Flags
 from installer.host import Host, InstallError
 from installer.settings import Settings
-from installer.setup import Options, Plan
+from installer.setup import Options
 from installer.units import AGENT
 from node.controlplane import credentials
 from steersman import _interfaces
@@ -62,7 +62,8 @@ def join(host: Host, options: Options, server: str, token: JoinToken, *, control
         host, options, shared or Settings(setup.recorded_cluster(host)), servers, token.ca_hash, control=control
     )
     if offer is not None:
-        _check_nat(host, plan, offer)
+        own = nat.Addresses(plan.name, plan.address, plan.external_ip)
+        check_nat(host, own, offer, control=plan.member is not None, runs_pods=plan.agent is not None)
         address, port = credentials.split_address(server)
         is_raft_peer = plan.member is not None and member.has_raft(plan.member) and server in servers
         bootstrap.check_ports(address, member.ports(plan.member) if plan.member and is_raft_peer else [port])
@@ -83,14 +84,13 @@ def join(host: Host, options: Options, server: str, token: JoinToken, *, control
         return setup.finish_control_host(host, plan, client, options.timeout_s)
 
 
-def _check_nat(host: Host, plan: Plan, offer: Offer) -> None:
+def check_nat(host: Host, own: nat.Addresses, offer: Offer, *, control: bool, runs_pods: bool) -> None:
     """Raises InstallError if NAT would keep this host from working."""
-    host_addresses = [own.ip for own in _interfaces.read()]
+    host_addresses = [address.ip for address in _interfaces.read()]
     observed = nat.observed_address(offer.response.source_address, host_addresses, is_direct=not offer.gateway)
-    own = nat.Addresses(plan.name, plan.address, plan.external_ip, observed)
-    situation = natcheck.Situation(own, offer.response, offer.gateway)
-    if plan.member is not None:
+    situation = natcheck.Situation(own._replace(observed=observed), offer.response, offer.gateway)
+    if control:
         natcheck.check_member(situation)
-    if plan.agent is not None:
+    if runs_pods:
         for warning in natcheck.check_node(situation, is_installed=host.layout.unit(AGENT).exists()):
             host.warn(warning)

@@ -55,15 +55,17 @@ def check_node(situation: Situation, *, is_installed: bool) -> list[str]:
         return list(_about_older_leader(situation))
     own, encrypted = situation.own, situation.offer.protection.encrypt
     is_cause = bool(situation.gateway) or (bool(own.observed) and not situation.is_allowed_source)
+    # Two hosts that reach the members through different public addresses may still share a network.
+    doubtful = {node.name for node in situation.offer.nodes if node.observed}
     warnings = []
     for node in situation.nodes:
         obstacle = nat.obstacle_between(own, node, encrypted=encrypted)
         if obstacle is None or (encrypted and (own.external or node.external)):
             continue
-        if not encrypted and is_cause and not is_installed:
+        if not encrypted and is_cause and node.name not in doubtful and not is_installed:
             raise InstallError(
                 f"cannot join, and nothing was changed: {obstacle.cause}. To join, {obstacle.fix}. Then repeat this "
-                f"command. {MANUAL}"
+                f"command. {_firewall_advice(situation)}{MANUAL}"
             )
         warnings.append(
             f"pods may not reach each other between {own.name} and {node.name}: {obstacle.cause}. If so, {obstacle.fix}"
@@ -71,6 +73,13 @@ def check_node(situation: Situation, *, is_installed: bool) -> list[str]:
     if not encrypted and (exposure := nat.clear_text([own, *situation.nodes])) and not is_private(own.internal):
         warnings.append(f"{exposure}: {nat.ENCRYPT}")
     return warnings
+
+
+def _firewall_advice(situation: Situation) -> str:
+    if not situation.gateway:
+        return ""
+    members = ", ".join(map(host_of, situation.offer.members))
+    return f"If only a firewall keeps this host from {members}, allow TCP ports 6443, 7443 and 7445 to them instead. "
 
 
 def _about_older_leader(situation: Situation) -> Iterator[str]:

@@ -17,7 +17,8 @@ from control.ca import files
 from control.ca.certificates import CertificateError, server_names
 from control.config.member import ConfigError
 from control.member.joining import has_log
-from installer import agent, firewall, member, preflight, release, rollback, services, system, units, upgradeorder
+from installer import agent, firewall, join, member, preflight, release, rollback, services, system, units, upgradeorder
+from installer.bootstrap import Bootstrap
 from installer.flags import Flags
 from installer.host import Host, InstallError, Layout, prepare_environment, run
 from installer.settings import Settings, check_not_reserved
@@ -25,8 +26,10 @@ from installer.units import AGENT, MEMBER
 from node.controlplane.credentials import split_address
 from steersman.clock import SystemClock
 from steersman.errors import ApiError
+from steersman_cli.machine.jointokens import JoinToken
 from steersman_common.cluster.relocation import is_own_address
 from steersman_common.network.ipfamilies import host_of
+from steersman_common.network.nat import Addresses
 
 
 class Request(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -138,6 +141,19 @@ def apply_member(host: Host, request: Request) -> None:
     firewall.close_former(host)
 
 
+def _check_nat(host: Host, request: Request, flags: Flags) -> None:
+    members = Bootstrap(
+        request.servers[0], JoinToken(request.ca_hash, request.token), request.name, host.request_timeout_s
+    )
+    try:
+        offer = members.offer(control=False, has_joined=True)
+    except InstallError as error:  # the agent tries every member
+        host.warn(f"cannot check for NAT between this host and the others: {error}")
+        return
+    own = Addresses(request.name, request.address, flags.get("--node-external-ip"))
+    join.check_nat(host, own, offer, control=False, runs_pods=True)
+
+
 def configure_agent(host: Host, request: Request) -> dict[str, bool]:
     """Write the agent's files, and start it unless it is serving. Without a usable certificate, ask for a token."""
     flags = agent.own_flags(
@@ -147,6 +163,8 @@ def configure_agent(host: Host, request: Request) -> dict[str, bool]:
     if not request.token and agent.needs_token(host, request.name):
         host.changes.append("join the cluster")
         return {"needs_token": True}
+    if request.token and not host.dry_run and not host.layout.unit(MEMBER).exists():
+        _check_nat(host, request, flags)
     if not host.dry_run:  # in check mode, the members have not been upgraded either
         upgradeorder.check(host, host.layout.releases / request.release)
     _activate(host, request, AGENT, flags)

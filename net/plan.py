@@ -293,7 +293,8 @@ class Peer:
     link: str = TUNNEL
     second_cidr: str = ""  # its IPv6 pod range in a dual-stack cluster
     second_address: str = ""  # its IPv6 address, if `address` is IPv4
-    endpoints: tuple[str, ...] = ()  # where its WireGuard may answer, the likeliest first; by default at `address`
+    addresses: nat.Addresses | None = None  # including those beyond NAT
+    endpoint: str = ""  # where its WireGuard has last answered, if that is known
 
     def cidr(self, family: Family) -> str:
         """Return the node's pod range of a family, or ""."""
@@ -316,7 +317,7 @@ def peer_of(node: Node) -> Peer | None:
         published_keys(node),
         second_cidr=IPV6.first(others),
         second_address=second_address,
-        endpoints=nat.Addresses.of(node).endpoints,
+        addresses=nat.Addresses.of(node),
     )
 
 
@@ -485,7 +486,7 @@ def _path_to(peer: Peer, sources: Mapping[str, str]) -> list[Item]:
         return items
     assert peer.keys is not None
     pairs = zip(WIREGUARD_LINKS, peer.keys.keys, strict=True)
-    endpoint = peer.endpoints[0] if peer.endpoints else peer.address
+    endpoint = peer.endpoint or peer.address
     return [
         *(WireGuardPeer(link, key, frozenset(sources), endpoint) for link, key in pairs),
         *(Route(cidr, peer.link, source=source) for cidr, source in sources.items()),

@@ -29,7 +29,7 @@ from control.ca.users import UserRecord, UserRecords
 from control.sessions import joinaddresses
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.lease import NodeLease
-from control.sessions.servingcertificates import serving_names
+from control.sessions.servingcertificates import CONTROL_PLANE_LABEL, serving_names
 from control.store.interface import NoLeaderError, StoreError
 from control.transport.rpc import Service
 from steersman.client import AsyncClient
@@ -127,10 +127,10 @@ class Bootstrap:
         _check_name(request.name)
         try:
             await self._tokens.check(request.token, control=request.control)
-            nodes = [Addresses.of(node) for node in await self._client.list(Node) if node.name != request.name]
+            control_nodes = map(Addresses.of, await self._client.list(Node, labels=CONTROL_PLANE_LABEL))
             members = list(self._members())
             response = node_pb2.PrepareJoinResponse(
-                members=members, external_members=joinaddresses.external_members(members, nodes)
+                members=members, external_members=joinaddresses.external_members(members, control_nodes)
             )
             try:
                 self._serving()
@@ -140,7 +140,9 @@ class Bootstrap:
             response.time = rfc3339(self._authority.clock.now())
             response.source_address = peer_address(context)
             response.protection.CopyFrom(self._protection)
-            response.nodes.extend(node_pb2.NodeAddresses(**node._asdict()) for node in joinaddresses.sample(nodes))
+            if not request.take_keys:
+                others = (Addresses.of(node) for node in await self._client.list(Node) if node.name != request.name)
+                response.nodes.extend(node_pb2.NodeAddresses(**node._asdict()) for node in joinaddresses.sample(others))
             if not request.has_joined and self._is_connected(request.name):
                 raise ApiError("AlreadyExists", f'node "{request.name}" is already connected')
             with suppress(FileNotFoundError):

@@ -34,7 +34,7 @@ class ImageTracker:
 
     Args:
         address_of: returns a node's IP address, or "".
-        nat_of: returns the address of the NAT in front of a node, or "". Nodes share only behind the same one.
+        nat_of: returns the address of the NAT in front of a node, or "". No source is named across it.
     """
 
     def __init__(self, address_of: Callable[[str], str], nat_of: Callable[[str], str] = lambda _: "") -> None:

@@ -37,8 +37,9 @@ def serving_names(node: Node, peer: str, api_names: Collection[str]) -> list[str
     if peer != address:
         raise ApiError(
             "Forbidden",
-            f'node "{node.name}" has the address {address}, but connects from {peer}. Route its traffic to the '
-            "members from its --address, or let clients skip the verification",
+            f'node "{node.name}" has the address {address}, but connects from {peer}. That is expected behind NAT, '
+            "and affects only direct clients of its kubelet API and image sharing. Otherwise, route its traffic to the "
+            "members from its --address",
         )
     is_reserved = node.name in api_names or "svc" in node.name.split(".") or node.name.replace(".", "").isdecimal()
     return [address] if is_reserved else [address, node.name]

@@ -25,8 +25,8 @@ class _Search:
 
     candidates: Sequence[str]
     tried_at: float
-    handshake: int = 0
-    handshake_at: float = -math.inf
+    handshake: int
+    handshake_at: float
 
 
 class Endpoints:
@@ -43,27 +43,32 @@ class Endpoints:
         return candidates != self._candidates or (has_choice and now >= self._due)
 
     def advance(
-        self, candidates: Mapping[str, Sequence[str]], contacts: Mapping[str, Contact], now: float
+        self, candidates: Mapping[str, Sequence[str]], contacts: Mapping[str, Contact], now: float, wall_time: float
     ) -> dict[str, str]:
         """Return the peers that should get another endpoint now."""
-        self._searches = {key: self._searches.get(key) or _Search(candidates[key], now) for key in candidates}
+        # A node that is not Ready has no candidates, and may return with others.
+        self._searches = {key: search for key, search in self._searches.items() if key in contacts}
         self._candidates, self._due = candidates, now + SETTLED_PERIOD_S
         changes = {}
-        for key, search in self._searches.items():
-            contact, addresses = contacts.get(key), candidates[key]
-            if contact is None:  # not added yet
+        for key, addresses in candidates.items():
+            if (contact := contacts.get(key)) is None:  # not added yet
                 self._due = now
                 continue
+            if key not in self._searches:
+                age_s = max(0.0, wall_time - contact.handshake) if contact.handshake else math.inf
+                self._searches[key] = _Search(addresses, now, contact.handshake, now - age_s)
+            search = self._searches[key]
             if contact.handshake != search.handshake:
                 search.handshake = contact.handshake
                 search.handshake_at = now if contact.handshake else -math.inf
             former, search.candidates = search.candidates, addresses
+            added = [address for address in addresses if address not in former]
             has_session = now - search.handshake_at < SESSION_S
             if not has_session:
                 self._due = now
             # A host that has moved to a private network still answers at its public address.
-            if contact.endpoint in former and contact.endpoint not in addresses:
-                changes[key] = next((address for address in addresses if address not in former), addresses[0])
+            if added and contact.endpoint in former and contact.endpoint not in addresses:
+                changes[key] = added[0]
             elif not has_session and now - search.tried_at >= TRY_S:
                 changes[key] = _after(contact.endpoint, addresses)
             else:

@@ -17,6 +17,7 @@ from net.kernel import wireguard
 from net.plan import WIREGUARD_LINKS, WIREGUARD_PORTS, Peer, WireGuardKey
 from net.view import HostNetwork, Protection
 from steersman.clock import Clock
+from steersman_common.network import nat
 from steersman_common.network.podencryption import (
     ENCRYPTING,
     ROTATION_BLOCKED,
@@ -67,6 +68,7 @@ class Encryption:
         self._keys: tuple[keys.PrivateKeys, PublicKeys] | None = None
         self._saving: tuple[keys.PrivateKeys, futures.Future[None]] | None = None
         self._handshakes: set[rotation.Handshake] = set()
+        self._addresses: nat.Addresses | None = None  # this node's
         self._searches = [Endpoints() for _ in WIREGUARD_LINKS]
         self._answered_at: dict[str, str] = {}  # by node: the endpoint to begin with, when a key or a range changes
         self._lagging: list[str] | None = None
@@ -74,6 +76,8 @@ class Encryption:
 
     def routed(self, peers: Mapping[str, Peer]) -> dict[str, Peer]:
         """The peers that can be reached, each with the link to send on."""
+        if this_node := peers.get(self._node):
+            self._addresses = this_node.addresses
         if self._keys is None:
             return dict(peers) if self.own_keys is None else {}
         public_keys = self._keys[1]
@@ -81,10 +85,17 @@ class Encryption:
             name: replace(
                 peers[name],
                 link=WIREGUARD_LINKS[rotation.interface_for(public_keys.generation, published, self._handshakes)],
-                endpoints=tuple(sorted(peers[name].endpoints, key=lambda ip: ip != self._answered_at.get(name))),
+                endpoint=self._last_endpoint(name, peers[name]),
             )
             for name, published in self._published(public_keys, peers).items()
         }
+
+    def _candidates(self, peer: Peer) -> tuple[str, ...]:
+        return peer.addresses.endpoints(self._addresses) if peer.addresses and self._addresses else (peer.address,)
+
+    def _last_endpoint(self, name: str, peer: Peer) -> str:
+        endpoint = self._answered_at.get(name, "")
+        return endpoint if endpoint in self._candidates(peer) else ""
 
     def update(self, protection: Protection, ready_peers: Mapping[str, Peer] | None) -> None:
         """Follow the cluster's settings, and rotate a key if that is due. `ready_peers` is None while they are unknown."""
@@ -108,7 +119,12 @@ class Encryption:
         if ready_peers is not None:
             published = self._published(self._keys[1], ready_peers)
             self._follow_peers(published, ready_peers)
-            problem = self._rotate(published, protection.key_rotation_s)
+            connected = {
+                name: node_keys
+                for name, node_keys in published.items()
+                if not self._is_kept_apart(ready_peers[name], node_keys)
+            }
+            problem = self._rotate(connected, protection.key_rotation_s)
         message = f"{self._keys[1]}; {problem}" if problem else str(self._keys[1])
         fields = PodTrafficEncrypted(*self._keys[1], problem)
         self.status = EncryptionStatus(ROTATION_BLOCKED if problem else ENCRYPTING, message, fields)
@@ -141,7 +157,7 @@ class Encryption:
         self._answered_at = {name: ip for name, ip in self._answered_at.items() if name in published}
         for number, (link, search) in enumerate(zip(WIREGUARD_LINKS, self._searches, strict=True)):
             names = {node_keys.keys[number]: name for name, node_keys in published.items()}
-            candidates = {key: peers[name].endpoints for key, name in names.items() if peers[name].endpoints}
+            candidates = {key: self._candidates(peers[name]) for key, name in names.items()}
             if all((number, key) in self._handshakes for key in names) and not search.is_due(candidates, now):
                 continue
             contacts = wireguard.contacts(link, self._keys[1].keys[number])
@@ -149,9 +165,15 @@ class Encryption:
             self._handshakes = {pair for pair in self._handshakes if pair[0] != number}
             self._handshakes |= {(number, key) for key in answered}
             self._answered_at |= {names[key]: endpoint for key, endpoint in answered.items() if key in names}
-            for key, address in search.advance(candidates, contacts, now).items():
+            for key, address in search.advance(candidates, contacts, now, self._clock.now().timestamp()).items():
                 log.debug("trying %s at %s on %s", names[key], address, link)
                 wireguard.set_endpoint(link, key, address)
+
+    def _is_kept_apart(self, peer: Peer, peer_keys: PublicKeys) -> bool:
+        """Whether NAT explains why a peer has never answered. It needs no key, and must not stop everyone's rotation."""
+        if not self._handshakes.isdisjoint(enumerate(peer_keys.keys)) or not (peer.addresses and self._addresses):
+            return False
+        return nat.obstacle_between(self._addresses, peer.addresses, encrypted=True) is not None
 
     def _rotate(self, peers: Mapping[str, PublicKeys], period_s: float) -> str:
         """Take the next step of the rotation, if there is one. Return what blocks it, or ""."""

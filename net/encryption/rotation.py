@@ -13,7 +13,8 @@ Keys are numbered by generation, and generation G is on interface G % 2. There i
 A node replaces a key only when all Ready nodes have reached its generation and have completed that handshake. A rotation
 that cannot finish, because the control plane is down or a port is closed, therefore leaves the traffic on the old keys.
 
-Nodes that are not Ready are not waited for. A node that misses two rotations is cut off until its agent reconnects.
+Nodes that are not Ready, or that NAT keeps apart from this one, are not waited for.
+A node that misses two rotations is cut off until its agent reconnects.
 """
 
 from __future__ import annotations

@@ -50,9 +50,13 @@ class Addresses(NamedTuple):
         observed = canonical(node.metadata.annotations.get(OBSERVED_ADDRESS, ""))
         return cls(node.name, internal, family.first(filter(None, external)), family.first(filter(None, [observed])))
 
-    @property
-    def endpoints(self) -> tuple[str, ...]:
-        """The addresses at which the node's tunnel may be reachable, in the order in which they are tried."""
+    def endpoints(self, viewer: Addresses) -> tuple[str, ...]:
+        """Return where another node may reach this one's tunnel, in the order in which to try.
+
+        Without NAT between them, an outage of their private network must not move the traffic to the public one.
+        """
+        if not _is_hidden(self, viewer):
+            return (self.internal,)
         return tuple(dict.fromkeys(filter(None, (self.internal, self.external, self.observed))))
 
 

@@ -66,6 +66,7 @@ def test_a_layout_that_works_gets_no_warning(given):
         (situation(HOME, OFFICE, gateway="203.0.113.11", encrypt=True), "--node-external-ip"),
         (situation(HOME, VPS, allowed_sources=["198.51.100.0/24"]), "behind NAT"),
         (situation(VPS, HOME), "home (192.168.1.10, translated to 198.51.100.1) is behind NAT"),
+        (situation(HOME, SAME_HOME._replace(observed="198.51.100.9")), "may not reach"),  # a pool of public addresses
         (situation(VPS, OTHER_VPS), "clear text"),
         (Situation(VPS, node_pb2.PrepareJoinResponse(), "203.0.113.11"), "upgrade them"),
     ],

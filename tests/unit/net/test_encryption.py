@@ -19,6 +19,7 @@ from steersman.types import Node
 from steersman_common.checks.findings import Status
 from steersman_common.checks.health import judge_encryption
 from steersman_common.network import podencryption
+from steersman_common.network.nat import Addresses
 from steersman_common.network.podencryption import PublicKeys, published_keys
 from tests.support.patience import PATIENCE_S
 
@@ -121,6 +122,27 @@ def test_a_closed_port_blocks_the_rotation_and_is_reported(cluster):
     (finding,) = judge_encryption([node("a", status.message, status.reason)])
     assert finding.status == Status.WARNING
     assert "no handshake with b, c has used the newest keys: allow UDP ports 8473 and 8474" in finding.message
+
+
+def test_two_nodes_behind_different_nats_do_not_stop_the_rotation(cluster, monkeypatch):
+    addresses = {
+        "a": Addresses("a", "203.0.113.1"),
+        "b": Addresses("b", "192.168.1.10", observed="198.51.100.1"),
+        "c": Addresses("c", "192.168.2.10", observed="198.51.100.2"),
+    }
+    connected = cluster.connected
+    monkeypatch.setattr(
+        cluster, "connected", lambda one, other, link: "a" in (one, other) and connected(one, other, link)
+    )
+    monkeypatch.setattr(wireguard, "set_endpoint", lambda *_: None)
+    for _ in range(80):
+        cluster.clock.advance(5)
+        for name, encryption in cluster.nodes.items():
+            peers = {other: Peer("", "", cluster.keys(other), addresses=addresses[other]) for other in addresses}
+            cluster.views[name] = {other: peer for other, peer in peers.items() if other != name}
+            encryption.routed(peers)
+            encryption.update(ON, peers)
+    assert all(cluster.keys(name).generation >= 3 for name in cluster.nodes)
 
 
 def test_a_node_that_missed_rotations_keeps_its_keys_on_their_links():

@@ -26,7 +26,8 @@ class Peer:
                 self.contact = self.contact._replace(handshake=self.now)
             if self.search.is_due({"key": self.candidates}, self.now):
                 self.reads += 1
-                for address in self.search.advance({"key": self.candidates}, {"key": self.contact}, self.now).values():
+                changes = self.search.advance({"key": self.candidates}, {"key": self.contact}, self.now, self.now)
+                for address in changes.values():
                     self.contact = self.contact._replace(endpoint=address)
                     self.changes.append(address)
 
@@ -67,6 +68,30 @@ def test_an_address_that_the_node_has_left_is_replaced_once(before, after):
     peer.candidates, peer.changes = after, []
     peer.run(300)
     assert peer.changes == [after[-1]]
+
+
+def test_a_working_endpoint_stays_when_it_is_merely_no_longer_published():
+    peer = Peer((INTERNAL, OBSERVED), {OBSERVED})
+    peer.run(300)
+    peer.candidates, peer.changes = (INTERNAL,), []
+    peer.run(300)
+    assert peer.changes == []
+
+
+def test_an_old_handshake_is_no_session_for_a_restarted_agent():
+    peer = Peer((INTERNAL, EXTERNAL), {EXTERNAL})
+    peer.contact = Contact(ROAMED, peer.now - 600)
+    peer.run(30)
+    assert peer.contact.endpoint == EXTERNAL
+
+
+def test_a_node_that_returns_with_another_public_address_is_found_at_once():
+    peer = Peer((INTERNAL, EXTERNAL), {EXTERNAL})
+    peer.run(30)
+    peer.search.advance({}, {"key": peer.contact}, peer.now, peer.now)
+    peer.candidates = (INTERNAL, ROAMED)
+    peer.run(STEP_S)
+    assert peer.contact.endpoint == ROAMED
 
 
 def test_peers_with_one_address_are_not_read_again():

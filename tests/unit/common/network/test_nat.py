@@ -46,7 +46,7 @@ def test_a_stated_external_address_is_the_first_remedy():
     assert obstacle_between(HOME, OTHER_HOME, encrypted=True).fix.startswith("connect the nodes with a VPN")
 
 
-@pytest.mark.parametrize("observed", ["", "nonsense", "2001:db8::1", "10.0.0.1"])
+@pytest.mark.parametrize("observed", ["", "nonsense", "2001:db8::1"])
 def test_endpoints_are_valid_distinct_and_of_the_nodes_family(observed):
     addresses = [("InternalIP", "10.0.0.1"), ("ExternalIP", "2001:db8::2"), ("ExternalIP", "203.0.113.1")]
     node = Node.from_dict(
@@ -55,7 +55,13 @@ def test_endpoints_are_valid_distinct_and_of_the_nodes_family(observed):
             "status": {"addresses": [{"type": kind, "address": address} for kind, address in addresses]},
         }
     )
-    assert Addresses.of(node).endpoints == ("10.0.0.1", "203.0.113.1")
+    assert Addresses.of(node).endpoints(VPS) == ("10.0.0.1", "203.0.113.1")
+
+
+def test_public_addresses_are_no_endpoints_within_one_network():
+    assert CLOUD.endpoints(SAME_VPC) == (CLOUD.internal,)
+    assert HOME.endpoints(SAME_HOME) == (HOME.internal,)
+    assert CLOUD.endpoints(HOME) == (CLOUD.internal, CLOUD.external)
 
 
 def test_a_node_without_an_address_is_behind_nothing():
