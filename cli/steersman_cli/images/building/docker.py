@@ -1,7 +1,9 @@
 """Builds images with Docker's BuildKit.
 
 Docker's daemon may run on another machine, and does not trust the cluster's CA. Images therefore travel as archives. A
-base image from the cluster is loaded under a private name, so that it replaces none of the user's images.
+base image from the cluster is loaded under a private name, so that it replaces none of the user's images. A named
+build context maps the image's name to the private one. It has no platform, so stages for another platform than the
+target are rewritten to use the private name.
 """
 
 from __future__ import annotations
@@ -9,10 +11,13 @@ from __future__ import annotations
 import io
 import json
 import os
+import re
+import shutil
 import subprocess
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import IO, Any
 
@@ -22,13 +27,16 @@ from steersman_cli.images import archives, bases, stored, transfer
 from steersman_cli.images.buildah import BuildError
 from steersman_cli.images.building.local import LocalImage
 from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.images.dockerfile import parser
+from steersman_cli.images.dockerfile.parser import Stage
 from steersman_cli.images.dockerfile.request import Request
+from steersman_cli.images.dockerfile.variables import Evaluator
 from steersman_cli.images.room import ScratchRoom
 from steersman_common.images import manifests as image_manifests
 from steersman_common.images import platforms
 from steersman_common.images.errors import RegistryError
 from steersman_common.images.platforms import Platform
-from steersman_common.images.reference import Reference, parse
+from steersman_common.images.reference import ImageNameError, Reference, parse
 from steersman_common.process.scratch import scratch_directory
 
 BASES = "steersman.invalid/base"  # a domain that never resolves
@@ -52,41 +60,64 @@ class Docker:
         """Build with buildah's `options`. Raises BuildError."""
         request = Request(context, options)
         base_names = bases.named_by(context, options) or set()
-        words = [word for word in options if word != "--pull-always"]
-        try:
-            with ClusterRegistry.of(self._cluster) as registry:
-                in_cluster = bases.in_cluster(registry, base_names)
-                for name in in_cluster:
-                    words += self._base_options(registry, name, request.platform)
-        except ApiError as error:
-            raise BuildError(f"cannot ask the cluster's registry for base images: {error}") from None
-        if "--pull-always" in options and not in_cluster:
-            words.append("--pull")
-        elif "--pull-always" in options:  # --pull would look for the private names, too
-            for name in base_names.difference(in_cluster):
-                _run("pull", "--quiet", str(name))
-        tags = [word for name in names for word in ("--tag", str(name))]
-        # Unlike `docker buildx build`, this uses the daemon's own builder, which sees the loaded images.
-        _run("build", "--load", *tags, *words, context, variables={**(variables or {}), "DOCKER_BUILDKIT": "1"})
+        words: list[str] = []
+        with tempfile.TemporaryDirectory(prefix="steer-build-", dir=scratch_directory()) as directory:
+            try:
+                with ClusterRegistry.of(self._cluster) as registry:
+                    in_cluster = bases.in_cluster(registry, base_names)
+                    for name in in_cluster:
+                        if private := self._private_name(registry, name, request.platform):
+                            key = name.familiar.removesuffix(":latest")
+                            words += ["--build-context", f"{key}=docker-image://{private}"]
+                    if in_cluster:
+                        options = self._with_other_platforms(registry, request, in_cluster, Path(directory))
+            except ApiError as error:
+                raise BuildError(f"cannot ask the cluster's registry for base images: {error}") from None
+            words += [word for word in options if word != "--pull-always"]
+            if "--pull-always" in options and not in_cluster:
+                words.append("--pull")
+            elif "--pull-always" in options:  # --pull would look for the private names, too
+                for name in base_names.difference(in_cluster):
+                    _run("pull", "--quiet", str(name))
+            tags = [word for name in names for word in ("--tag", str(name))]
+            # Unlike `docker buildx build`, this uses the daemon's own builder, which sees the loaded images.
+            _run("build", "--load", *tags, *words, context, variables={**(variables or {}), "DOCKER_BUILDKIT": "1"})
 
-    def _base_options(self, registry: ClusterRegistry, name: Reference, target: Platform) -> list[str]:
-        """Load an image of the cluster. Returns the options that make the build use it."""
+    def _private_name(self, registry: ClusterRegistry, name: Reference, platform: Platform) -> Reference | None:
+        """Load an image of the cluster, and return its name in Docker. Return None if it lacks the platform."""
         manifests = {manifest.digest: manifest for manifest in stored.stored_manifests(registry, name)}
-        top = list(manifests.values())[-1]
-        key = name.familiar.removesuffix(":latest")
-        options: list[str] = []
-        # The local platform is for FROM --platform=$BUILDPLATFORM.
-        for platform in dict.fromkeys((target, Platform.local())):
-            with suppress(RegistryError):
-                manifest = platforms.select(top, platform, manifests.get)[-1]
-                private = parse(f"{BASES}:{manifest.digest.partition(':')[2][:32]}")
-                if not self._inspect(private):
-                    _load(registry, name, manifest, private, self._room)
-                options += [
-                    "--build-context",
-                    f"{key}{f'::{platform}' if top.is_index else ''}=docker-image://{private}",
-                ]
-        return options
+        try:
+            manifest = platforms.select(list(manifests.values())[-1], platform, manifests.get)[-1]
+        except RegistryError:
+            return None
+        private = parse(f"{BASES}:{manifest.digest.partition(':')[2][:32]}")
+        if not self._inspect(private):
+            _load(registry, name, manifest, private, self._room)
+        return private
+
+    def _with_other_platforms(
+        self, registry: ClusterRegistry, request: Request, in_cluster: Sequence[Reference], directory: Path
+    ) -> Sequence[str]:
+        """Return options with a Dockerfile in which stages for other platforms name their images privately."""
+        assert request.dockerfile is not None  # it has named the images
+        dockerfile = parser.parse(request.dockerfile.read_bytes().decode("utf-8-sig", "surrogateescape"))
+        evaluator = Evaluator(dockerfile, request.arguments, request.platform)
+        lines = list(dockerfile.lines)
+        for stage in dockerfile.stages:
+            platform = evaluator.platform(stage)
+            if platform == request.platform:
+                continue
+            for image in evaluator.images([stage]):
+                with suppress(ImageNameError):
+                    if parse(image) in in_cluster and (private := self._private_name(registry, parse(image), platform)):
+                        _rename(lines, stage, image, str(private), is_base=image == evaluator.base(stage))
+        if lines == dockerfile.lines:
+            return request.options
+        file = directory / "Dockerfile"
+        file.write_bytes("\n".join(lines).encode(errors="surrogateescape"))
+        if request.ignore_file:
+            shutil.copyfile(request.ignore_file, f"{file}.dockerignore")
+        return request.with_file(file)
 
     def push_to_cluster(self, name: Reference) -> None:
         """Load an image of Docker into the cluster. Raises BuildError, ApiError."""
@@ -107,6 +138,17 @@ class Docker:
     def _inspect(name: Reference) -> dict[str, Any]:
         result = subprocess.run(("docker", "image", "inspect", str(name)), capture_output=True, check=False)
         return dict(json.loads(result.stdout)[0]) if result.returncode == 0 else {}
+
+
+def _rename(lines: list[str], stage: Stage, image: str, new_name: str, *, is_base: bool) -> None:
+    """Replace an image in a stage's FROM, `--from` and `--mount`."""
+    if is_base:
+        span = stage.start.lines
+        start = replace(stage.start, text=" ".join((new_name, *stage.start.words[1:])))
+        lines[span.start : span.stop] = [str(start), *[""] * (len(span) - 1)]
+    for instruction in stage.instructions:
+        for number in instruction.lines:
+            lines[number] = re.sub(rf"\bfrom={re.escape(image)}(?![^\s,])", f"from={new_name}", lines[number])
 
 
 def _load(
