@@ -487,7 +487,7 @@ steersman.images.buildah.Buildah.remove: (name)
 steersman.images.buildah.Buildah.take: (name)
 steersman.images.buildah.ClusterConfig: steersman.config.ClusterConfig
 steersman.images.buildah.ClusterRegistry: steersman_cli.images.cluster_registry.ClusterRegistry
-steersman.images.buildah.LocalImage: steersman_cli.images.building.local.LocalImage
+steersman.images.buildah.LocalImage: steersman_cli.images.localimage.LocalImage
 steersman.images.buildah.REGISTRIES: value
 steersman.images.buildah.Reference: steersman_common.images.reference.Reference
 steersman.images.buildah.buildah: '(cluster, program=''buildah'')'

@@ -25,8 +25,8 @@ from steersman.kubeconfig import server_of
 from steersman_cli import https
 from steersman_cli.images import bases as image_bases
 from steersman_cli.images import room
-from steersman_cli.images.building.local import LocalImage
 from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.images.localimage import LocalImage
 from steersman_cli.machine import debian
 from steersman_common.images import manifests, reference
 from steersman_common.images.reference import Reference

@@ -19,7 +19,6 @@ from steersman_cli.images import bases, buildah
 from steersman_cli.images.buildah import BuildError
 from steersman_cli.images.building import foreign
 from steersman_cli.images.building.docker import Docker
-from steersman_cli.images.building.local import LocalImage
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.images.dockerfile import files, parser
 from steersman_cli.images.dockerfile.features import Tool, version_in
@@ -28,6 +27,7 @@ from steersman_cli.images.dockerfile.request import Request
 from steersman_cli.images.dockerfile.rewriting import GENERATED_CONTEXT, Rewriter
 from steersman_cli.images.dockerfile.variables import Evaluator
 from steersman_cli.images.ignore import Patterns
+from steersman_cli.images.localimage import LocalImage
 from steersman_cli.images.room import ScratchRoom
 from steersman_cli.machine.offline import offline
 from steersman_common.images.platforms import Platform

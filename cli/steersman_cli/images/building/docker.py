@@ -25,12 +25,12 @@ from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman_cli.images import archives, bases, stored, transfer
 from steersman_cli.images.buildah import BuildError
-from steersman_cli.images.building.local import LocalImage
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.images.dockerfile import parser
 from steersman_cli.images.dockerfile.parser import Stage
 from steersman_cli.images.dockerfile.request import Request
 from steersman_cli.images.dockerfile.variables import Evaluator
+from steersman_cli.images.localimage import LocalImage
 from steersman_cli.images.room import ScratchRoom
 from steersman_common.images import manifests as image_manifests
 from steersman_common.images import platforms
