@@ -27,6 +27,7 @@ GUEST_PACKAGES = (
     "qemu-system-x86",
     "qemu-utils",
 )
+ARM64_PACKAGES = ("buildah", "cpio", "debian-archive-keyring", "e2fsprogs", "kmod", "qemu-system-arm", "qemu-utils")
 NEW_PYTHON = '"${STEERSMAN_ANSIBLE_PYTHON:-$(command -v python3.14 python3.13 | head -n 1)}"'
 NEEDS = {
     "root": Need(

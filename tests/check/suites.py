@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from tests.check.markers import on_demand
-from tests.check.needs import GUEST_PACKAGES, NEW_PYTHON
+from tests.check.needs import ARM64_PACKAGES, GUEST_PACKAGES, NEW_PYTHON
 from tests.check.parts import ROOT
 
 DEFAULT: Final = "default"
@@ -190,7 +190,13 @@ _ALL = (
     ),
     Suite("gitops", "Argo CD, Flux's library, and published Gateway API definitions", budget_min=2),
     Suite("nginx", "Envoy compared with nginx", ("python -m tests.nginx.compare",), budget_min=0.25),
-    Suite("docker", "Image builds with docker", (_IMAGES,), {"BUILDER": "docker"}, budget_min=0.25),
+    Suite(
+        "docker",
+        "Image builds with docker",
+        (_IMAGES, "tests/integration/api/test_image_platforms.py -k this_machine"),
+        {"BUILDER": "docker"},
+        budget_min=0.25,
+    ),
     Suite(
         "podman",
         "Image builds with podman",
@@ -465,8 +471,17 @@ _SOAK = (
     Suite(
         "guests",
         "The other scenarios of the reference host",
-        tuple(f"python -m tests.vm {name}" for name in _SCENARIOS if name not in ("installed", "vagrant")),
+        tuple(f"python -m tests.vm {name}" for name in _SCENARIOS if name not in ("arm64", "installed", "vagrant")),
         packages=GUEST_PACKAGES,
+        lock="guest",
+        whole_core=True,
+    ),
+    Suite(
+        "arm64",
+        "An arm64 guest with 16 KiB pages beside an x86-64 node, and their upgrade",
+        ("python -m tests.vm arm64",),
+        needs=("root", "history"),
+        packages=ARM64_PACKAGES,
         lock="guest",
         whole_core=True,
     ),

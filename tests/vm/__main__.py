@@ -8,8 +8,9 @@ A scenario is a module with a `MACHINE` and the `STEPS` to run on it. Disks are 
 - `container`: `./quickstart` in a privileged Docker container, and its refusal in an ordinary container.
 - `maintenance`: Package updates and the upgrade from Debian 12 to 13, with running applications.
 - `firewall`: `nft flush ruleset` on Debian 13, and the agent's tables across a restart, a rollback and an uninstall.
+- `arm64`: An arm64 guest with 16 KiB pages and an x86-64 node, upgraded from the previous release.
 - `vagrant`: `vagrant up` under libvirt. With `STEERSMAN_PLAIN_IMAGE=1`, the machines install all packages and build the
-  release themselves. Name this scenario also with `--shell` and `--down`.
+  release themselves. Name `arm64` and `vagrant` also with `--shell` and `--down`.
 
 If Steersman needs a new Debian package, add it to `offered` in `tests/vm/reference.py`. Run one scenario at a time. To
 work on one step, keep the guest running:
@@ -34,10 +35,12 @@ from pathlib import Path
 import click
 
 from tests.check.needs import GUEST_PACKAGES, INSTALL_PACKAGES
+from tests.vm.arm64.cluster import MixedCluster
 from tests.vm.guest import Guest
 from tests.vm.workstation import Workstation
 
 SCENARIOS = sorted(path.stem for path in Path(__file__).with_name("scenarios").glob("*.py"))
+Driver = Guest | MixedCluster | Workstation
 
 
 @click.command()
@@ -51,9 +54,9 @@ def main(scenario: str, selected: tuple[str, ...], keep: bool, shell: bool, moni
     """Run all steps of a scenario in a new guest, or the named steps on a guest that was kept."""
     if os.geteuid() != 0:
         raise click.UsageError("building the guest and its network needs root: run it with sudo")
-    subprocess.run([*INSTALL_PACKAGES, *GUEST_PACKAGES], check=True)
     module = import_module(f"tests.vm.scenarios.{scenario}")
-    guest: Guest | Workstation = getattr(module, "DRIVER", Guest)()
+    subprocess.run([*INSTALL_PACKAGES, *getattr(module, "PACKAGES", GUEST_PACKAGES)], check=True)
+    guest: Driver = getattr(module, "DRIVER", Guest)()
     if down:
         guest.destroy()
         return
@@ -64,15 +67,15 @@ def main(scenario: str, selected: tuple[str, ...], keep: bool, shell: bool, moni
         os.execvp(command[0], command)
     if monitor:
         if not isinstance(guest, Guest):
-            raise click.UsageError("libvirt has the monitors of Vagrant's machines: use virsh in --shell")
+            raise click.UsageError(f"{scenario} has no monitor. For Vagrant's machines, use virsh in --shell")
         print(guest.monitor(monitor))
         return
 
-    def boot(guest: Guest | Workstation) -> None:
+    def boot(guest: Driver) -> None:
         """A fresh guest boots."""
         guest.create(module.MACHINE)
 
-    def checkout(guest: Guest | Workstation) -> None:
+    def checkout(guest: Driver) -> None:
         """The user's clone has the latest changes of this working tree."""
         guest.update_checkout()
 

@@ -50,22 +50,30 @@ def debian(suite: str, packages: Iterable[str] = ()) -> Path:
     selections = [["?essential", "?priority(required)", *CLOUD_PACKAGES[suite]], sorted(packages)]
 
     def build(directory: Path) -> None:
-        with locked(f"apt-{suite}") as state:
-            for package in _download(state, suite, selections):
-                (directory / package.name.replace("%", "")).hardlink_to(package)  # % escapes an epoch
+        for package in download(suite, selections):
+            (directory / package.name.replace("%", "")).hardlink_to(package)  # % escapes an epoch
         (directory / "Packages").write_text(run("apt-ftparchive", "packages", ".", cwd=directory))
         (directory / "Release").write_text(run("apt-ftparchive", "release", ".", cwd=directory))
 
     return cached(f"mirror-{suite}", build, selections)
 
 
-def _download(state: Path, suite: str, selections: list[list[str]]) -> set[Path]:
+def download(suite: str, selections: list[list[str]], architecture: str = "amd64") -> set[Path]:
+    """Return the files of these packages and of their dependencies."""
+    with locked(f"apt-{suite}-{architecture}") as state:
+        return _download(state, suite, selections, architecture)
+
+
+def _download(state: Path, suite: str, selections: list[list[str]], architecture: str) -> set[Path]:
     for name in ("lists", "archives", "pool"):
         (state / name / "partial").mkdir(parents=True, exist_ok=True)
     (state / "status").touch()
     keyring = "/usr/share/keyrings/debian-archive-keyring.gpg"
     (state / "sources.list").write_text(f"deb [signed-by={keyring}] {upstream()} {suite} main\n")
     options = {
+        "APT::Architecture": architecture,
+        "APT::Architectures": architecture,
+        "Acquire::Languages": "none",
         "Dir::State": state,
         "Dir::State::status": state / "status",
         "Dir::Cache": state,
@@ -83,18 +91,18 @@ def _download(state: Path, suite: str, selections: list[list[str]]) -> set[Path]
     return files
 
 
-def python_index(version: str, extra: Iterable[str] = ()) -> Path:
+def python_index(version: str, extra: Iterable[str] = (), architecture: str = "x86_64") -> Path:
     """A simple index of the wheels that build and run Steersman with this version of Python.
 
     Their metadata is also served separately (PEP 658), or each wheel is downloaded twice.
     """
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     tools = [*project["build-system"]["requires"], "editables", "pip", "uv"]
-    requirements = [*Platform(version, "x86_64").locked(), *extra]
+    requirements = [*Platform(version, architecture).locked(), *extra]
 
     def build(directory: Path) -> None:
         platforms = [*(f"_2_{minor}" for minor in range(5, GLIBC_MINOR[version] + 1)), "2014", "1"]
-        target = [f"--python-version={version}", *(f"--platform=manylinux{name}_x86_64" for name in platforms)]
+        target = [f"--python-version={version}", *(f"--platform=manylinux{name}_{architecture}" for name in platforms)]
         for group in (tools, requirements):  # the build needs an older protobuf than the locked one
             run(sys.executable, "-m", "pip", "download", "--only-binary=:all:", *target, "--dest", directory, *group)
         for wheel in directory.glob("*.whl"):
@@ -107,4 +115,4 @@ def python_index(version: str, extra: Iterable[str] = ()) -> Path:
                 index.write(f'<a href="{wheel.name}" data-core-metadata="true">{wheel.name}</a>\n')
             wheel.rename(project / wheel.name)
 
-    return cached(f"wheels-{version}", build, requirements)
+    return cached(f"wheels-{version}-{architecture}", build, requirements)
