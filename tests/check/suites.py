@@ -72,7 +72,7 @@ def _marked(suite: str) -> list[str]:
 
 
 _SCENARIOS = sorted(path.stem for path in ROOT.glob("tests/vm/scenarios/*.py"))
-_SITE = "tests/provisioning/test_site.py"
+_SITE = "tests/provisioning/test_site.py tests/provisioning/test_site_refusals.py"
 _IMAGES = "tests/e2e/images/test_images.py"
 _UPGRADES = "python -m tests.provisioning.upgrades"
 _DIFFERENTIAL = "python -m tests.differential"
@@ -86,7 +86,7 @@ _ALL = (
         "slow",
         "The tests with the marker slow",
         ("tests/provisioning tests/e2e tests/kubectl -m slow", "tests/integration -m slow"),
-        budget_min=11,
+        budget_min=8,
     ),
     # Features in labs.
     Suite(
@@ -140,9 +140,9 @@ _ALL = (
     ),
     Suite(
         "monitoring-path",
-        "The README's autoscaling, and messages about outages, also with Ansible and a lab's monitoring host",
+        "Autoscaling on an application's metric, and messages about outages, also with Ansible and a lab's monitoring host",
         settings={"OUTAGE_HOSTS": "control-1,prometheus"},
-        budget_min=8,
+        budget_min=6,
     ),
     Suite("ipv6", "IPv6 and dual stack in namespaces and labs", budget_min=1),
     # Other programs.
@@ -229,7 +229,7 @@ _ALL = (
     ),
     Suite("install", "Each installation method", ("bash tests/installation/methods.sh",), budget_min=2),
     Suite("lowest-versions", "An installation with the lowest versions of all dependencies", budget_min=1),
-    Suite("pythons", "The quick start's installation and a lab under Python 3.12 and 3.15", budget_min=1),
+    Suite("archive", "The release archive, installed as the README says on hosts with other Pythons", budget_min=4.5),
     Suite(
         "fresh",
         "./quickstart on a minimal Debian 12",
@@ -408,6 +408,7 @@ _SOAK = (
         {"LIBRARIES": "go,fabric8,java,javascript,rust"},
         needs=("root", "cargo"),
     ),
+    Suite("pythons", "The quick start's installation and a lab under Python 3.12 and 3.15"),
     Suite("kubectl-versions", "Every kubectl scenario in both versions", ("tests/kubectl",), {"KUBECTL": "both"}),
     Suite("etcd", "The lab tests on etcd", ("tests/e2e",), {"E2E_STORE": "etcd"}),
     Suite("cel", "CEL's conformance tests, and those of Kubernetes' libraries", needs=(), argument="CEL_CASES"),

@@ -210,7 +210,11 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     "sdk/steersman/types/": ("sim/controllers",),
     "proto/": ("integration/api", "integration/agent/test_session.py", "e2e/workloads/test_containers.py"),
     # Ways to run a cluster.
-    "ansible/": ("integration/installer/test_inventory.py", "provisioning/test_site.py"),
+    "ansible/": (
+        "integration/installer/test_inventory.py",
+        "provisioning/test_site.py",
+        "provisioning/test_site_refusals.py",
+    ),
     "installer/": ("integration/installer", "integration/install"),
     "installer/files/": ("provisioning/test_site.py",),
     "lab/": ("integration/lab", "e2e/hosts/test_lab_command.py"),

@@ -10,7 +10,7 @@ import zipfile
 from collections.abc import Iterable
 from pathlib import Path
 
-from installer.packing import Platform
+from installer.packing import GLIBC_MINORS, Platform
 from tests.vm.cache import ROOT, cached, locked, run
 from tests.world import names
 
@@ -91,20 +91,29 @@ def _download(state: Path, suite: str, selections: list[list[str]], architecture
     return files
 
 
-def python_index(version: str, extra: Iterable[str] = (), architecture: str = "x86_64") -> Path:
+def python_index(
+    version: str, extra: Iterable[str] = (), architecture: str = "x86_64", hosts: Iterable[str] = ()
+) -> Path:
     """A simple index of the wheels that build and run Steersman with this version of Python.
 
+    It also has the wheels that convert a release for the Python versions `hosts`.
     Their metadata is also served separately (PEP 658), or each wheel is downloaded twice.
     """
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     tools = [*project["build-system"]["requires"], "editables", "pip", "uv"]
     requirements = [*Platform(version, architecture).locked(), *extra]
+    converted = {other: list(Platform(other, architecture).locked()) for other in hosts}
+
+    def download(directory: Path, python: str, glibc_minor: int, group: list[str]) -> None:
+        platforms = [*(f"_2_{minor}" for minor in range(5, glibc_minor + 1)), "2014", "1"]
+        target = [f"--python-version={python}", *(f"--platform=manylinux{name}_{architecture}" for name in platforms)]
+        run(sys.executable, "-m", "pip", "download", "--only-binary=:all:", *target, "--dest", directory, *group)
 
     def build(directory: Path) -> None:
-        platforms = [*(f"_2_{minor}" for minor in range(5, GLIBC_MINOR[version] + 1)), "2014", "1"]
-        target = [f"--python-version={version}", *(f"--platform=manylinux{name}_{architecture}" for name in platforms)]
         for group in (tools, requirements):  # the build needs an older protobuf than the locked one
-            run(sys.executable, "-m", "pip", "download", "--only-binary=:all:", *target, "--dest", directory, *group)
+            download(directory, version, GLIBC_MINOR.get(version, max(GLIBC_MINORS)), group)
+        for other, pins in converted.items():
+            download(directory, other, max(GLIBC_MINORS), ["--no-deps", *pins])
         for wheel in directory.glob("*.whl"):
             project = directory / "simple" / re.sub(r"[_.]+", "-", wheel.name.partition("-")[0]).lower()
             project.mkdir(parents=True, exist_ok=True)
@@ -115,4 +124,4 @@ def python_index(version: str, extra: Iterable[str] = (), architecture: str = "x
                 index.write(f'<a href="{wheel.name}" data-core-metadata="true">{wheel.name}</a>\n')
             wheel.rename(project / wheel.name)
 
-    return cached(f"wheels-{version}-{architecture}", build, requirements)
+    return cached(f"wheels-{version}-{architecture}", build, requirements, *converted.items())

@@ -74,10 +74,6 @@ def test_the_test_messages_have_arrived(cluster: Followed) -> None:
     assert [message.names for message in cluster.receiver.messages] == TEST_MESSAGES
 
 
-def test_the_application_scales_up_and_down(cluster: Followed, report: Report) -> None:
-    assert_scales_down_and_up(cluster.lab, report)
-
-
 def test_another_pod_cannot_reach_prometheus(cluster: Followed) -> None:
     lab = cluster.lab
     server = prometheus_pod(lab)
