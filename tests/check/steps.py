@@ -22,6 +22,7 @@ CORE: Final = 2  # the load of a process that never waits; a process with server
 # These tests read the changelog, the reference or the source of other tests. They are a step of their own, so that an
 # edit there keeps the result of all other unit tests.
 DOCUMENT_TESTS: Final = (
+    "tests/unit/lab/test_differences.py",
     "tests/unit/check/test_testmap.py",
     "tests/unit/control/envtest/test_flags.py",
     "tests/unit/control/insight/health/test_rules.py",
