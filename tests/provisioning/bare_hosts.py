@@ -190,6 +190,7 @@ class BareLab:
         while True:
             done = subprocess.run(self.ssh(host, "true"), capture_output=True, text=True, check=False)
             if done.returncode == 0:
+                self._vacate_cgroup(host)
                 return
             if time.monotonic() > deadline:
                 log = self.topology.host_directory(host) / "console.log"
@@ -197,6 +198,13 @@ class BareLab:
                     f"cannot log in to {host.name} over SSH: {done.stderr.strip()}; {log.read_text()[-2000:]}"
                 )
             time.sleep(0.1)
+
+    def _vacate_cgroup(self, host: Host) -> None:
+        """Move `unshare` out of the host's root cgroup. With cgroup v2, a process there keeps pods from getting controllers."""
+        if (cgroups.ROOT / "cgroup.controllers").exists():
+            (target,) = cgroups.create(f"{self.topology.cgroup}/launchers")
+            for pid in (cgroups.ROOT / self.topology.cgroup / host.name / "cgroup.procs").read_text().split():
+                target.write_text(pid)
 
     def inside(self, *command: str) -> list[str]:
         """The command line that runs a command on the segment, from where all hosts can be reached."""
