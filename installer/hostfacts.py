@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 ARP_WAIT_S = 0.5  # a local network answers within milliseconds
-RELEASE_MIB = 512  # with its saved Python
+RELEASE_MIB = 640  # with its saved Python, and the archive that the playbooks copy beside it
 PYTHONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
 # The addresses that the NAT of VirtualBox or QEMU gives to every machine. VirtualBox has a range for each adapter.
 NAT_ADDRESS = re.compile(r"10\.0\.[2-9]\.15$|fd17:625c:f037:")
