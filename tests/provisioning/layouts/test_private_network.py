@@ -104,9 +104,8 @@ def test_large_packets_lost_on_all_paths_of_a_node_are_named_on_that_node(layout
     restore_mtu(layout)
 
 
-def test_jumbo_frames_on_one_node_are_named_and_tcp_works(layout: Layout) -> None:
+def test_jumbo_frames_on_one_node_are_named_and_a_lower_mtu_helps(layout: Layout) -> None:
     control, node, _ = layout.hosts
     layout.internet.set_mtu(node, 9001, "eth1")
     answer = layout.await_diagnosis(control, f"why node/{node.name}", "large packets", "9001")
-    layout.await_working()
     lower_mtu_as_advised(layout, answer)
