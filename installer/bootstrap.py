@@ -14,6 +14,7 @@ import grpc
 
 from installer import hostfacts
 from installer.host import InstallError
+from installer.natcheck import MANUAL
 from node.controlplane import credentials
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2, node_pb2_grpc
@@ -48,7 +49,8 @@ def _advice(address: str) -> str:
     else:
         advice = (
             "Check that it is a running control host, and that firewalls and security groups allow the TCP ports 6443, "
-            "7443 and 7445 to it, and 7444 between control hosts"
+            "7443 and 7445 to it, and 7444 between control hosts. From outside its private network, give its "
+            f"public address, and admit this host there first. {MANUAL}"
         )
     if ":" not in address and hostfacts.NAT_ADDRESS.match(address):
         advice += (

@@ -14,9 +14,9 @@ from installer.host import run
 from installer.overlaps import LOCAL_BRIDGE
 from net.firewall import listings
 from net.firewall.listings import PortRule
+from node.checks.firewall import firewalld_admission, ufw_admission
 from steersman import _interfaces
 from steersman_common.network.ipfamilies import PRIVATE_RANGES, family_of
-from steersman_common.text.shell import shell_command
 
 POD_INTERFACES: Final = f"{_interfaces.OWN_PREFIX}+"  # iptables' wildcard
 
@@ -59,7 +59,7 @@ class Ufw:
         return [self._rule(f"{source} to any port {_joined(ports)} proto tcp") for source in sources]
 
     def admit_command(self, ports: Sequence[int]) -> str:
-        return shell_command("sudo ufw allow from ADDRESS to any port {} proto tcp", _joined(ports))
+        return ufw_admission(ports)
 
     @staticmethod
     def _rule(text: str) -> Rule:
@@ -120,10 +120,7 @@ class Firewalld:
         return f' destination address="{own.network}"' if is_shared else ""
 
     def admit_command(self, ports: Sequence[int]) -> str:
-        family = family_of(self.address).name.lower()
-        rule = f'rule family="{family}" source address="ADDRESS" port port="PORT" protocol="tcp" accept'
-        command = shell_command("sudo firewall-cmd --zone={} --add-rich-rule={}", self._zone, rule)
-        return f"{command}, for each PORT of {_joined(ports)}, and again with --permanent"
+        return firewalld_admission(ports, family_of(self.address), self._zone)
 
     def _rules(self, options: Sequence[str]) -> list[Rule]:
         words = shlex.join((f"--zone={self._zone}", *options))

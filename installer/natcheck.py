@@ -79,7 +79,7 @@ def _firewall_advice(situation: Situation) -> str:
     if not situation.gateway:
         return ""
     members = ", ".join(map(host_of, situation.offer.members))
-    return f"If only a firewall keeps this host from {members}, allow TCP ports 6443, 7443 and 7445 to them instead. "
+    return f"If only a firewall keeps this host from {members}, allow TCP ports 6443, 7443 and 7445 to those addresses instead. "
 
 
 def _about_older_leader(situation: Situation) -> Iterator[str]:

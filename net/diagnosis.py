@@ -151,7 +151,9 @@ def _tunnel_blocked(peers: Sequence[str], paths: Paths, site: Site) -> Problem:
         fix = f"allow {ports} to and from {node} ({site.host.host_ip}) {firewalls}"
     else:
         cause = f"{protocol} packets are lost on one of the nodes or in between"
-        fix = f"check that the nodes have a route to each other, and allow {ports} between them {firewalls}"
+        fix = (
+            f"check that the nodes have a route to each other, and allow {ports} between their internal IPs {firewalls}"
+        )
     return Problem(Check.TUNNEL.value, f"pods have no connection {_between(node, peers)}: {cause}", fix)
 
 

@@ -16,6 +16,8 @@ from net.kernel.links import NetworkError
 from net.plan import BRIDGE, TUNNEL, VXLAN_PORT
 from net.view import HostNetwork
 from steersman_common.checks.findings import Finding, ok, skipped, warning
+from steersman_common.network.ipfamilies import IPV4, Family
+from steersman_common.text.shell import shell_command
 
 CHECK: Final = "firewall"
 
@@ -56,22 +58,33 @@ def judge_node(suspects: Sequence[Suspect] | None, *, managed: bool) -> list[Fin
 
 
 def judge_control(suspects: Sequence[Suspect] | None, ports: Sequence[int]) -> list[Finding]:
-    """Check a control host's firewalls. A member's `ports` are never opened automatically."""
+    """Check a control host's firewalls. The fix admits one source, because the cluster may be private."""
     findings, denying = _summarize(suspects, "the control plane's ports")
     listed = ",".join(map(str, ports))
     for name in denying:
-        if name == "ufw":
-            fix = f"sudo ufw allow {listed}/tcp"
-        elif name == "firewalld":
-            flags = " ".join(f"--add-port={port}/tcp" for port in ports)
-            fix = f"sudo firewall-cmd {flags} && sudo firewall-cmd --permanent {flags}"
-        else:
-            fix = f"accept TCP ports {listed} in {name}"
+        fix = f"accept TCP ports {listed} from the cluster's hosts and clients in {name}"
+        if name in ("ufw", "firewalld"):
+            command = ufw_admission(ports) if name == "ufw" else firewalld_admission(ports, IPV4)
+            fix = f"if a host or a client cannot connect, admit its address: {command}"
         message = (
             f"{name} denies incoming connections by default; only another host can test whether ports {listed} are open"
         )
         findings.append(skipped(CHECK, message, fix))
     return findings
+
+
+def ufw_admission(ports: Sequence[int]) -> str:
+    """Return the command that admits one source to these TCP ports."""
+    return shell_command("sudo ufw allow from ADDRESS to any port {} proto tcp", ",".join(map(str, ports)))
+
+
+def firewalld_admission(ports: Sequence[int], family: Family, zone: str = "") -> str:
+    """Return the instructions that admit one source to these TCP ports, by default in the default zone."""
+    rule = f'rule family="{family.name.lower()}" source address="ADDRESS" port port="PORT" protocol="tcp" accept'
+    command = shell_command("sudo firewall-cmd --add-rich-rule={}", rule)
+    if zone:
+        command = shell_command("sudo firewall-cmd --zone={} --add-rich-rule={}", zone, rule)
+    return f"{command}, for each PORT of {','.join(map(str, ports))}, and again with --permanent"
 
 
 def _summarize(suspects: Sequence[Suspect] | None, subject: str) -> tuple[list[Finding], list[str]]:

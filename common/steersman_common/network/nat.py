@@ -101,10 +101,9 @@ def obstacle_between(one: Addresses, other: Addresses, *, encrypted: bool) -> Ob
     hidden = [node for node, viewer in ((one, other), (other, one)) if _is_hidden(node, viewer)]
     if not hidden:
         return None
-    described = " and ".join(map(_describe, hidden))
     if not encrypted:
-        verb = "are" if len(hidden) > 1 else "is"
-        return Obstacle(NOT_ENCRYPTED, f"{described} {verb} behind NAT, which the VXLAN tunnel cannot cross", ENCRYPT)
+        cause = f"NAT separates {_describe(one)} from {_describe(other)}, and the VXLAN tunnel cannot cross it"
+        return Obstacle(NOT_ENCRYPTED, cause, ENCRYPT)
     if len(hidden) == 1:
         return None
     if stated := next((node for node in hidden if node.external), None):
@@ -114,7 +113,7 @@ def obstacle_between(one: Addresses, other: Addresses, *, encrypted: bool) -> Ob
             f"connect the nodes with a VPN, and make its addresses their --address. Or forward {PORTS} to one of "
             "them, and give it that public address as --node-external-ip"
         )
-    return Obstacle(DIFFERENT_NATS, f"{described} are behind different NATs", fix)
+    return Obstacle(DIFFERENT_NATS, f"{_describe(one)} and {_describe(other)} are behind different NATs", fix)
 
 
 def _is_hidden(node: Addresses, viewer: Addresses) -> bool:
@@ -131,4 +130,8 @@ def _is_hidden(node: Addresses, viewer: Addresses) -> bool:
 
 def _describe(node: Addresses) -> str:
     outside = node.observed or node.external
-    return f"{node.name} ({node.internal}, translated to {outside})" if outside else f"{node.name} ({node.internal})"
+    return (
+        f"{node.name} ({node.internal}, seen from outside as {outside})"
+        if outside
+        else f"{node.name} ({node.internal})"
+    )

@@ -210,4 +210,4 @@ def test_firewalls_that_deny_by_default_are_named_and_left_as_they_are():
     )
     assert [finding["message"].startswith("no firewall") for finding in without] == [True, True]
     assert "in ufw and Docker's rules in iptables-legacy;" in node["message"]
-    assert control["fix"] == "sudo ufw allow 6443,7443,7444,7445/tcp"
+    assert control["fix"].endswith("sudo ufw allow from ADDRESS to any port 6443,7443,7444,7445 proto tcp")

@@ -152,7 +152,8 @@ async def test_nat_is_the_cause_on_both_ends(world):
     problem = await hidden.network.self_test()
     await report(world, hidden, "TunnelBlocked")
     for cause, fix in (*problem.fields.faults(), *(await first.network.self_test()).fields.faults()):
-        assert "node-2 (172.29.77.102, translated to 172.29.77.222) is behind NAT" in cause
+        assert "NAT separates" in cause
+        assert "node-2 (172.29.77.102, seen from outside as 172.29.77.222)" in cause
         assert "8472" not in fix
 
 

@@ -39,9 +39,9 @@ def situation(own, *nodes, gateway="", **protection) -> Situation:
     ],
 )
 def test_nat_without_encryption_is_refused_with_the_command_unless_the_node_is_installed(given):
-    with pytest.raises(InstallError, match=r"nothing was changed.*behind NAT.*cluster init --encrypt-pod-traffic"):
+    with pytest.raises(InstallError, match=r"nothing was changed.*NAT separates.*cluster init --encrypt-pod-traffic"):
         check_node(given, is_installed=False)
-    assert "behind NAT" in check_node(given, is_installed=True)[0]
+    assert "NAT separates" in check_node(given, is_installed=True)[0]
 
 
 @pytest.mark.parametrize(
@@ -64,8 +64,8 @@ def test_a_layout_that_works_gets_no_warning(given):
     [
         (situation(HOME, VPS, OTHER_HOME, encrypt=True), "behind different NATs. If so, connect the nodes with a VPN"),
         (situation(HOME, OFFICE, gateway="203.0.113.11", encrypt=True), "--node-external-ip"),
-        (situation(HOME, VPS, allowed_sources=["198.51.100.0/24"]), "behind NAT"),
-        (situation(VPS, HOME), "home (192.168.1.10, translated to 198.51.100.1) is behind NAT"),
+        (situation(HOME, VPS, allowed_sources=["198.51.100.0/24"]), "NAT separates"),
+        (situation(VPS, HOME), "NAT separates home (192.168.1.10, seen from outside as 198.51.100.1) from vps"),
         (situation(HOME, SAME_HOME._replace(observed="198.51.100.9")), "may not reach"),  # a pool of public addresses
         (situation(VPS, OTHER_VPS), "clear text"),
         (Situation(VPS, node_pb2.PrepareJoinResponse(), "203.0.113.11"), "upgrade them"),

@@ -103,7 +103,8 @@ def _load(session: Session, *, required: bool) -> tuple[configuration.ClusterCon
     path = session.config or configuration.default_path()
     try:
         if not (required or session.cluster or session.config or configuration.read(path).get("current")):
-            return None, [skipped("config", f"no cluster is configured in {path}; start one with `steer lab up`")]
+            advice = "check an installed cluster from a control host, or start one with `steer lab up`"
+            return None, [skipped("config", f"no cluster is configured in {path}; {advice}")]
         return configuration.load(path, session.cluster), []
     except configuration.ConfigError as problem:
         return None, [error("config", str(problem), f"correct {path}, or specify another file with --config")]
