@@ -8,6 +8,7 @@ import json
 import os
 import signal
 import subprocess
+import sys
 import tarfile
 import threading
 from collections.abc import Iterator
@@ -37,6 +38,20 @@ mkdir -m 2750 dir empty; echo rows >dir/file; chown -R 70:71 dir; chmod 4711 dir
 ln dir/file hardlink; ln -s /etc/passwd absolute; ln -s nowhere dangling; mkfifo fifo
 echo x >"$(printf 'not-utf8-\377')"; echo x >"$(printf '%0200d')"; echo x >./--help; echo x >größe
 truncate -s 1G sparse; echo end >>sparse; chown 999:998 .; chmod 700 .
+"""
+DYING_AGENT = """
+import os, signal, sys
+from pathlib import Path
+from node.volumes import freezing, staging
+
+place, notes = map(Path, sys.argv[1:3])
+with staging.staged(place, "backup", notes) as copy:
+    copy.mkdir()
+    with freezing.frozen([place], notes):
+        if "freezer" in sys.argv[3]:
+            (freezer,) = Path("/proc/thread-self/children").read_text().split()
+            os.kill(int(freezer), signal.SIGKILL)
+        os._exit(0)
 """
 DESCRIBE = r"""
 find . -printf '%p %y %m %U:%G %n %l %T@\n' -type f -printf '%s\n' | LC_ALL=C sort | cat -v
@@ -205,17 +220,9 @@ def freezer_of_this_process() -> int:
 @pytest.mark.parametrize("with_freezer", [False, True], ids=["agent", "agent and freezer"])
 def test_a_file_system_is_thawed_after_the_agent_was_killed(host: TransferHost, with_freezer: bool) -> None:
     place = host.mount(host.document(1))
-    if (agent := os.fork()) == 0:
-        try:
-            with staging.staged(place, "backup", host.notes) as copy:
-                copy.mkdir()
-                with freezing.frozen([place], host.notes):
-                    if with_freezer:
-                        os.kill(freezer_of_this_process(), signal.SIGKILL)
-                    os._exit(0)
-        finally:
-            os._exit(1)
-    assert os.waitpid(agent, 0)[1] == 0
+    # A fork of this process can crash in the gRPC threads of earlier tests.
+    victims = "agent and freezer" if with_freezer else "agent"
+    subprocess.run([sys.executable, "-c", DYING_AGENT, place, host.notes, victims], check=True)
     if with_freezer:
         with pytest.raises(OSError, match="busy"):  # it is still frozen
             freezer._ioctl(place, freezer.FIFREEZE)
