@@ -123,7 +123,7 @@ def test_the_ports_are_open_in_both_directions_also_after_a_reload(site: Site, p
     fedora, ubuntu = everywhere(site)
     site.on(fedora, "firewall-cmd --reload")
     site.on(ubuntu, "ufw reload")
-    assert "7444/tcp" in site.on(fedora, "firewall-cmd --zone=work --list-ports")
+    assert 'port="7444"' in site.on(fedora, "firewall-cmd --zone=work --list-rich-rules")
     for source, target in ((fedora, ubuntu), (ubuntu, fedora)):
         for port in (6443, 7443, 7444, 7445):
             site.on(source, f"timeout 10 bash -c ': </dev/tcp/{target.address}/{port}'")

@@ -68,9 +68,8 @@ def await_working_pods(site: Site) -> None:
     """Each pod reaches the next pod and the API, and none has restarted."""
     pods = json.loads(steer(site, "get pods -o json"))["items"]
     for pod, other in zip(pods, [*pods[1:], pods[0]], strict=True):
-        script = (
-            f"timeout 5 wget -qO- http://{other['status']['podIP']}/hosts && timeout 5 nc -z 10.96.0.1 443 && echo fine"
-        )
+        fetch = f"timeout 5 wget -qO- http://{other['status']['podIP']}/hosts"
+        script = f"{fetch} && timeout 5 nc $KUBERNETES_SERVICE_HOST 443 -e true && echo fine"
         command = f"exec {pod['metadata']['name']} -- sh -c '{script}' || true"
         eventually(lambda command=command: "fine" in steer(site, command), command, every=2)
         assert pod["status"]["containerStatuses"][0]["restartCount"] == 0
@@ -112,7 +111,7 @@ def test_a_cluster_moves_from_the_public_network_to_a_private_one(site: Site) ->
         assert addresses(site, host) == {"InternalIP": at(site, host, PRIVATE), "ExternalIP": at(site, host, PUBLIC)}
     await_working_pods(site)
     site.on(first, f"curl -s --cacert /etc/steersman/pki/ca.crt https://{at(site, first, PUBLIC)}:6443/version")
-    steer(site, f"exec {first.name} -- timeout 5 nc -z {at(site, first, PRIVATE)} 6443")
+    steer(site, f"exec {first.name} -- timeout 5 nc {at(site, first, PRIVATE)} 6443 -e true")
 
     for host in (second, third):
         join(site, host, at(site, first, PRIVATE), "--control")
