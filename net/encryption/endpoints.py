@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from net.kernel.wireguard import Contact
+from net.kernel.wireguard import KEEPALIVE_S, Contact
 
 TRY_S: Final = 9.0  # WireGuard repeats a handshake every five seconds
 SESSION_S: Final = 180.0  # WireGuard renews a session that is in use after two minutes, and drops it after three
@@ -25,8 +25,8 @@ class _Search:
 
     candidates: Sequence[str]
     tried_at: float
-    handshake: int
-    handshake_at: float
+    received_bytes: int
+    session_end: float
 
 
 class Endpoints:
@@ -56,16 +56,17 @@ class Endpoints:
                 continue
             if key not in self._searches:
                 age_s = max(0.0, wall_time - contact.handshake) if contact.handshake else math.inf
-                self._searches[key] = _Search(addresses, now, contact.handshake, now - age_s)
+                self._searches[key] = _Search(addresses, now, contact.received_bytes, now - age_s + SESSION_S)
             search = self._searches[key]
-            if contact.handshake != search.handshake:
-                search.handshake = contact.handshake
-                search.handshake_at = now if contact.handshake else -math.inf
+            if contact.received_bytes != search.received_bytes:
+                search.received_bytes = contact.received_bytes
+                search.session_end = now + SESSION_S if contact.handshake else -math.inf
             former, search.candidates = search.candidates, addresses
             added = [address for address in addresses if address not in former]
-            has_session = now - search.handshake_at < SESSION_S
-            if not has_session:
-                self._due = now
+            if added:  # the node may have moved, so its session counts only if it is heard again
+                search.session_end = min(search.session_end, now + KEEPALIVE_S)
+            has_session = now < search.session_end
+            self._due = min(self._due, search.session_end)
             # A host that has moved to a private network still answers at its public address.
             if added and contact.endpoint in former and contact.endpoint not in addresses:
                 changes[key] = added[0]

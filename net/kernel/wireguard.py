@@ -8,8 +8,9 @@ from contextlib import closing
 from typing import Any, Final, NamedTuple
 
 from net.kernel.pyroute import GenericNetlinkSocket, NetlinkError, WireGuard
-from net.plan import WIREGUARD_LINKS, WIREGUARD_PORTS, WireGuardKey, WireGuardPeer
+from net.plan import WIREGUARD_LINKS, WireGuardKey, WireGuardPeer
 from steersman_common.network.ipfamilies import canonical
+from steersman_common.network.podencryption import WIREGUARD_PORTS
 
 HOW_TO_GET: Final = "install the kernel module wireguard, or boot your distribution's standard kernel"
 # Keeps a NAT's mapping open, and makes an idle interface complete its handshakes, which a key rotation waits for.
@@ -21,6 +22,7 @@ class Contact(NamedTuple):
 
     endpoint: str
     handshake: int
+    received_bytes: int = 0
 
 
 def is_available() -> bool:
@@ -54,7 +56,9 @@ def contacts(link: str, own_key: str) -> dict[str, Contact]:
         return {}
     return {
         peer.get_attr("WGPEER_A_PUBLIC_KEY").decode(): Contact(
-            canonical((peer.get_attr("WGPEER_A_ENDPOINT") or {}).get("addr", "")), handshake["tv_sec"]
+            canonical((peer.get_attr("WGPEER_A_ENDPOINT") or {}).get("addr", "")),
+            handshake["tv_sec"],
+            peer.get_attr("WGPEER_A_RX_BYTES"),
         )
         for peer in peers
         # Only the first message about a peer has the time.

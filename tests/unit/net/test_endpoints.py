@@ -12,7 +12,7 @@ STEP_S = 5
 
 
 class Peer:
-    """Completes a handshake every two minutes while its endpoint is one of `answering`."""
+    """Sends packets, and completes a handshake every two minutes, while its endpoint is one of `answering`."""
 
     def __init__(self, candidates, answering) -> None:
         self.candidates, self.answering = candidates, answering
@@ -22,8 +22,10 @@ class Peer:
     def run(self, seconds: float) -> None:
         for _ in range(round(seconds / STEP_S)):
             self.now += STEP_S
-            if self.contact.endpoint in self.answering and self.now - self.contact.handshake >= 120:
-                self.contact = self.contact._replace(handshake=self.now)
+            if self.contact.endpoint in self.answering:
+                self.contact = self.contact._replace(received_bytes=self.now)
+                if self.now - self.contact.handshake >= 120:
+                    self.contact = self.contact._replace(handshake=self.now)
             if self.search.is_due({"key": self.candidates}, self.now):
                 self.reads += 1
                 changes = self.search.advance({"key": self.candidates}, {"key": self.contact}, self.now, self.now)
@@ -68,6 +70,23 @@ def test_an_address_that_the_node_has_left_is_replaced_once(before, after):
     peer.candidates, peer.changes = after, []
     peer.run(300)
     assert peer.changes == [after[-1]]
+
+
+def test_a_silent_neighbour_that_has_moved_behind_another_router_is_found_within_a_minute():
+    peer = Peer((INTERNAL,), {INTERNAL})
+    peer.run(STEP_S)
+    peer.candidates, peer.answering = (INTERNAL, EXTERNAL), {EXTERNAL}
+    peer.run(60)
+    assert peer.changes == [EXTERNAL]
+
+
+def test_a_working_endpoint_stays_when_the_node_gains_an_address():
+    peer = Peer((INTERNAL, OBSERVED), {ROAMED})
+    peer.contact = Contact(ROAMED, 0)
+    peer.run(300)
+    peer.candidates = (INTERNAL, EXTERNAL, OBSERVED)
+    peer.run(300)
+    assert peer.changes == []
 
 
 def test_a_working_endpoint_stays_when_it_is_merely_no_longer_published():
