@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import select
 import socket
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -35,15 +35,20 @@ def missing(host: Host, client: Client, timeout_s: float) -> list[str]:
     return names
 
 
-def unanswered(source: str, addresses: Collection[str]) -> set[str]:
-    """Ping addresses from one of this host's addresses, and return those whose reply does not arrive. Raises OSError."""
-    family = family_of(source)
+def unanswered(source: str, addresses: Collection[str], waits_s: Sequence[float] = PING_WAITS_S) -> set[str]:
+    """Ping addresses of one family, and return those whose reply does not arrive. Raises OSError.
+
+    `source` is one of this host's addresses, or "" to let the routes choose. Each wait follows one round of pings.
+    """
+    if not addresses:
+        return set()
+    family = family_of(min(addresses))
     size = family.header_bytes + ICMP_HEADER_BYTES
     clock = SystemClock()
     silent = set(addresses)
     with socket.socket(family.socket_family, socket.SOCK_RAW, ICMP[family]) as icmp:
         icmp.bind((source, 0))
-        for wait_s in PING_WAITS_S:
+        for wait_s in waits_s:
             for address in silent:
                 with suppress(OSError):  # there is no route, or a firewall refuses
                     icmp.sendto(echo_request(family, size), (address, 0))

@@ -7,24 +7,19 @@ pull, or the first request between pods.
 from __future__ import annotations
 
 import json
-import socket
-import time
-from contextlib import suppress
+import math
 from typing import Final
 
-from installer import bootstrap, member
+from installer import bootstrap, member, nodes
 from installer.flags import Flags
 from installer.host import Host, InstallError, run
 from net.ipam import gateway
 from net.plan import ROUTE_PROTOCOL, TUNNEL, TUNNELS, VXLAN_PORT
-from net.selftest import ICMP, ICMP_HEADER_BYTES, echo_request, is_reply
 from node.controlplane.credentials import split_address
 from steersman import Client
-from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.network import nat
-from steersman_common.network.ipfamilies import family_of
 
 MAX_NODES: Final = 10  # the most nodes to ping
 PING_PERIOD_S: Final = 0.25
@@ -71,7 +66,8 @@ def check_tunnel(host: Host) -> None:
         ranges = {gateway(pod_cidr): pod_cidr for pod_cidr in list(links)[:MAX_NODES]}
         is_plain = TUNNEL in links.values()
         wait_s = min(host.timeout_s, VXLAN_WAIT_S if is_plain else WIREGUARD_WAIT_S)
-        silent = sorted(ranges[address] for address in _unanswered(set(ranges), wait_s)) if ranges else []
+        waits_s = [PING_PERIOD_S] * math.ceil(wait_s / PING_PERIOD_S)
+        silent = sorted(ranges[address] for address in nodes.unanswered("", ranges, waits_s))
     except (InstallError, OSError, ValueError) as error:
         host.warn(f"the pod network was not tested: {error}")
         return
@@ -87,20 +83,3 @@ def _tunnelled_ranges(family: str) -> dict[str, str]:
     """Return the link that leads to each other node's pod range."""
     routes = json.loads(run("ip", family, "-json", "route", "show", "proto", str(ROUTE_PROTOCOL), check=False) or "[]")
     return {route["dst"]: route["dev"] for route in routes if route.get("dev") in TUNNELS}
-
-
-def _unanswered(addresses: set[str], wait_s: float) -> set[str]:
-    family, clock = family_of(min(addresses)), SystemClock()
-    size, deadline = family.header_bytes + ICMP_HEADER_BYTES, clock.monotonic() + wait_s
-    with socket.socket(family.socket_family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, ICMP[family]) as icmp:
-        while addresses and clock.monotonic() < deadline:
-            for address in addresses:
-                with suppress(OSError):  # there is no route yet, or a firewall refuses
-                    icmp.sendto(echo_request(family, size), (address, 0))
-            time.sleep(PING_PERIOD_S)
-            with suppress(BlockingIOError):
-                while addresses:
-                    packet, (source, *_) = icmp.recvfrom(1 << 16)
-                    if is_reply(family, packet, size):
-                        addresses = addresses - {source}
-    return addresses

@@ -8,10 +8,11 @@ from typing import Final
 
 from net.firewall.keeper import Suspect
 from net.paths import Loss, Paths
-from net.plan import BRIDGE, IPV6_MIN_MTU, TUNNEL, VXLAN_PORT, WIREGUARD_LINKS, WIREGUARD_PORTS, Underlay, pod_mtu
+from net.plan import BRIDGE, IPV6_MIN_MTU, TUNNEL, VXLAN_PORT, WIREGUARD_LINKS, Underlay, pod_mtu
 from net.selftest import Check, Failure
 from net.view import HostNetwork
 from steersman.types import Node
+from steersman_common.network import nat
 from steersman_common.network.ipfamilies import IPV6
 from steersman_common.nodes.conditionfields import FailedPath, PodNetworkProblem
 from steersman_common.text.shell import shell_command
@@ -137,7 +138,7 @@ def _tunnel_blocked(peers: Sequence[str], paths: Paths, site: Site) -> Problem:
     node, managed = site.host.node_name, site.host.manage_firewall
     protocol, ports = "VXLAN", f"UDP port {VXLAN_PORT}"
     if site.encrypted:
-        protocol, ports = "WireGuard", f"UDP ports {WIREGUARD_PORTS[0]} and {WIREGUARD_PORTS[1]}"
+        protocol, ports = "WireGuard", nat.PORTS
     others = _names(peers)
     commands = ", ".join(suspect.list_command for suspect in site.suspects if suspect.list_command)
     firewalls = f"in the nodes' firewalls{f' ({commands})' if commands else ''} and in any cloud security group"

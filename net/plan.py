@@ -39,7 +39,7 @@ from operator import attrgetter
 from net.ipam import gateway
 from net.view import HostNetwork
 from steersman.types import Node
-from steersman_common.network import nat, podencryption
+from steersman_common.network import nat
 from steersman_common.network.ipfamilies import IPV4, IPV6, Family, Network, canonical, family_of, parse_network
 from steersman_common.network.podencryption import PublicKeys, published_keys
 
@@ -54,7 +54,6 @@ POD_NAME_DIGITS = 12  # with the prefix 15 characters: the kernel's limit for a 
 VNI = 7
 VXLAN_PORT = 8472  # the kernel's own default, open in many firewalls; IANA's is 4789
 VXLAN_OVERHEAD = 30  # bytes after the outer IP header: UDP 8, VXLAN 8, inner Ethernet 14
-WIREGUARD_PORTS = podencryption.WIREGUARD_PORTS
 WIREGUARD_OVERHEAD = 40  # bytes after the outer IP header: UDP 8, WireGuard's header 16 and authentication tag 16
 IPV6_FORWARDING = "ipv6/conf/all/forwarding"
 IPV6_MIN_MTU = 1280

@@ -14,7 +14,7 @@ import msgspec
 from net.encryption import keys, rotation
 from net.encryption.endpoints import Endpoints
 from net.kernel import wireguard
-from net.plan import WIREGUARD_LINKS, WIREGUARD_PORTS, Peer, WireGuardKey
+from net.plan import WIREGUARD_LINKS, Peer, WireGuardKey
 from net.view import HostNetwork, Protection
 from steersman.clock import Clock
 from steersman_common.network import nat
@@ -195,8 +195,8 @@ class Encryption:
             return self._store(private.rotated(now))
         if lagging and waited_s >= BLOCKED_S:
             return (
-                f"no handshake with {', '.join(lagging[:MAX_NAMES])} has used the newest keys: allow UDP ports "
-                f"{WIREGUARD_PORTS[0]} and {WIREGUARD_PORTS[1]} between the nodes, and check `steer doctor` for them"
+                f"no handshake with {', '.join(lagging[:MAX_NAMES])} has used the newest keys: allow {nat.PORTS} "
+                "between the nodes, and check `steer doctor` for them"
             )
         return ""
 

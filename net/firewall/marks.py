@@ -12,10 +12,11 @@ from net.ipam import gateway
 from net.kernel.fixedrules import translated_by_us
 from net.kernel.nft import removal
 from net.kernel.ruleset import PROTOCOLS, any_link, any_range
-from net.plan import BRIDGE, OWN_LINKS, TUNNEL, TUNNELS, VXLAN_PORT, WIREGUARD_LINKS, WIREGUARD_PORTS
+from net.plan import BRIDGE, OWN_LINKS, TUNNEL, TUNNELS, VXLAN_PORT, WIREGUARD_LINKS
 from net.view import HostNetwork, OpenPort
 from steersman_common.network import proxyhealth
 from steersman_common.network.ipfamilies import IPV6, PRIVATE_RANGES, Family
+from steersman_common.network.podencryption import WIREGUARD_PORTS
 
 # A whole byte rather than a bit, because VPNs use arbitrary numbers as marks: any single bit is set in some of them.
 MARK, MASK = 0x53000000, 0xFF000000

@@ -34,10 +34,11 @@ from net.kernel.conntrack import FORBIDDEN, TO_EXTERNAL
 from net.kernel.mesh import DSCP, INBOUND, OUTBOUND
 from net.kernel.ruleset import FixedChain, Rule, RuleTable, Table, any_link, any_range, table_name
 from net.kernel.servicesyntax import DROP_MARK, KEEP_SOURCE_MARK
-from net.plan import BRIDGE, TUNNELS, WIREGUARD_PORTS
+from net.plan import BRIDGE, TUNNELS
 from net.view import HostNetwork
 from steersman_common.network import ingressproxy
 from steersman_common.network.ipfamilies import IPV4, IPV6, family_of, is_routed
+from steersman_common.network.podencryption import WIREGUARD_PORTS
 
 SERVICE_CONNECTION = 0x20000000  # bit of a connection's mark: this table translated its destination
 

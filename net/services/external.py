@@ -21,11 +21,12 @@ from typing import Final, NamedTuple
 
 from net.ipam import gateway
 from net.kernel.ruleset import NO_RULES, PROTOCOLS, Element, Rule, Rules, unique_name
-from net.plan import WIREGUARD_PORTS, Peer
+from net.plan import Peer
 from steersman.types import EndpointSlice, Node, Service
 from steersman_common.network.externaladdresses import MAX_PORTS, ExternalPorts
 from steersman_common.network.ipfamilies import Family, canonical, family_of
 from steersman_common.network.nodebalancer import RESERVED_PORTS, condition_of
+from steersman_common.network.podencryption import WIREGUARD_PORTS
 
 UNTRANSLATED_PORTS: Final = RESERVED_PORTS | frozenset(WIREGUARD_PORTS)
 TO_LOCAL_HOST_PORT: Final = "meta l4proto . th dport vmap @nodeports"  # a packet is translated only once

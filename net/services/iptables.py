@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable, Mapping
 from net.kernel.links import NetworkError
 from net.kernel.ruleset import NAMES, Delta, Element, Rules, RuleTable
 from net.kernel.servicesyntax import IPTABLES
-from net.plan import WIREGUARD_PORTS
+from steersman_common.network.podencryption import WIREGUARD_PORTS
 
 SERVICES, NODE_PORTS = "ST-SERVICES", "ST-NODEPORTS"
 DISPATCH = {"services": SERVICES, "nodeports": NODE_PORTS, "externals": SERVICES}

@@ -234,7 +234,7 @@ class Machine:
             "overlaps.read": list,
             "ranges.addresses.read": list,
             "nodes.missing": lambda *_: [],
-            "nodes.unanswered": lambda source, addresses: set(addresses) if source == ISOLATED else set(),
+            "nodes.unanswered": lambda source, addresses, *_: set(addresses) if source == ISOLATED else set(),
             "move.is_own_address": lambda address: address in OWN_ADDRESSES,
             "interpreter.save": lambda *_: None,
             "system._install": lambda *_: None,

@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
-from net.plan import WIREGUARD_PORTS
 from steersman.types import EndpointSlice, Namespace, Node, Service
 from steersman_common.network.externaladdresses import ENABLED
 from steersman_common.network.ipfamilies import IPV4
+from steersman_common.network.podencryption import WIREGUARD_PORTS
 from tests.integration.net.packets import answering, tcp, udp
 from tests.integration.net.policies import PolicedPods
 from tests.support.patience import PATIENCE_S, until
