@@ -22,11 +22,11 @@ import msgspec
 from msgspec.structs import replace
 
 from net.view import OpenPort
-from node.envoy import statistics
 from node.envoy.owners import WarnOwner, ignore_warning, references
 from node.envoy.process import EnvoyProcess
 from node.envoy.program import bundled_envoy
 from node.envoy.replacement import Replacer
+from node.envoy.statistics import Statistics
 from node.host.isolation import Sleep, in_thread
 from node.host.writer import BackgroundWriter
 from node.state.assignments import Assignments, Difference
@@ -83,6 +83,7 @@ class EnvoyManager:
     ) -> None:
         self._program = program  # None: the bundled Envoy
         self.process = EnvoyProcess(folder, node, pod_namespaces)
+        self._statistics = Statistics(self.process)
         self._folder = folder
         self._node = node
         self._assignments = assignments
@@ -120,7 +121,14 @@ class EnvoyManager:
         """Return Envoy's Prometheus metrics, or nothing while the node needs no Envoy."""
         proxy_ports = self.ports()
         is_needed = proxy_ports is not None and (proxy_ports.ports or self.member() is not None)
-        return await statistics.read(self.process) if is_needed or self.process.pid else b""
+        if not is_needed and not self.process.pid:
+            return b""
+        return await self._statistics.read(self._assignments.objects[ProxyHost.KIND].values())
+
+    async def _start_counting(self) -> None:
+        """Take a first reading of an adopted Envoy, so that the next scrape does not show its routes as idle."""
+        if self.process.pid:
+            await self.metrics()
 
     async def run(self) -> None:
         """Run Envoy whenever the node has proxy ports or is in the mesh."""
@@ -165,6 +173,7 @@ class EnvoyManager:
         tasks: list[asyncio.Task[None]] = []
         try:
             await serving.start()
+            tasks.append(asyncio.create_task(self._start_counting(), name="envoy-statistics"))
             tasks.append(asyncio.create_task(self._supervise(), name="envoy"))
             tasks.append(asyncio.create_task(self._follow_listeners(), name="envoy-ports"))
             tasks.append(

@@ -10,10 +10,13 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from node.envoy.process import EnvoyProcess
+from node.envoy.requests import RequestCounts, counters_in
+from steersman.types.proxy import ProxyHost
+from steersman_common.network.proxymetrics import REQUESTS_METRIC
 
 ROUTE_SERIES: Final = b"envoy_vhost_route_"
 ROUTE_LABELS: Final = (b'envoy_virtual_host="', b'envoy_route="')
@@ -22,21 +25,37 @@ ROUTE_ERRORS: Final = "steersman_envoy_route_errors_total"
 FAMILIES: Final[Mapping[str, tuple[str, str]]] = {
     UP: ("gauge", "1 if Envoy answers, otherwise 0. Absent while the node needs no Envoy."),
     ROUTE_ERRORS: ("counter", "Server errors that Envoy returned because a route is invalid, by envoy_route."),
+    REQUESTS_METRIC: (
+        "counter",
+        "Requests for an application, also while it has no pod, by namespace and by ingress, httproute or grpcroute.",
+    ),
 }
 # The series of `filters.error_counter`. Only routes have a slash in their name.
 ERROR_COUNTER: Final = re.compile(rb'\nenvoy_http_local_rate_limit_enabled\{\w+="([^"/]*/[^"]*)"\} (\d+)')
 
 
-async def read(process: EnvoyProcess) -> bytes:
-    """Return the page for a scrape, on a node that needs Envoy."""
-    try:
-        page = await process.ask("/stats/prometheus?usedonly")
-        totals = await process.ask("/stats/prometheus?filter=vhost.*upstream_rq_total$")
-    except OSError:
-        return _family(UP, {"": 0})
-    errors = {f'{{envoy_route="{route.decode()}"}}': int(count) for route, count in ERROR_COUNTER.findall(page)}
-    own = _family(UP, {"": 1}) + _family(ROUTE_ERRORS, errors)
-    return own + await asyncio.to_thread(_without_deleted_routes, page, totals)
+class Statistics:
+    """The metrics of a node's Envoy."""
+
+    def __init__(self, process: EnvoyProcess) -> None:
+        self._process = process
+        self._requests = RequestCounts(process.current)
+        self._reading = asyncio.Lock()  # a reading that arrived out of order would look like a restart
+
+    async def read(self, hosts: Iterable[ProxyHost]) -> bytes:
+        """Return the page for a scrape, on a node that needs Envoy."""
+        routes = {route.name for host in hosts for route in host.routes}
+        async with self._reading:
+            envoy = self._process.current
+            try:
+                page = await self._process.ask("/stats/prometheus?usedonly")
+                totals = await self._process.ask("/stats/prometheus?filter=vhost.*upstream_rq_total$")
+            except OSError:
+                return _family(UP, {"": 0})
+            requests = self._requests.update(envoy, await asyncio.to_thread(counters_in, page), routes)
+        errors = {f'{{envoy_route="{route.decode()}"}}': int(count) for route, count in ERROR_COUNTER.findall(page)}
+        own = _family(UP, {"": 1}) + _family(ROUTE_ERRORS, errors) + _family(REQUESTS_METRIC, requests)
+        return own + await asyncio.to_thread(_without_deleted_routes, page, totals)
 
 
 def _family(name: str, values: Mapping[str, int]) -> bytes:

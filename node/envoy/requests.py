@@ -1,0 +1,91 @@
+"""Counts the requests of each Ingress, HTTPRoute and GRPCRoute, for autoscalers. No I/O.
+
+No counter of Envoy will do alone. A route's `total` misses the requests that find no pod, and those must wake an
+application. Its `completed` misses the requests whose clients give up, as they do under overload. Both exist for each
+host, so their sum falls when a host is removed, and Prometheus takes that for a restart.
+
+So the agent adds up how these counters grow between two readings. A request counts when Envoy first forwards it, or
+when Envoy answers it without having forwarded it. The counters do not say which answer belongs to which request. An
+answer is therefore matched with a request that was forwarded in the same interval or in the one before. A longer memory
+would let abandoned requests hide new ones. The price is that a slower request counts twice if no other one begins
+while it ends.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Hashable, Iterable
+from typing import Final, NamedTuple
+
+from node.envoy.owners import KINDS
+
+SAMPLE: Final = re.compile(
+    rb'\nenvoy_vhost_route_upstream_rq_(total|retry|completed)\{envoy_virtual_host="([^"]*)",envoy_route="([^"]*)"\} (\d+)'
+)
+
+
+class RouteCounter(NamedTuple):
+    """One of Envoy's counters. `route` is the name in `steersman.types.proxy.Route`."""
+
+    kind: str
+    host: str
+    route: str
+
+
+def counters_in(page: bytes) -> dict[RouteCounter, int]:
+    """Return the routes' counters on a page of Envoy's Prometheus metrics."""
+    counters = {}
+    for kind, host, route, value in SAMPLE.findall(page):
+        name = route.decode().replace("_", ".")  # undoes `routes._statistics_name`; no object's name has an underscore
+        counters[RouteCounter(kind.decode(), host.decode(), name)] = int(value)
+    return counters
+
+
+class RequestCounts:
+    """The requests by route since the agent started.
+
+    Args:
+        adopted: identifies the Envoy that ran before the agent started. Its first reading is only a starting point.
+    """
+
+    def __init__(self, adopted: Hashable) -> None:
+        self._envoy = adopted
+        self._previous: dict[RouteCounter, int] | None = None
+        self._unanswered: Counter[str] = Counter()  # of the requests that were forwarded in the last interval
+        self._requests: Counter[str] = Counter()
+
+    def update(self, envoy: Hashable, counters: dict[RouteCounter, int], routes: Iterable[str]) -> dict[str, int]:
+        """Take a reading. Return the counts of those `routes` that belong to an object, by their labels."""
+        growth = self._growth(envoy, counters)
+        unanswered: Counter[str] = Counter()
+        requests: Counter[str] = Counter()
+        for route in sorted(set(routes)):
+            if route.partition("/")[0] not in KINDS:
+                continue
+            forwarded = max(0, growth["total", route] - growth["retry", route])
+            answered = max(0, growth["completed", route] - self._unanswered[route])
+            unanswered[route] = max(0, forwarded - answered)
+            requests[route] = self._requests[route] + max(forwarded, answered)
+        self._unanswered = unanswered
+        self._requests = requests
+        return {_labels(route): count for route, count in requests.items()}
+
+    def _growth(self, envoy: Hashable, counters: dict[RouteCounter, int]) -> Counter[tuple[str, str]]:
+        """Return how much the counters have grown, by their kind and route."""
+        if envoy != self._envoy:
+            self._previous = {}
+        previous = counters if self._previous is None else self._previous
+        growth: Counter[tuple[str, str]] = Counter()
+        for counter, value in counters.items():
+            before = previous.get(counter, 0)
+            was_recreated = value < before
+            growth[counter.kind, counter.route] += value if was_recreated else value - before
+        self._envoy = envoy
+        self._previous = counters
+        return growth
+
+
+def _labels(route: str) -> str:
+    kind, namespace, name = route.split("/")[:3]
+    return f'{{namespace="{namespace}",{kind}="{name}"}}'
