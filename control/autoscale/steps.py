@@ -24,6 +24,7 @@ class Step(StrEnum):
     QUERY_FAILED = "QueryFailed"
     NOT_SCRAPED = "PodNotScraped"
     SCRAPE_FAILS = "ScrapeFailed"
+    PROXY_NOT_SCRAPED = "ProxyNotScraped"
     NO_SUCH_NAME = "MetricNotFound"
     NO_MATCH = "SelectorMatchesNothing"
     NO_VALUE = "NoValueYet"

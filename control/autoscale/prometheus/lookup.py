@@ -15,12 +15,13 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from control.autoscale.prometheus import duplicates, names, promql
+from control.autoscale.prometheus import duplicates, names, promql, proxies
 from control.autoscale.prometheus.duplicates import Targets
 from control.autoscale.prometheus.names import Reading
 from control.autoscale.prometheus.server import Series, Server
 from control.autoscale.steps import Step, StepError
 from steersman.selectors import Selector
+from steersman_common.network.proxymetrics import REQUESTS_METRIC
 
 # A rate is taken from the last two samples, so that pods follow a load at once, and a new pod's rate is not diluted.
 # This range only has to hold two samples at any usual scrape interval.
@@ -95,6 +96,8 @@ class Lookup:
         series = self._scope.narrow(await self._server.query(query))
         if not series:
             raise await self._why_empty(reading, selected)
+        if reading.series == REQUESTS_METRIC:
+            await proxies.check_zero(self._server, series)
         return duplicates.without_pod_totals(series) if is_cadvisor else series, targets
 
     async def _targets(self) -> Targets:
@@ -126,6 +129,8 @@ class Lookup:
         hint = f"; the nearest names are {', '.join(nearest)}" if nearest else ""
         if self._metric in existing:
             return StepError(Step.NO_SUCH_NAME, f"{self._metric} only ever grows, so use its rate{hint}")
+        if REQUESTS_METRIC in names.relevant(self._metric):
+            return proxies.absent(scope.subject)
         failing = [target for target in targets.up if not target.value]
         is_scraped_itself = scope.label in ("", "pod")  # the series of other objects come from any exporter
         if is_scraped_itself and not targets.up:

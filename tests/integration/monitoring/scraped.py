@@ -80,7 +80,7 @@ class _Handler(BaseHTTPRequestHandler):
         pass
 
 
-def _configuration(version: int, control_plane: str, own_address: str) -> str:
+def local_configuration(version: int, control_plane: str, own_address: str) -> str:
     text = configuration.render("1s", version).replace("https://", "http://")
     config = yaml.safe_load(text.replace("kubernetes:6443", control_plane).replace("localhost:9090", own_address))
     del config["rule_files"]
@@ -97,7 +97,7 @@ def scraping(directory: Path, objects: Objects, version: int, *, released: bool 
     server = ThreadingHTTPServer(("127.0.0.1", 0), partial(_Handler, partial(page, objects, released=released)))
     threading.Thread(target=server.serve_forever, daemon=True).start()
     address = f"127.0.0.1:{free_ports(1)[0]}"
-    (directory / "prometheus.yml").write_text(_configuration(version, f"127.0.0.1:{server.server_port}", address))
+    (directory / "prometheus.yml").write_text(local_configuration(version, f"127.0.0.1:{server.server_port}", address))
     command = [
         PROGRAMS[version],
         f"--config.file={directory / 'prometheus.yml'}",

@@ -43,6 +43,9 @@ def explain(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, 
             return replace(wrong(state, cause, remedy), details=(context(message),))
         case Step.NOT_SCRAPED | Step.SCRAPE_FAILS:
             return _not_scraped(view, autoscaler, failed, state)
+        case Step.PROXY_NOT_SCRAPED:
+            text = "check the name of the Ingress or route, and that Prometheus scrapes the job envoy on every node"
+            return wrong(state, quoted("proxy-not-scraped", message), advise(text, "steer monitoring status"))
         case Step.NO_SUCH_NAME:
             cause = quoted("metric-not-found", message)
             return wrong(state, cause, Fix("correct the metric's name, or make the application export it", own))
