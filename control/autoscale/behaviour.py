@@ -177,7 +177,8 @@ def _ceiling(current: int, changes: Sequence[ScaleEvent], now: dt.datetime, rule
         elif policy.type == "Pods":
             limits.append(start + policy.value)
         else:
-            limits.append(math.ceil(round(start * (1 + policy.value / 100), 9)))
+            # No percentage of zero is a pod.
+            limits.append(max(1, math.ceil(round(start * (1 + policy.value / 100), 9))))
     return (max if rules.select == "Max" else min)(limits)
 
 

@@ -4,7 +4,10 @@ custom and external metrics.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterable, Mapping
+from typing import Final
+from weakref import WeakValueDictionary
 
 from control.autoscale.adapters import Adapters
 from control.autoscale.metrics_cache import MetricsCache
@@ -13,6 +16,8 @@ from control.autoscale.replicas import Sample, UnusableMetricError
 from control.autoscale.steps import Step, StepError
 from steersman.selectors import Selector
 from steersman.types.autoscaling import CrossVersionObjectReference
+
+QUERIES_PER_NAMESPACE: Final = 4  # at one time; Prometheus runs 20, so slow queries cannot hold up other namespaces
 
 PodNames = Callable[[str, Selector], Iterable[str]]
 
@@ -44,6 +49,7 @@ class ClusterSources:
         self._prometheus = prometheus
         self._names = names
         self._resource_of = resource_of
+        self._query_slots: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
 
     async def resource(
         self, namespace: str, selector: Selector, resource: str, container: str = ""
@@ -104,6 +110,19 @@ class ClusterSources:
         if not values:
             raise UnusableMetricError(f"no metrics returned from external metrics API: {metric} has no series")
         return sum(values)
+
+    async def query_total(self, namespace: str, query: str) -> int:
+        """The value of an autoscaler's own query. No adapter is asked."""
+        async with self._query_slot(namespace):
+            return await self._client().query_total(namespace, query)
+
+    async def query_by_pod(self, namespace: str, selector: Selector, query: str) -> Mapping[str, Sample]:
+        """The values of an autoscaler's own query by pod name."""
+        async with self._query_slot(namespace):
+            return await self._client().query_by_pod(namespace, query, list(self._names(namespace, selector)))
+
+    def _query_slot(self, namespace: str) -> asyncio.Semaphore:
+        return self._query_slots.setdefault(namespace, asyncio.Semaphore(QUERIES_PER_NAMESPACE))
 
     def _client(self) -> Prometheus:
         if self._prometheus is None:

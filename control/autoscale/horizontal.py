@@ -2,7 +2,7 @@
 
 Each metric proposes a replica count, and the largest wins. While any metric is unavailable, the autoscaler does not scale
 down, because that metric might need the pods. If all metrics are unavailable, nothing changes. In both cases, the
-ScalingActive condition gives the reason.
+ScalingActive condition gives the reason. A target without replicas is started only if the autoscaler has scaled it to zero.
 
 Source: KEP-117, and Kubernetes' documentation and controller for horizontal pod autoscaling.
 """
@@ -39,6 +39,7 @@ from control.autoscale.proposals import (
 from control.autoscale.replicas import Proposal, Tolerances, UnusableMetricError
 from steersman import quantity
 from steersman.types.autoscaling import HorizontalPodAutoscaler, HPAScalingRules
+from steersman_common import scaledtozero
 
 TOLERANCE: Final = 0.1  # Kubernetes' --horizontal-pod-autoscaler-tolerance
 UNMEASURED: Final = {"type": ""}  # a placeholder, because clients match status and spec metrics by position
@@ -127,11 +128,11 @@ def evaluate(
     spec = autoscaler.spec
     current, low, high = scale.spec_replicas, spec.min_replicas, spec.max_replicas
     history = history or History.before(current, now)
-    if current == 0 and low > 0:
+    if current == 0 and not scaledtozero.is_scaled_to_zero(autoscaler):
         paused = Condition(
             "ScalingActive",
             False,
-            "ScalingDisabled",
+            scaledtozero.DISABLED,
             "scaling is disabled since the replica count of the target is zero",
         )
         return Outcome(None, 0, conditions=(GOT_SCALE, paused), history=history)
@@ -227,6 +228,9 @@ def _proposals(
     """Return the proposals with their metrics' names, the status entries, and the unavailable metrics."""
     proposals, statuses, problems = [], [], []
     for metric, measurement in zip(autoscaler.spec.metrics, measured, strict=True):
+        if scale.spec_replicas == 0 and metric.type not in ("Object", "External"):
+            statuses.append(UNMEASURED)  # without pods, that is no problem
+            continue
         try:
             if measurement.problem:
                 raise UnusableMetricError(f"unable to get {metric_key(metric)}: {measurement.problem}")
@@ -235,6 +239,9 @@ def _proposals(
             problems.append(Problem(f"FailedGet{metric.type}Metric", failed_for(metric, str(error)), value_of(metric)))
             statuses.append(UNMEASURED)
             continue
+        if autoscaler.spec.min_replicas == 0 and proposal.replicas == 0 and (proposal.value or 0) > 0:
+            # A target of type Value multiplies the ready pods. There is load, so let the new ones become ready.
+            proposal = replace(proposal, replicas=scale.spec_replicas)
         proposals.append((proposal, name_of(metric)))
         statuses.append(status_of(metric, proposal))
     return proposals, tuple(statuses), tuple(problems)

@@ -29,6 +29,7 @@ class Step(StrEnum):
     NO_MATCH = "SelectorMatchesNothing"
     NO_VALUE = "NoValueYet"
     EMPTY_RULE = "RuleReturnsNothing"
+    EMPTY_QUERY = "QueryReturnsNothing"
 
 
 class StepError(UnusableMetricError):

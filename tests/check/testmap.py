@@ -68,6 +68,7 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
         "e2e/volumes/test_data_advice.py",
     ),
     "control/controllers/workloads/": ("e2e/workloads/test_workloads.py", "e2e/workloads/test_jobs.py"),
+    "control/promql/": ("integration/autoscale",),
     "control/cron": ("sim/controllers/test_jobs.py", "integration/fuzz/test_parsers.py"),
     "control/images/": ("integration/api/test_images.py", "integration/api/test_image_namespaces.py"),
     "control/ingress/": ("integration/envoy", "integration/acme", "e2e/network/test_ingress.py"),

@@ -2,7 +2,7 @@
 
 The patch that stops a workload also records the previous values in the annotation `STOPPED`, so no interruption can lose
 them. The record includes their field managers, without which a later server-side apply would report a conflict.
-A HorizontalPodAutoscaler needs no change, because it leaves a workload with zero replicas alone.
+A HorizontalPodAutoscaler needs no change, because it leaves a stopped workload alone.
 
 Workloads with replicas are scaled to zero, and a StatefulSet's `whenScaled: Delete` becomes `Retain`. CronJobs and
 unfinished Jobs are suspended. A DaemonSet gets a node selector that matches no node.

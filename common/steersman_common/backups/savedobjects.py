@@ -11,6 +11,7 @@ from typing import Any, Final
 from steersman._mergepatch import merge_patch
 from steersman.document import Document
 from steersman.types import Job
+from steersman_common import scaledtozero
 from steersman_common.images import manifests
 from steersman_common.images.reference import ImageNameError, parse
 from steersman_common.volumes import local
@@ -174,6 +175,8 @@ def first_version(saved: Document) -> Document:
         document["status"] = saved["status"]  # ignored if the kind has a status subresource
     elif core_kind(saved) == "Pod" and is_set_by_user(saved, "nodeName"):
         document["spec"]["nodeName"] = saved["spec"]["nodeName"]
+    elif core_kind(saved) == "HorizontalPodAutoscaler":
+        scaledtozero.carry_over(saved, document)
     return document
 
 

@@ -17,6 +17,7 @@ from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import Final
 
 from control.autoscale.prometheus import promql
+from control.autoscale.prometheus.idleness import address
 from control.autoscale.prometheus.server import Series
 
 # `metrics_path` tells a kubelet's pages apart, whose `up` is in no application's namespace.
@@ -30,7 +31,7 @@ class Targets:
     def __init__(self, up: Sequence[Series]) -> None:
         self.up = up
         self._pods = {_label(target, "instance"): target.labels["pod"] for target in up if "pod" in target.labels}
-        self._differences = {address: _differing(targets) for address, targets in grouped(up, _address).items()}
+        self._differences = {key: _differing(targets) for key, targets in grouped(up, address).items()}
 
     def labels(self) -> set[str]:
         """Return the labels that `once` needs."""
@@ -60,7 +61,7 @@ class Targets:
         return self.pod_of(series) or series.labels["instance"]
 
     def _target(self, series: Series) -> Hashable:
-        differences = self._differences.get(_address(series), ())
+        differences = self._differences.get(address(series), ())
         return tuple(_label(series, name) for name in (*SCRAPE_LABELS, *differences))
 
 
@@ -88,10 +89,6 @@ def _differing(targets: Sequence[Series]) -> list[str]:
 
 def _largest(alternatives: Iterable[list[Series]]) -> list[Series]:
     return max(alternatives, key=lambda series: sum(entry.value for entry in series))
-
-
-def _address(series: Series) -> tuple[str, str]:
-    return _label(series, "job"), _label(series, "instance")
 
 
 def _port(series: Series) -> str:

@@ -1,7 +1,8 @@
 """Finds a metric in Prometheus by its name alone, among the series of one namespace.
 
 A lookup asks for the namespace's scrape targets, for the series that can provide the metric (`names`), and then for
-their values, which `duplicates` reduces to one copy. If there is no value, it finds out which step failed.
+their values, which `duplicates` reduces to one copy. `idleness` adds the unused counters. If there is no value, it
+finds out which step failed.
 
 Every query selects by `promql.series_in`, so neither values nor names come from another namespace. The label
 `namespace` is Prometheus' own: it renames a label of that name in a pod's output to `exported_namespace`.
@@ -15,7 +16,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from control.autoscale.prometheus import duplicates, names, promql, proxies
+from control.autoscale.prometheus import duplicates, idleness, names, promql, proxies
 from control.autoscale.prometheus.duplicates import Targets
 from control.autoscale.prometheus.names import Reading
 from control.autoscale.prometheus.server import Series, Server
@@ -36,12 +37,23 @@ class Scope:
     Attributes:
         subject: names the scope in messages, such as "these pods".
         label, values: the series have one of these values in this label. Without a label, all series count.
+        is_total: whether the targets' values are added up, so that the result does not show a missing one.
     """
 
     namespace: str
     subject: str
     label: str = ""
     values: Sequence[str] = ()
+    is_total: bool = True
+
+    @classmethod
+    def of_namespace(cls, namespace: str) -> Scope:
+        return cls(namespace, f"namespace {namespace}")
+
+    @property
+    def is_scraped_itself(self) -> bool:
+        """Whether the scope has targets of its own. The series of other objects than pods come from any exporter."""
+        return self.label in ("", "pod")
 
     def select(self, *terms: str) -> str:
         """Return the PromQL selector of the scope's series that also match `terms`.
@@ -80,10 +92,10 @@ class Lookup:
         """
         selector = promql.matchers(self._labels)
         targets = await self._targets()
-        reading = await self._reading()
+        reading = await self._reading() or await self._declared_reading(targets)
         if reading is None:
-            raise await self._why_absent(targets)
-        selected = self._scope.select(_named(reading.series), selector)
+            raise await why_absent(self._server, self._scope, self._metric, targets.up)
+        selected = self._scope.select(promql.named(reading.series), selector)
         # A removed target has samples in the range for minutes, but no current value.
         query = f"(irate({selected}[{RATE_RANGE}]) and {selected})" if reading.is_rate else selected
         query += " > -Inf < +Inf"  # one NaN would make a whole sum NaN
@@ -94,8 +106,12 @@ class Lookup:
                 grouping.add("container")
             query = f"sum by ({','.join(sorted(grouping))}) ({query})"
         series = self._scope.narrow(await self._server.query(query))
+        if reading.is_rate and not (series and self._scope.is_total):
+            series += await self._unused(reading, selected, targets, series)
         if not series:
             raise await self._why_empty(reading, selected)
+        if self._scope.is_total and not any(entry.millis for entry in series):
+            await idleness.require_no_failed_source(self._server, self._scope.namespace, selected)
         if reading.series == REQUESTS_METRIC:
             await proxies.check_zero(self._server, series)
         return duplicates.without_pod_totals(series) if is_cadvisor else series, targets
@@ -103,8 +119,8 @@ class Lookup:
     async def _targets(self) -> Targets:
         scope = self._scope
         if scope.label == "pod":
-            return Targets(scope.narrow(await self._server.query(scope.select(_named("up")))))
-        return Targets(await self._server.query(promql.series_in(scope.namespace, _named("up"))))
+            return Targets(scope.narrow(await self._server.query(scope.select(promql.named("up")))))
+        return Targets(await self._server.query(promql.series_in(scope.namespace, promql.named("up"))))
 
     async def _reading(self) -> Reading | None:
         relevant = promql.matcher("__name__", "=~", promql.any_of(names.relevant(self._metric)))
@@ -114,35 +130,49 @@ class Lookup:
         return names.choose(self._metric, existing)
 
     async def _is_declared_gauge(self) -> bool:
-        try:
-            return await self._server.declared_types(self._scope.namespace, self._metric) == {"gauge"}
-        except StepError:  # servers such as Thanos have only the query API
-            return False
+        declarations = await self._server.declarations(self._scope.namespace, self._metric)
+        return {declared.type for declared in declarations} == {"gauge"}
 
-    async def _why_absent(self, targets: Targets) -> StepError:
-        """Explain why the scope has no series for the metric."""
-        scope = self._scope
-        existing = await series_names(self._server, scope.select())
-        up = promql.series_in(scope.namespace, _named("up"))
-        scraped = await series_names(self._server, f"{scope.select()} and on (job, instance) {up}")
-        nearest = await asyncio.to_thread(names.nearest, self._metric, existing, scraped)
-        hint = f"; the nearest names are {', '.join(nearest)}" if nearest else ""
-        if self._metric in existing:
-            return StepError(Step.NO_SUCH_NAME, f"{self._metric} only ever grows, so use its rate{hint}")
-        if REQUESTS_METRIC in names.relevant(self._metric):
-            return proxies.absent(scope.subject)
-        failing = [target for target in targets.up if not target.value]
-        is_scraped_itself = scope.label in ("", "pod")  # the series of other objects come from any exporter
-        if is_scraped_itself and not targets.up:
-            needs = (
-                'a pod needs the annotation prometheus.io/scrape: "true", and its series the labels namespace and pod'
-            )
-            return StepError(Step.NOT_SCRAPED, f"Prometheus does not scrape {scope.subject} ({needs}){hint}")
-        if is_scraped_itself and len(failing) == len(targets.up):
-            return StepError(Step.SCRAPE_FAILS, f"Prometheus fails to scrape {_describe(failing)}")
-        if failing:
-            hint += f"; Prometheus fails to scrape {_describe(failing)}"
-        return StepError(Step.NO_SUCH_NAME, f"Prometheus has no metric {self._metric} for {scope.subject}{hint}")
+    async def _declared_reading(self, targets: Targets) -> Reading | None:
+        """Return the rate that a metric stands for, if its counter is declared and has no series yet."""
+        for reading in names.readings(self._metric):
+            if reading.is_rate and await self._declaring(reading, targets):
+                return None if await self._is_declared_gauge() else reading
+        return None
+
+    async def _declaring(self, reading: Reading, targets: Targets) -> list[Series]:
+        up = [target for target in targets.up if target.value]
+        if not up or not self._scope.is_scraped_itself:
+            return []
+        return await idleness.declaring(self._server, self._scope.namespace, reading.series, up)
+
+    async def _unused(self, reading: Reading, selected: str, targets: Targets, rates: list[Series]) -> list[Series]:
+        """Return a rate of 0 for each target that declares the counter, and has none of the selected series."""
+        if {targets.pod_of(rate) for rate in rates} >= {targets.pod_of(target) for target in targets.up}:
+            return []
+        declaring = await self._declaring(reading, targets)
+        if not declaring or await self._has_unknown_label(reading):
+            return []
+        # A series that has just appeared has no rate yet, but it is in use.
+        used = self._scope.narrow(await self._server.query(f"count by (pod) ({selected})"))
+        if used and self._scope.is_total:
+            return []
+        busy = {targets.pod_of(entry) for entry in used}
+        return [
+            Series({name: value for name, value in target.labels.items() if name != "__name__"}, 0, target.at)
+            for target in declaring
+            if targets.pod_of(target) not in busy
+        ]
+
+    async def _has_unknown_label(self, reading: Reading) -> bool:
+        """Return whether the selector requires a label that the counter's other series lack, so it is a mistake."""
+        requirements = self._labels.requirements if self._labels else ()
+        keys = [requirement.key for requirement in requirements if requirement.operator in ("=", "in", "exists")]
+        name = promql.named(reading.series)
+        if not keys or not await series_names(self._server, self._scope.select(name)):
+            return False
+        labelled = self._scope.select(name, *(promql.matcher(key, "!=", "") for key in keys))
+        return not await series_names(self._server, labelled)
 
     async def _why_empty(self, reading: Reading, selected: str) -> StepError:
         """Explain why series that exist give no value."""
@@ -159,13 +189,25 @@ async def series_names(server: Server, query: str) -> Collection[str]:
     return {series.labels["__name__"] for series in await server.query(f"count by (__name__) ({query})")}
 
 
-def _named(name: str) -> str:
-    return promql.matcher("__name__", "=", name)
-
-
-def _describe(targets: Sequence[Series]) -> str:
-    """Name the first of some targets, and count the others."""
-    first = min(targets, key=lambda target: sorted(target.labels.items())).labels
-    address = first.get("instance", "an unknown address")
-    text = f"pod {first['pod']} at {address}" if "pod" in first else address
-    return text if len(targets) == 1 else f"{text} and {len(targets) - 1} more"
+async def why_absent(
+    server: Server, scope: Scope, metric: str, up: Sequence[Series], *, as_series: bool = False
+) -> StepError:
+    """Explain why a scope with the targets `up` lacks a metric or, with `as_series`, the series of that name."""
+    existing = await series_names(server, scope.select())
+    all_targets = promql.series_in(scope.namespace, promql.named("up"))
+    scraped = await series_names(server, f"{scope.select()} and on (job, instance) {all_targets}")
+    nearest = await asyncio.to_thread(names.nearest, metric, existing, scraped, as_series=as_series)
+    hint = f"; the nearest names are {', '.join(nearest)}" if nearest else ""
+    if metric in existing and not as_series:
+        return StepError(Step.NO_SUCH_NAME, f"{metric} only ever grows, so use its rate{hint}")
+    if REQUESTS_METRIC in names.relevant(metric):
+        return proxies.absent(scope.subject)
+    failing = [target for target in up if not target.value]
+    if scope.is_scraped_itself and not up:
+        needs = 'a pod needs the annotation prometheus.io/scrape: "true", and its series the labels namespace and pod'
+        return StepError(Step.NOT_SCRAPED, f"Prometheus does not scrape {scope.subject} ({needs}){hint}")
+    if scope.is_scraped_itself and len(failing) == len(up):
+        return idleness.scrape_failure(failing)
+    if failing:
+        hint += f"; {idleness.scrape_failure(failing)}"
+    return StepError(Step.NO_SUCH_NAME, f"Prometheus has no metric {metric} for {scope.subject}{hint}")

@@ -68,6 +68,22 @@ def is_cumulative(series: str, existing: Collection[str]) -> bool:
     return series.endswith(TOTAL) or _sibling(series) in existing
 
 
+def families(series: str) -> list[tuple[str, tuple[str, ...]]]:
+    """Return the names and types under which a target may declare a cumulative series. OpenMetrics omits `_total`.
+
+    >>> families("jobs_total")
+    [('jobs_total', ('counter',)), ('jobs', ('counter',))]
+    """
+    declared: list[tuple[str, tuple[str, ...]]] = [(series, ("counter",))]
+    if series.endswith(TOTAL) and not series.endswith(2 * TOTAL):
+        declared.append((series.removesuffix(TOTAL), ("counter",)))
+    elif series.endswith("_bucket"):
+        declared.append((series.removesuffix("_bucket"), ("histogram",)))
+    elif series.endswith(tuple(SIBLINGS)):
+        declared.append((series.rpartition("_")[0], ("histogram", "summary")))
+    return declared
+
+
 def offered(existing: Collection[str], *, aliases: bool) -> set[str]:
     """Return the metrics that these series provide. With `aliases`, include the short names of rates."""
     metrics = set()
@@ -81,15 +97,16 @@ def offered(existing: Collection[str], *, aliases: bool) -> set[str]:
     return metrics
 
 
-def nearest(metric: str, existing: Collection[str], scraped: Collection[str]) -> list[str]:
+def nearest(metric: str, existing: Collection[str], scraped: Collection[str], *, as_series: bool = False) -> list[str]:
     """Return the available metrics that resemble a name or, if none does, the applications' least different ones.
 
     `scraped` are the existing series that applications export. Hundreds of others describe every pod.
+    With `as_series`, return the names of series, as a query needs them.
     """
     exported = {name for name in scraped if name != "up" and not name.startswith("scrape_")}
     for series, cutoff in ((exported, SIMILAR), (existing, SIMILAR), (exported, 0.0)):
         # Compare without the suffixes, which would make all rates resemble each other.
-        by_stem = {_stem(name): name for name in sorted(offered(series, aliases=False))}
+        by_stem = {_stem(name): name for name in sorted(series if as_series else offered(series, aliases=False))}
         if similar := get_close_matches(_stem(metric), by_stem, MAX_SUGGESTIONS, cutoff):
             return [by_stem[stem] for stem in similar]
     return []

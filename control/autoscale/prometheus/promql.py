@@ -34,6 +34,11 @@ def matcher(label: str, operator: str, value: str) -> str:
     return f',{label}{operator}"{escaped(value)}"'
 
 
+def named(name: str) -> str:
+    """Return the matcher for a series' name, with a leading comma."""
+    return matcher("__name__", "=", name)
+
+
 def matchers(labels: Selector | None) -> str:
     """Convert a selector to matchers, each after a comma. Raise StepError if that is impossible."""
     terms = []

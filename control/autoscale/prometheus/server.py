@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import datetime as dt
-import math
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, Final, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
 
@@ -16,6 +15,7 @@ from steersman_common.prometheusconnection import Connection
 
 QUERY_ROUTE: Final = "/api/v1/query"
 METADATA_ROUTE: Final = "/api/v1/targets/metadata"
+MAX_VALUE: Final = 2**63 / 1000  # a quantity has at most this many thousandths
 
 T = TypeVar("T")
 # Server, route and parameters -> HTTP status and body. Raises OSError, TimeoutError.
@@ -35,6 +35,18 @@ class Series:
         """The value in thousandths."""
         return round(self.value * 1000)
 
+    @property
+    def is_usable(self) -> bool:
+        """Whether the value is a number that a quantity can hold, unlike NaN and infinity."""
+        return abs(self.value) < MAX_VALUE
+
+
+class Declaration(NamedTuple):
+    """The type, such as "gauge", that the target with these labels declares for a metric."""
+
+    target: Mapping[str, str]
+    type: str
+
 
 @dataclass(frozen=True, slots=True)
 class Server:
@@ -45,12 +57,19 @@ class Server:
 
     async def query(self, query: str) -> list[Series]:
         """Return the series of an instant query, without those that are NaN or infinite."""
-        return await self._ask(QUERY_ROUTE, {"query": query}, _series)
+        return [series for series in await self._ask(QUERY_ROUTE, {"query": query}, _series) if series.is_usable]
 
-    async def declared_types(self, namespace: str, name: str) -> set[str]:
-        """Return the types, such as "gauge", that the targets in a namespace declare for a metric."""
+    async def unfiltered(self, query: str, timeout_s: int) -> list[Series]:
+        """Return all series of an instant query, which Prometheus abandons after `timeout_s`."""
+        return await self._ask(QUERY_ROUTE, {"query": query, "timeout": f"{timeout_s}s"}, _series)
+
+    async def declarations(self, namespace: str, name: str) -> list[Declaration]:
+        """Return what the targets in a namespace declare for a metric. Servers such as Thanos do not tell."""
         parameters = {"match_target": promql.series_in(namespace), "metric": name}
-        return await self._ask(METADATA_ROUTE, parameters, lambda entries: {entry["type"] for entry in entries})
+        try:
+            return await self._ask(METADATA_ROUTE, parameters, _declarations)
+        except StepError:
+            return []
 
     async def _ask(self, route: str, parameters: Mapping[str, str], parse: Callable[[Any], T]) -> T:
         server = f"Prometheus at {self.connection.url}"
@@ -73,6 +92,10 @@ class Server:
             raise StepError(Step.UNREACHABLE, f"invalid response from {server} (status {status})") from None
 
 
+def _declarations(entries: list[Mapping[str, Any]]) -> list[Declaration]:
+    return [Declaration(entry["target"], entry["type"]) for entry in entries]
+
+
 def _series(data: Mapping[str, Any]) -> list[Series]:
     kind = data["resultType"]
     if kind not in ("scalar", "vector"):
@@ -80,8 +103,8 @@ def _series(data: Mapping[str, Any]) -> list[Series]:
     rows = [{"metric": {}, "value": data["result"]}] if kind == "scalar" else data["result"]
     series = []
     for row in rows:
+        if "histogram" in row:
+            raise StepError(Step.QUERY_FAILED, "the query returns a histogram: use histogram_quantile()")
         at, text = row["value"]
-        value = float(text)
-        if math.isfinite(value * 1000):
-            series.append(Series(row["metric"], value, dt.datetime.fromtimestamp(at, dt.UTC)))
+        series.append(Series(row["metric"], float(text), dt.datetime.fromtimestamp(at, dt.UTC)))
     return series

@@ -1,7 +1,7 @@
 """Decides which Prometheus answers a metric, and how.
 
-A rule of `--autoscaler-metrics` answers its own metric, from the file's Prometheus. Any other metric is looked up by
-its name, in the Prometheus that the cluster's Secret names or, without that Secret, in the file's.
+A rule of `--autoscaler-metrics` answers its own metric, from the file's Prometheus. An autoscaler's own query and a
+lookup by name go to the Prometheus that the cluster's Secret names or, without that Secret, to the file's.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from typing import Final, Protocol
 from control.autoscale.prometheus import names as metric_names
 from control.autoscale.prometheus import promql
 from control.autoscale.prometheus.lookup import Lookup, Scope, series_names
+from control.autoscale.prometheus.ownquery import OwnQuery
 from control.autoscale.prometheus.rules import Configuration, CustomRule, ExternalRule, substitute
 from control.autoscale.prometheus.server import Series, Server
 from control.autoscale.replicas import Sample
@@ -79,21 +80,32 @@ class Prometheus:
             return await self._of_services(namespace, names, metric, labels)
         label = OTHER_LABELS.get(resource) or promql.label_of(resource)
         if resource == "namespaces":
-            scope = _whole(namespace)
+            scope = Scope.of_namespace(namespace)
         else:
-            scope = Scope(namespace, _subject(label, names), label, names)
+            scope = Scope(namespace, _subject(label, names), label, names, is_total=label != "pod")
         return await self._by_label(scope, metric, labels)
 
     async def external(self, namespace: str, metric: str, labels: Selector | None = None) -> Sequence[Series]:
         """Return the series of an external metric."""
         rule = self.external_rule(metric)
         if rule is None:
-            series, targets = await Lookup(self._server(), _whole(namespace), metric, labels).series(itemized=True)
+            series, targets = await Lookup(self._server(), Scope.of_namespace(namespace), metric, labels).series(
+                itemized=True
+            )
             return targets.once(series)
         series = await self._server_of_rules().query(substitute(rule.query, namespace, ".*", labels))
         if not series:
             raise _empty(rule)
         return series
+
+    async def query_total(self, namespace: str, query: str) -> int:
+        """Return the value of an autoscaler's own query, in thousandths."""
+        return (await OwnQuery(self._server(), namespace, query).total()).millis
+
+    async def query_by_pod(self, namespace: str, query: str, pods: Sequence[str]) -> Mapping[str, Sample]:
+        """Return the values of an autoscaler's own query by pod name, omitting pods without one."""
+        by_pod = await OwnQuery(self._server(), namespace, query).by_pod(pods)
+        return {pod: _sum([series]) for pod, series in by_pod.items()}
 
     async def available(self, namespaces: Collection[str] | None, label: str) -> set[str]:
         """Return the metrics that need no rule, of the series that have a label. None stands for all namespaces."""
@@ -169,10 +181,6 @@ class Prometheus:
             return Server(prometheusconnection.parse(self.configuration.prometheus), self.cluster.fetch)
         except InvalidConnectionError as error:
             raise StepError(Step.INVALID_CONNECTION, f"--autoscaler-metrics is invalid: {error}") from None
-
-
-def _whole(namespace: str) -> Scope:
-    return Scope(namespace, f"namespace {namespace}")
 
 
 def _subject(label: str, names: Sequence[str]) -> str:

@@ -6,6 +6,9 @@ select the same pods, both stop scaling and report AmbiguousSelector.
 
 Earlier recommendations are kept only in memory. After a leader change, scaling down waits for the full stabilization
 window again.
+
+The scale and the status are separate writes, and either can fail. A target at zero without the condition ScaledToZero
+would never start again. So the condition is stored before the target reaches zero, and cleared only after it has left.
 """
 
 from __future__ import annotations
@@ -27,6 +30,7 @@ from control.autoscale.replicas import PodMetricsInfo, UnusableMetricError
 from control.autoscale.surges import thresholds_of, without_start_ups
 from control.controllers.framework import conditions
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
+from control.promql.annotations import queries_in
 from control.views.kinds import Pod
 from steersman import ApiError, quantity
 from steersman._reconciliation.events import reference
@@ -44,12 +48,14 @@ from steersman.clock import parse_time, rfc3339
 from steersman.selectors import Selector, from_label_selector, parse
 from steersman.types import Namespace
 from steersman.types.autoscaling import CrossVersionObjectReference, HorizontalPodAutoscaler, MetricSpec
+from steersman_common import scaledtozero
 from steersman_common.newdefaults import is_on
 from steersman_common.pods import surges
 
 NAME = "horizontal-pod-autoscaler"
 SYNC_S: Final = 15.0  # Kubernetes' --horizontal-pod-autoscaler-sync-period; a metric is at most one interval old
 SURGE_BATCH_S: Final = 0.1  # lets one round handle the reports of many nodes
+FOLLOW_UP_S: Final = 0.1  # between the two rounds of a change to or from zero
 MEASURE_S: Final = 10.0  # the timeout for all metrics of one autoscaler, so that it cannot delay the others
 
 
@@ -109,7 +115,13 @@ def reconcile(view: View, now: dt.datetime) -> tuple[Result, History | None]:
         first = outcome.problems[0]
         message = f"invalid metrics ({count}), first error is: failed to get {first.value}: {first.message}"
         plan.add(RecordEvent(event_ref, WARNING, "FailedComputeMetricsReplicas", message))
+    if outcome.replicas == 0 and not _has_zero_condition(autoscaler):
+        plan.again(FOLLOW_UP_S)
+        _write_status(view, outcome, now, plan)
+        return plan.result(), view.history
     if outcome.replicas is not None:
+        if view.scale.spec_replicas == 0:
+            plan.again(FOLLOW_UP_S)
         target = autoscaler.spec.scale_target_ref
         plan.add(
             Patch(
@@ -156,7 +168,7 @@ def _write_status(view: View, outcome: Outcome, now: dt.datetime, plan: Plan) ->
     failed_step = _failed_step(view)
     if not failed_step:
         updated = conditions.drop(updated, steps.CONDITION)
-    for condition in (*outcome.conditions, *failed_step):
+    for condition in (*outcome.conditions, *_zero_condition(view, outcome), *failed_step):
         state = "True" if condition.status else "False"
         updated = conditions.put(
             updated, conditions.build(updated, condition.type, state, condition.reason, condition.message, now)
@@ -173,10 +185,31 @@ def _write_status(view: View, outcome: Outcome, now: dt.datetime, plan: Plan) ->
     plan.add(UpdateStatus.of(autoscaler, document))
 
 
+def _has_zero_condition(autoscaler: HorizontalPodAutoscaler) -> bool:
+    condition = conditions.find(autoscaler.status.conditions, scaledtozero.CONDITION)
+    return condition is not None and condition.status == "True"
+
+
+def _zero_condition(view: View, outcome: Outcome) -> tuple[Condition, ...]:
+    """Return the condition ScaledToZero, for an autoscaler that can scale to zero or has done so."""
+    autoscaler = view.autoscaler
+    if view.scale is None:
+        return ()
+    if outcome.replicas == 0 or (view.scale.spec_replicas == 0 and scaledtozero.is_scaled_to_zero(autoscaler)):
+        return (
+            Condition(scaledtozero.CONDITION, True, "ScaledToZero", "the HPA controller scaled the workload to zero"),
+        )
+    if autoscaler.spec.min_replicas == 0 or _has_zero_condition(autoscaler):
+        message = "the HPA controller did not scale the workload to zero"
+        return (Condition(scaledtozero.CONDITION, False, "NotScaledToZero", message),)
+    return ()
+
+
 def _failed_step(view: View) -> tuple[Condition, ...]:
     """Return the condition for the first metric that Prometheus could not provide, if there is one."""
-    for measurement in view.measured:
-        if measurement.step is not None:
+    is_at_zero = view.scale is not None and view.scale.spec_replicas == 0
+    for metric, measurement in zip(view.autoscaler.spec.metrics, view.measured, strict=False):
+        if measurement.step is not None and not (is_at_zero and metric.type == "Pods"):
             return (Condition(steps.CONDITION, False, measurement.step.value, measurement.problem),)
     return ()
 
@@ -273,7 +306,7 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
                     self._history.pop(old.uid, None)
                     self._selectors.pop(old.uid, None)
                     self._surges.watch((old.namespace, old.name), {})
-            elif old is None or old.spec != new.spec:
+            elif old is None or (old.spec, _queries(old)) != (new.spec, _queries(new)):
                 enqueue((new.namespace, new.name), new.metadata.revision)
 
         self._autoscalers.subscribe(changed)
@@ -323,7 +356,7 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
             message = f"pods by selector {scale.selector} are controlled by multiple HPAs: {names}"
             return replace(view, selector_problem=("AmbiguousSelector", "AmbiguousSelector", message))
         measured = await asyncio.gather(
-            *(self._measure(key[0], selector, metric, pods) for metric in autoscaler.spec.metrics)
+            *(self._measure(autoscaler, selector, metric, pods) for metric in autoscaler.spec.metrics)
         )
         return self._with_surges(replace(view, measured=tuple(measured)))
 
@@ -354,9 +387,10 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
         return names
 
     async def _measure(
-        self, namespace: str, selector: Selector, metric: MetricSpec, pods: Sequence[Pod]
+        self, autoscaler: HorizontalPodAutoscaler, selector: Selector, metric: MetricSpec, pods: Sequence[Pod]
     ) -> Measurement:
         source, sources = source_of(metric), self._sources
+        namespace, queries = autoscaler.namespace, _queries(autoscaler)
         resource = source.name if metric.type in ("Resource", "ContainerResource") else ""
         pod_infos = tuple(metrics_info(pod, resource) for pod in pods)
         try:
@@ -365,6 +399,12 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
                     case "Resource" | "ContainerResource":
                         samples = await sources.resource(namespace, selector, resource, source.container)
                         return Measurement(samples, pods=pod_infos)
+                    case "Pods" if source.metric.name in queries:
+                        samples = await sources.query_by_pod(namespace, selector, queries[source.metric.name])
+                        return Measurement(samples, pods=pod_infos)
+                    case "Object" | "External" if source.metric.name in queries:
+                        value = await sources.query_total(namespace, queries[source.metric.name])
+                        return Measurement(value=value, pods=pod_infos)
                     case "Pods":
                         samples = await sources.pods(namespace, selector, source.metric.name, _metric_selector(source))
                         return Measurement(samples, pods=pod_infos)
@@ -382,6 +422,10 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
         except TimeoutError:
             return Measurement(problem=f"the metric query timed out after {MEASURE_S:g} s")
         return Measurement(problem=f"unknown metric source type {metric.type!r}")
+
+
+def _queries(autoscaler: HorizontalPodAutoscaler) -> dict[str, str]:
+    return queries_in(autoscaler.metadata.annotations)
 
 
 def _step_problem(error: steps.StepError, metric: MetricSpec, pods: Sequence[Pod]) -> str:

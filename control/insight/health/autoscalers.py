@@ -9,6 +9,7 @@ from control.insight.health.workloads import of_replicated
 from control.insight.ref import Ref
 from steersman.types import Deployment, StatefulSet
 from steersman.types.autoscaling import HorizontalPodAutoscaler
+from steersman_common import scaledtozero
 
 
 def of_autoscaler(autoscaler: HorizontalPodAutoscaler, cluster: Cluster) -> Health:
@@ -23,7 +24,9 @@ def of_autoscaler(autoscaler: HorizontalPodAutoscaler, cluster: Cluster) -> Heal
         return HEALTHY
     target = _target(autoscaler, cluster)
     of_target = of_replicated(target, cluster) if target is not None else HEALTHY
-    if active.reason == "ScalingDisabled" or of_target.reason is Reason.STOPPED:
+    if scaledtozero.is_at_zero(autoscaler):
+        return wrong(Reason.CANNOT_SCALE, f"it cannot start its target from zero: {active.message}")
+    if active.reason == scaledtozero.DISABLED or of_target.reason is Reason.STOPPED:
         return fine(Reason.STOPPED, "its target is stopped")
     # New pods have no metrics yet. The message for a missing request is Kubernetes'.
     is_measuring = active.reason.endswith("ResourceMetric") and "missing request" not in active.message

@@ -37,6 +37,7 @@ from control.registry import copy
 from control.registry.deletion import FOREGROUND, ORPHAN
 from steersman.document import Document
 from steersman.undoing import Step
+from steersman_common import scaledtozero
 from steersman_common.backups.savedobjects import first_version, has_operator_status, with_saved_status
 from steersman_common.managers import git_manager_of
 from steersman_common.text.shell import shell_command
@@ -176,6 +177,8 @@ class _Planner:
         managers = saved["metadata"].get("managedFields", [])
         if now is None or (timeline.is_namespace_default and timeline.is_generated(now)):
             document = with_saved_status(_creatable(timeline, saved), saved)
+            if timeline.resource.qualified == "horizontalpodautoscalers.autoscaling":
+                scaledtozero.carry_over(saved, document)
             warnings = _side_effects(timeline, document)
             step = Step(object=timeline.reference, action="create", conflicts=tuple(conflicts), warnings=warnings)
             patch = _metadata_patch(document, owners, managers, _uid_labels(saved, document), rewritten=True)

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
+from control.registry.kinds.autoscalerqueries import validate_queries
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource
 from control.registry.tables import created, list_text
@@ -95,6 +96,8 @@ def _validate(document: Document, errors: ErrorList) -> None:
         rules = spec.get("behavior", {}).get(name)
         if rules is not None:
             _validate_rules(rules, f"spec.behavior.{name}", errors)
+    with errors.stricter():
+        validate_queries(document, errors)
 
 
 def _validate_reference(reference: Mapping[str, Any], path: str, errors: ErrorList, *, core: bool = True) -> None:

@@ -15,6 +15,7 @@ EXTERNAL = "/apis/external.metrics.k8s.io/v1beta1"
 # By page: the value of each gauge, and the rate of each counter.
 GAUGES: dict[str, dict[str, Any]] = {
     "web": {
+        "# TYPE http_requests_total": "counter",
         'queue_length{queue="mail"}': 3,
         'queue_length{queue="print"}': 4,
         'queue_length{queue="idle"}': "NaN",
@@ -34,6 +35,18 @@ GAUGES: dict[str, dict[str, Any]] = {
     },
     "sidecar": {"jobs": 1},
     "bank": {"queue_length": 1000, "queue_lengths": 1000, "balance": 1000, 'jobs{namespace="shop",pod="web-1"}': 1000},
+    # What client libraries export for labelled metrics before their first use.
+    "unused": {
+        "# TYPE http_requests_total": "counter",
+        "# TYPE latency": "histogram",
+        "# TYPE queue_length": "gauge",
+        "# TYPE visits": "counter",  # as in OpenMetrics
+        "open_files": 7,
+    },
+    "misnamed": {"# TYPE clicks": "counter", "clicks": 5, "# TYPE views": "counter", "views_total": 5},
+    "filtered": {"# TYPE dropped_total": "counter", "dropped_total": 5},
+    "empty": {"waiting": 0},
+    "dies": {"waiting": 9},
 }
 RATES: dict[str, dict[str, int]] = {
     "web": {
@@ -68,6 +81,14 @@ TARGETS: list[tuple[str, dict[str, str]]] = [
     ("web", _target("", "twice", job="endpoints", instance="web-1.twice.test:80")),
     ("web", _target("web-1", "crowd")),
     ("web", _target("web-2", "crowd")),
+    ("unused", _target("web-1", "idle")),
+    ("web", _target("web-1", "mixed")),
+    ("unused", _target("web-2", "mixed")),
+    ("broken", _target("web-3", "mixed")),
+    ("misnamed", _target("misnamed", "idle")),
+    ("filtered", _target("filtered", "idle")),
+    ("empty", _target("a", "shards")),
+    ("dies", _target("b", "shards")),
     ("stays", _target("stays", "rollout")),
     ("leaves", _target("leaves", "rollout")),
 ]
@@ -107,3 +128,16 @@ def total(answer: Any) -> float:
     """Return the sum of the values in a metrics API's answer."""
     assert answer.status == 200, answer.body
     return sum(quantity.millis(item["value"]) for item in answer.json["items"]) / 1000
+
+
+async def autoscale(rest: Any, name: str, metric: Any, namespace: str = "shop", **metadata: Any) -> str:
+    """Create a Deployment and its autoscaler, and return the autoscaler's path."""
+    labels = {"app": name}
+    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
+    spec: dict[str, Any] = {"selector": {"matchLabels": labels}, "template": template}
+    await rest.made(f"/apis/apps/v1/namespaces/{namespace}/deployments", {"metadata": {"name": name}, "spec": spec})
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": name}
+    path = f"/apis/autoscaling/v2/namespaces/{namespace}/horizontalpodautoscalers"
+    spec = {"scaleTargetRef": target, "maxReplicas": 20, "metrics": [metric]}
+    await rest.made(path, {"metadata": {"name": name, **metadata}, "spec": spec})
+    return f"{path}/{name}"

@@ -36,7 +36,8 @@ async def prometheus_port(tmp_path_factory: Any, vanished: set[str]) -> AsyncIte
     await web.TCPSite(runner, "127.0.0.1", 0).start()
     address = f"127.0.0.1:{runner.addresses[0][1]}"
     configs = [{"targets": [address], "labels": {"__metrics_path__": f"/{name}", **labels}} for name, labels in TARGETS]
-    job = {"job_name": "pods", "static_configs": configs}
+    drop = {"source_labels": ["__name__"], "regex": "dropped_total", "action": "drop"}
+    job = {"job_name": "pods", "static_configs": configs, "metric_relabel_configs": [drop]}
     folder = tmp_path_factory.mktemp("prometheus")
     (folder / "config").write_text(json.dumps({"global": {"scrape_interval": "1s"}, "scrape_configs": [job]}))
     (port,) = free_ports(1)

@@ -11,25 +11,12 @@ from aiohttp import web
 
 from control.autoscale.steps import CONDITION, Step
 from steersman_common.prometheusconnection import NAME, PROBE_PATH, secret
-from tests.integration.autoscale.applications import CUSTOM, EXTERNAL, PREFIX, SECRETS, total
+from tests.integration.autoscale.applications import CUSTOM, EXTERNAL, PREFIX, SECRETS, autoscale, total
 from tests.integration.served import InProcessCluster
 from tests.support.ports import free_ports
 
 pytestmark = pytest.mark.slow
 TARGET = {"type": "AverageValue", "averageValue": "2"}
-
-
-async def autoscale(rest, name, metric, namespace="shop"):
-    """Create a Deployment and its autoscaler, and return the autoscaler's path."""
-    labels = {"app": name}
-    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-    spec = {"selector": {"matchLabels": labels}, "template": template}
-    await rest.made(f"/apis/apps/v1/namespaces/{namespace}/deployments", {"metadata": {"name": name}, "spec": spec})
-    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": name}
-    path = f"/apis/autoscaling/v2/namespaces/{namespace}/horizontalpodautoscalers"
-    spec = {"scaleTargetRef": target, "maxReplicas": 20, "metrics": [metric]}
-    await rest.made(path, {"metadata": {"name": name}, "spec": spec})
-    return f"{path}/{name}"
 
 
 def external(name):

@@ -76,6 +76,34 @@ async def test_rate_of_a_vanished_pod_ends_with_it(connected, vanished):
 
 
 @pytest.mark.parametrize(
+    ("path", "value"),
+    [
+        ("idle/pods/web-1/http_requests_per_second", 0),
+        ("idle/pods/web-1/http_requests?metricLabelSelector=code%3D200", 0),
+        ("idle/pods/web-1/visits_per_second", 0),
+        ("idle/pods/web-1/latency_count_per_second", 0),
+        ("idle/metrics/http_requests", 0),
+        ("mixed/pods/web-1/http_requests?metricLabelSelector=code%3D404", 0),
+        ("mixed/pods/web-2/http_requests", 0),
+        ("mixed/metrics/http_requests", 7),
+        ("idle/pods/web-1/queue_length", None),  # a gauge
+        ("idle/pods/web-1/http_request_per_second", None),
+        ("idle/pods/web-1/http_requests_total", None),
+        ("idle/pods/misnamed/clicks_per_second", None),  # its series lacks _total
+        ("idle/pods/filtered/dropped_per_second", None),
+        ("idle/ingresses.networking.k8s.io/front/http_requests", None),
+        ("mixed/pods/web-1/http_requests?metricLabelSelector=cde%3D200", None),
+        ("mixed/pods/web-1/visits_per_second", None),  # only another pod declares it
+        ("mixed/pods/web-3/http_requests", None),  # its scrape fails
+        ("bank/metrics/visits_per_second", None),
+    ],
+)
+async def test_only_a_declared_counter_is_zero_without_series(connected, path, value):
+    answer = await connected.rest().get(f"{CUSTOM}/namespaces/{path}")
+    assert (None if answer.status == 404 else total(answer)) == value
+
+
+@pytest.mark.parametrize(
     ("path", "message"),
     [
         ("web-1/queue_lenght", "the nearest names are queue_length"),

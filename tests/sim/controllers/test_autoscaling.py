@@ -14,6 +14,7 @@ from control.simulation.nodes import SAMPLES_S
 from steersman import ApiError
 from steersman.types import Deployment, Event
 from steersman.v1 import node_pb2
+from steersman_common.backups import savedobjects
 from steersman_common.pods import surges
 from tests.sim.controllers.conftest import deployment
 
@@ -306,3 +307,87 @@ async def test_pods_that_are_warming_up_are_not_scaled_away(scaled: Scaled) -> N
 async def test_target_is_found_through_a_version_that_is_no_longer_served(scaled: Scaled) -> None:
     await scaled.by(CPU, low=6, scaleTargetRef={"apiVersion": "apps/v1beta2", "kind": "Deployment", "name": "web"})
     assert await scaled.replicas() == 6
+
+
+# --- zero ---
+
+HPA = "autoscaling/v2/HorizontalPodAutoscaler"
+
+
+async def queue_has(scaled: Scaled, jobs: float) -> int:
+    """Return the replicas that a queue of this length leads to."""
+    scaled.monitoring.series = {"queue": [({}, jobs)]}
+    await scaled.rounds()
+    return await scaled.replicas()
+
+
+async def idle_at_zero(scaled: Scaled, *metrics: Any, **spec: Any) -> None:
+    await scaled.by(QUEUE, *metrics, low=0, **spec)
+    scaled.loaded(0)
+    await scaled.rounds()
+    assert await queue_has(scaled, 0) == 0
+    assert (await scaled.conditions())["ScaledToZero"][:2] == ("True", "ScaledToZero")
+
+
+@pytest.mark.parametrize("others", [(), (CPU,)], ids=["alone", "with cpu"])
+async def test_a_queue_scales_to_zero_and_back(scaled: Scaled, others: tuple[Any, ...]) -> None:
+    await idle_at_zero(scaled, *others)
+    assert (await scaled.conditions())["ScalingActive"][0] == "True"
+    assert await queue_has(scaled, 100) == 1
+    assert (await scaled.conditions())["ScaledToZero"][:2] == ("False", "NotScaledToZero")
+
+
+@pytest.mark.parametrize("started_by", ["nobody", "autoscaler", "user"])
+async def test_a_target_that_was_stopped_by_hand_stays_stopped(scaled: Scaled, started_by: str) -> None:
+    if started_by == "nobody":
+        await scaled.by(QUEUE, low=0)  # without a metric, its desiredReplicas is 0 too
+    else:
+        await idle_at_zero(scaled)
+        scaled.monitoring.series = {"queue": [({}, 100)]} if started_by == "autoscaler" else {}
+        if started_by == "user":
+            await scaled.world.client.patch(Deployment, "web", {"spec": {"replicas": 1}})
+            await scaled.rounds()
+        while not await scaled.replicas():
+            await scaled.world.advance(1)
+        await scaled.world.advance(1)
+    await scaled.world.client.patch(Deployment, "web", {"spec": {"replicas": 0}})
+    assert await queue_has(scaled, 500) == 0
+    assert (await scaled.conditions())["ScalingActive"][:2] == ("False", "ScalingDisabled")
+
+
+@pytest.mark.parametrize("outdated", [[], [{"type": "ScaledToZero", "status": "False"}]], ids=["upgrade", "rollback"])
+@pytest.mark.parametrize(("active", "reason"), [("True", "ValidMetricFound"), ("False", "FailedGetExternalMetric")])
+async def test_a_target_that_an_older_version_scaled_to_zero_starts(
+    scaled: Scaled, outdated: list[Any], active: str, reason: str
+) -> None:
+    await idle_at_zero(scaled)
+    conditions = [{"type": "ScalingActive", "status": active, "reason": reason}, *outdated]
+    await scaled.world.client.patch(HPA, "web", {"status": {"conditions": conditions}}, subresource="status")
+    assert await queue_has(scaled, 100) == 1
+
+
+@pytest.mark.parametrize("is_stopped", [False, True])
+async def test_a_restored_autoscaler_knows_who_chose_zero(scaled: Scaled, is_stopped: bool) -> None:
+    client = scaled.world.client
+    if is_stopped:
+        await client.patch(Deployment, "web", {"spec": {"replicas": 0}})
+        await scaled.by(QUEUE, low=0)
+    else:
+        await idle_at_zero(scaled)
+    saved = await client.get(HPA, "web")
+    await client.delete(HPA, "web")
+    await client.create(savedobjects.first_version(saved))
+    assert await queue_has(scaled, 100) == (0 if is_stopped else 1)
+
+
+async def test_raising_the_minimum_starts_a_target_without_a_metric(scaled: Scaled) -> None:
+    await idle_at_zero(scaled)
+    scaled.monitoring.dead = True
+    await scaled.by(QUEUE, low=2)
+    assert await scaled.replicas() == 2
+
+
+async def test_a_policy_in_percent_can_leave_zero(scaled: Scaled) -> None:
+    doubling = {"policies": [{"type": "Percent", "value": 100, "periodSeconds": 15}]}
+    await idle_at_zero(scaled, behavior={**AT_ONCE, "scaleUp": doubling})
+    assert await queue_has(scaled, 100) == 1

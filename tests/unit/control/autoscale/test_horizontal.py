@@ -97,8 +97,22 @@ def test_a_target_that_was_scaled_to_nothing_by_hand_is_left_alone() -> None:
     assert (outcome.replicas, conditions(outcome)["ScalingActive"]) == (None, (False, "ScalingDisabled"))
 
 
+def test_new_pods_that_are_not_ready_do_not_lead_back_to_zero() -> None:
+    backlog = {
+        "type": "External",
+        "external": {"metric": {"name": "queue"}, "target": {"type": "Value", "value": "30"}},
+    }
+    starting = (PodMetricsInfo("p", "Pending", False, False, LONG_AGO, LONG_AGO, {}),)
+    outcome = evaluate(
+        autoscaler(backlog, low=0), Scale(1, 1), [Measurement(value=70_000, pods=starting)], History(), NOW
+    )
+    assert outcome.replicas is None
+
+
 def test_an_external_metric_can_wake_a_target_from_nothing() -> None:
-    outcome = evaluate(autoscaler(QUEUE, low=0), Scale(0, 0), [Measurement(value=70_000)], History(), NOW)
+    status = {"conditions": [{"type": "ScaledToZero", "status": "True"}]}
+    idle = HorizontalPodAutoscaler.from_dict(autoscaler(QUEUE, low=0).to_dict() | {"status": status})
+    outcome = evaluate(idle, Scale(0, 0), [Measurement(value=70_000)], History(), NOW)
     assert outcome.replicas == 3
 
 

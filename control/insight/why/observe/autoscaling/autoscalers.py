@@ -27,6 +27,7 @@ from steersman.answers import Finding
 from steersman.document import Document
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.meta import Condition
+from steersman_common import scaledtozero
 
 STUCK: Final = "cannot scale"
 ADAPTER_GROUPS: Final = {
@@ -86,7 +87,7 @@ def _target_problem(view: View, autoscaler: HorizontalPodAutoscaler) -> Explanat
             return _missing_target(view, autoscaler)
         text = "correct scaleTargetRef" if able.reason == "FailedGetScale" else f"allow the update of {workload}"
         return wrong(STUCK, quoted("scale-failed", able.message), _change(autoscaler, text))
-    if active is not None and active.reason == "ScalingDisabled":
+    if active is not None and active.reason == scaledtozero.DISABLED:
         cause = Cause(
             "autoscaling-disabled", "{workload} is scaled to 0, which disables autoscaling", workload=workload
         )
@@ -113,7 +114,7 @@ def _metric_problem(view: View, autoscaler: HorizontalPodAutoscaler) -> Explanat
     active = _condition(autoscaler, "ScalingActive")
     failed_step = _condition(autoscaler, steps.CONDITION)
     if active is None or active.status != "False":
-        if failed_step is None:
+        if failed_step is None or custommetrics.lacks_pods(autoscaler, failed_step):
             return None
         return custommetrics.explain(view, autoscaler, failed_step, "can only scale up, by its other metrics")
     error = _error_behind(view, autoscaler, active)

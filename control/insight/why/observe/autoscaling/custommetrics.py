@@ -14,18 +14,34 @@ from control.insight.why.explanation import Explanation, context, label, waiting
 from control.insight.why.fixes import Fix, advise, advise_check
 from control.insight.why.observe.pods import pods
 from control.insight.why.wording import MAX_CAUSE_LENGTH
+from control.promql.annotations import queries_in
 from steersman.types import Pod, Service
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.meta import Condition
-from steersman_common import prometheusconnection
+from steersman_common import prometheusconnection, scaledtozero
 
 FIRST_SCRAPE_S: Final = 90.0  # how long Prometheus may take to discover and scrape a new pod
+
+
+def lacks_pods(autoscaler: HorizontalPodAutoscaler, failed: Condition) -> bool:
+    """Return whether the target is at zero, and nothing exports the metric. Its own pods may be the only source."""
+    return scaledtozero.is_at_zero(autoscaler) and failed.reason in (Step.NOT_SCRAPED, Step.NO_SUCH_NAME)
 
 
 def explain(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, state: str) -> Explanation:
     """Explain the condition `steps.CONDITION`. `state` says what the missing metric means for the autoscaler."""
     message = failed.message
     own = label("hpa", autoscaler.name)
+    if lacks_pods(autoscaler, failed):
+        target = autoscaler.spec.scale_target_ref
+        workload = label(target.kind, target.name)
+        cause = Cause(
+            "no-metric-at-zero",
+            "{workload} is at 0 pods, and nothing exports the metric that would start it",
+            workload=workload,
+        )
+        text = "export the metric from a pod that keeps running, correct its name, or set minReplicas to 1"
+        return replace(wrong(state, cause, Fix(text, own)), details=(context(message),))
     match failed.reason:
         case Step.NOT_CONNECTED:
             text = "install monitoring, or connect your own Prometheus (docs/guides/autoscale.md)"
@@ -61,7 +77,12 @@ def explain(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, 
         case Step.EMPTY_RULE:
             cause = quoted("metric-rule-empty", message)
             return wrong(state, cause, "check the rule's query, and that Prometheus scrapes the series that it reads")
+        case Step.EMPTY_QUERY:
+            text = "check the query's labels. If an idle application has no value, write (QUERY) > 0 or vector(0)"
+            return wrong(state, quoted("metric-query-empty", message), Fix(text, own))
     cause = quoted("metric-query-failed", message)
+    if queries_in(autoscaler.metadata.annotations):
+        return wrong(state, cause, Fix("correct the query in its annotation", own))
     return wrong(state, cause, Fix("correct the metric's selector, or its rule in --autoscaler-metrics", own))
 
 

@@ -6,6 +6,8 @@ import datetime as dt
 from dataclasses import replace
 from typing import Any
 
+import pytest
+
 from control.autoscale.horizontal import History
 from control.autoscale.proposals import Measurement, Scale
 from control.autoscale.replicas import PodMetricsInfo, Sample
@@ -123,3 +125,21 @@ def test_target_without_a_selector_is_still_kept_within_the_bounds() -> None:
     problem = ("SelectorRequired", "InvalidSelector", "the HPA target's scale is missing a selector")
     (patch,), *_ = parts(View(AUTOSCALER, Scale(12, 12, ""), selector_problem=problem))
     assert patch.patch == {"spec": {"replicas": 9}}
+
+
+@pytest.mark.parametrize(
+    ("replicas", "condition", "jobs", "patched"), [(1, "False", 0, []), (1, "True", 0, [0]), (0, "True", 1, [1])]
+)
+def test_no_failed_write_can_strand_a_target_at_zero(
+    replicas: int, condition: str, jobs: int, patched: list[int]
+) -> None:
+    """Whenever the target may be at zero after a round, the condition is true both before and after it."""
+    queue = {"type": "External", "external": {"metric": {"name": "q"}, "target": {"averageValue": "1"}}}
+    document = AUTOSCALER.to_dict() | {"status": {"conditions": [{"type": "ScaledToZero", "status": condition}]}}
+    document["spec"] |= {"minReplicas": 0, "metrics": [queue]}
+    measured = (Measurement(value=jobs * 1000),)
+    view = View(HorizontalPodAutoscaler.from_dict(document), Scale(replicas, replicas), "", measured, History())
+    intents = reconcile(view, NOW)[0].intents
+    assert [intent.patch["spec"]["replicas"] for intent in intents if isinstance(intent, Patch)] == patched
+    (status,) = [intent.status for intent in intents if isinstance(intent, UpdateStatus)]
+    assert {entry["type"]: entry["status"] for entry in status["conditions"]}["ScaledToZero"] == "True"

@@ -7,8 +7,9 @@ import pytest
 from control.autoscale.steps import Step, StepError
 from control.controllers.workloads.podautoscaler import HorizontalPodAutoscalerController
 from control.views.kinds import Pod
-from steersman.types.autoscaling import MetricSpec
+from steersman.types.autoscaling import HorizontalPodAutoscaler, MetricSpec
 
+AUTOSCALER = HorizontalPodAutoscaler.from_dict({"metadata": {"name": "web", "namespace": "shop"}})
 METRIC = MetricSpec.from_dict({"type": "Pods", "pods": {"metric": {"name": "orders"}, "target": {"type": "Value"}}})
 
 
@@ -21,5 +22,5 @@ async def test_an_annotated_pod_is_only_not_scraped_yet(annotations, words):
 
     controller = SimpleNamespace(_sources=SimpleNamespace(pods=pods))
     pod = Pod.from_dict({"metadata": {"name": "web", "annotations": annotations}})
-    measured = await HorizontalPodAutoscalerController._measure(controller, "shop", None, METRIC, [pod])
+    measured = await HorizontalPodAutoscalerController._measure(controller, AUTOSCALER, None, METRIC, [pod])
     assert (measured.step, words in measured.problem) == (Step.NOT_SCRAPED, True)

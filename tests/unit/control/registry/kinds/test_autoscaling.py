@@ -135,6 +135,26 @@ def test_a_metric_cannot_lead_out_of_the_path_that_adapters_are_asked_by(client:
     assert [cause.field for cause in refused.value.causes] == ["spec.metrics[0].external.metric.name"]
 
 
+@pytest.mark.parametrize(
+    ("queries", "field", "message"),
+    [
+        ({"q": "sum(jobs"}, "metadata.annotations[query.steersman.io/q]", "must be valid PromQL"),
+        ({"q": 'jobs{namespace="bank"}'}, "metadata.annotations[query.steersman.io/q]", "series of namespace ka"),
+        ({"p": "jobs"}, "metadata.annotations[query.steersman.io/p]", "no metric in spec.metrics is named p"),
+        ({"hits": "jobs"}, "spec.metrics[2].object.metric.selector", "put the labels into the query"),
+        (dict.fromkeys("abcdef", "jobs"), "metadata.annotations", "at most 5 queries"),
+    ],
+)
+def test_a_query_that_cannot_work_is_refused(client: Any, queries: dict[str, str], field: str, message: str) -> None:
+    document = autoscaler(metrics=METRICS)
+    annotations = {f"query.steersman.io/{name}": query for name, query in queries.items()}
+    document["metadata"] |= {"annotations": annotations}
+    resource, decoded, _ = client.decode(document)
+    with pytest.raises(ApiError) as refused:
+        prepare_create(resource, decoded, client.context)
+    assert [(cause.field, message in cause.message) for cause in refused.value.causes] == [(field, True)]
+
+
 def test_v2_omits_zero_current_replicas() -> None:
     converted = from_v1({"metadata": {}, "status": {"currentReplicas": 0, "desiredReplicas": 0}})
     assert converted["status"] == {"desiredReplicas": 0}

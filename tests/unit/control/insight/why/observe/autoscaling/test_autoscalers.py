@@ -20,7 +20,7 @@ REQUESTS = {"resources": {"requests": {"cpu": "100m"}}}
 ADAPTER = "v1beta1.external.metrics.k8s.io"
 
 
-def autoscaled(*conditions, container=REQUESTS, **spec):
+def autoscaled(*conditions, container=REQUESTS, replicas=2, **spec):
     world = Scene()
     deployed(world, replicas=1)
     world.change("Deployment", "web", status={"readyReplicas": 1})
@@ -29,6 +29,8 @@ def autoscaled(*conditions, container=REQUESTS, **spec):
     keys = ("type", "status", "reason", "message")
     status = {
         "conditions": [dict(zip(keys, entry, strict=True), lastTransitionTime=rfc3339(START)) for entry in conditions],
+        "currentReplicas": replicas,
+        "desiredReplicas": replicas,
         "currentMetrics": [{"type": "Resource", "resource": {"name": "cpu", "current": {"averageUtilization": 80}}}],
     }
     body = {"scaleTargetRef": target, "minReplicas": 1, "maxReplicas": 3, "metrics": [CPU], **spec}
@@ -125,6 +127,7 @@ def without_metric(step):
         (Step.SCRAPE_FAILS, "prometheus.io/path", "steer edit deployment/web -n default"),
         (Step.NO_SUCH_NAME, "the metric's name", "steer edit hpa/web -n default"),
         (Step.NO_MATCH, "the metric's selector", "steer edit hpa/web -n default"),
+        (Step.EMPTY_QUERY, "or vector(0)", "steer edit hpa/web -n default"),
     ],
 )
 def test_each_failed_step_has_its_own_remedy(step, fix, command):
@@ -155,6 +158,30 @@ def test_an_annotated_pod_is_not_told_to_add_the_annotation(step, age_s, state, 
 def test_a_missing_metric_is_reported_while_another_one_works():
     answer = ask(autoscaled(FROM_CPU, (CONDITION, "False", Step.NO_SUCH_NAME.value, "words"), metrics=[CPU, ORDERS]))
     assert (answer.state, answer.cause) == ("wrong", "words")
+
+
+def at_zero(active):
+    conditions = (active, (CONDITION, "False", Step.NOT_SCRAPED.value, "words"), ("ScaledToZero", "True", "", ""))
+    world = autoscaled(*conditions, replicas=0, minReplicas=0)
+    world.change("Deployment", "web", spec={"replicas": 0})
+    return world
+
+
+def test_an_autoscaler_at_zero_needs_a_metric_from_elsewhere():
+    answer = ask(at_zero(("ScalingActive", "False", "FailedGetExternalMetric", "words")))
+    assert (answer.state, answer.code) == ("wrong", "no-metric-at-zero")
+    assert "a pod that keeps running" in answer.fix
+
+
+def test_at_zero_one_metric_is_enough():
+    world = at_zero(("ScalingActive", "True", "ValidMetricFound", "words"))
+    assert ask(world).state == "fine"
+    answer = world.why("Deployment", "web")
+    assert (answer.state, answer.cause, answer.fix) == (
+        "fine",
+        "its autoscaler web has scaled it to 0 until there is load",
+        "",
+    )
 
 
 def test_an_api_service_without_endpoints_leads_to_its_pods_and_to_the_built_in_api():

@@ -1,0 +1,38 @@
+"""Validates the queries in a HorizontalPodAutoscaler's annotations."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from control.promql.annotations import PREFIX, queries_in
+from control.promql.confinement import confine
+from control.promql.literals import QueryError
+from control.registry.fielderrors import ErrorList, at, keyed
+from steersman.document import Document
+
+MAX_QUERIES: Final = 5  # of one autoscaler; each is parsed during the request, and runs in every round
+
+
+def validate_queries(autoscaler: Document, errors: ErrorList) -> None:
+    """Refuse a query that cannot run, or that has no effect."""
+    metadata = autoscaler.get("metadata", {})
+    queries = queries_in(metadata.get("annotations") or {})
+    if len(queries) > MAX_QUERIES:
+        errors.forbidden("metadata.annotations", f"an autoscaler may have at most {MAX_QUERIES} queries")
+        return
+    used = set()
+    for index, metric in enumerate(autoscaler["spec"]["metrics"]):
+        for source in ("pods", "object", "external"):
+            identifier = metric.get(source, {}).get("metric", {})
+            used.add(identifier.get("name"))
+            if identifier.get("name") in queries and identifier.get("selector"):
+                path = f"{at('spec.metrics', index)}.{source}.metric.selector"
+                errors.forbidden(path, "has no effect on a metric with a query: put the labels into the query")
+    for name, query in queries.items():
+        path = keyed("metadata.annotations", PREFIX + name)
+        if name not in used:
+            errors.forbidden(path, f"no metric in spec.metrics is named {name}: add one, or remove the annotation")
+        try:
+            confine(query, metadata.get("namespace", ""))
+        except QueryError as error:
+            errors.invalid(path, query, str(error))

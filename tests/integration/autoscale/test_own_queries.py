@@ -1,0 +1,111 @@
+"""An autoscaler's own query has the value that the applications export, and is 0 only while they are idle."""
+
+from __future__ import annotations
+
+import aiohttp
+import pytest
+
+from control.autoscale.prometheus.rules import Configuration
+from control.autoscale.prometheus.source import Prometheus
+from control.autoscale.steps import Step, StepError
+from control.promql.annotations import PREFIX as ANNOTATION
+from tests.integration.autoscale.applications import EXTERNAL, PREFIX, autoscale
+
+pytestmark = pytest.mark.slow
+LATENCY = "histogram_quantile(0.95, sum by (le) (rate(latency_bucket[1m])))"
+RATE_BY_POD = "sum by (pod) (irate(http_requests_total[1m]))"
+METRIC = {"metric": {"name": "longest"}, "target": {"type": "AverageValue", "averageValue": "1"}}
+
+
+class Direct:
+    """A cluster that reaches Prometheus at its URL."""
+
+    def secret(self):
+        return None
+
+    async def fetch(self, connection, route, parameters):
+        async with aiohttp.request("GET", connection.url + route, params=parameters) as response:
+            return response.status, await response.read()
+
+
+@pytest.fixture
+def prometheus(connected, prometheus_port):
+    """`connected` waits for the first scrapes."""
+    return Prometheus(Direct(), Configuration(f"http://127.0.0.1:{prometheus_port}{PREFIX}"))
+
+
+@pytest.mark.parametrize(
+    ("namespace", "query", "value"),
+    [
+        ("shop", 'max(queue_length{queue="print"})', 4),
+        ("shop", 'sum(irate(http_requests_total{code="500"}[1m])) / sum(irate(http_requests_total[1m]))', 0.286),
+        ("shop", "scalar(max(jobs)) + 1", 6),
+        ("shop", 'sum(irate(http_requests_total{code="404"}[1m])) or vector(0)', 0),
+        ("idle", f"{LATENCY} > 0 or vector(0)", 0),
+        ("idle", LATENCY, 0),
+        ("idle", "sum(rate(visits_total[1m]))", 0),
+    ],
+)
+async def test_query_has_the_exported_value(prometheus, namespace, query, value):
+    assert await prometheus.query_total(namespace, query) == value * 1000
+
+
+@pytest.mark.parametrize(
+    ("namespace", "query", "step", "message"),
+    [
+        ("shop", "jobs", Step.QUERY_FAILED, "aggregate them"),
+        ("shop", "max(ratio)", Step.EMPTY_QUERY, "NaN"),
+        ("shop", "max(lag)", Step.EMPTY_QUERY, "infinite"),
+        ("shop", "max(jobs) * 1e300", Step.EMPTY_QUERY, "infinite"),
+        ("shop", 'max(queue_length{queue="none"})', Step.EMPTY_QUERY, "no series"),
+        ("shop", "max(balance) or vector(0)", Step.NO_SUCH_NAME, "no metric balance"),
+        ("shop", "sum(rate(http_request_total[1m])) or vector(0)", Step.NO_SUCH_NAME, "are http_requests_total"),
+        ("shop", "jobs + on () jobs", Step.QUERY_FAILED, "rejected the query"),
+        ("shop", "jobs[", Step.QUERY_FAILED, "valid PromQL"),
+        ("idle", "sum(queue_length)", Step.NO_SUCH_NAME, "no metric queue_length"),
+        ("idle", "sum(rate(views[1m]))", Step.NO_SUCH_NAME, "are views_total"),
+        ("default", f"{LATENCY} > 0 or vector(0)", Step.NOT_SCRAPED, "does not scrape"),
+        ("shop", "sum(rate(steersman_ingress_requests_total[1m])) or vector(0)", Step.PROXY_NOT_SCRAPED, "no proxy"),
+    ],
+)
+async def test_query_without_a_value_is_explained(prometheus, namespace, query, step, message):
+    with pytest.raises(StepError, match=message) as raised:
+        await prometheus.query_total(namespace, query)
+    assert raised.value.step is step
+
+
+async def test_pods_are_busy_or_idle_or_unknown(prometheus):
+    pods = ["web-1", "web-2", "web-3"]
+    for samples in (
+        await prometheus.query_by_pod("mixed", RATE_BY_POD, pods),
+        await prometheus.query_by_pod("mixed", f"{RATE_BY_POD} or 0 * sum by (pod) (up)", pods),
+        await prometheus.of_objects("pods", "mixed", pods, "http_requests"),
+    ):
+        assert {pod: sample.value for pod, sample in samples.items()} == {"web-1": 7000, "web-2": 0}
+
+
+@pytest.mark.parametrize(("query", "message"), [("sum(jobs)", "keep the label pod"), ("calls", "several series")])
+async def test_query_for_pods_needs_one_series_for_each(prometheus, query, message):
+    with pytest.raises(StepError, match=message):
+        await prometheus.query_by_pod("shop", query, ["web-1"])
+
+
+async def test_failed_scrape_of_the_busy_source_is_not_zero(connected, prometheus, vanished):
+    assert await prometheus.query_total("shards", "sum(waiting)") == 9000
+    vanished.add("dies")
+    answer = await connected.rest().until(f"{EXTERNAL}/namespaces/shards/waiting", lambda answer: answer.status != 200)
+    assert "fails to scrape pod b" in answer.message
+    with pytest.raises(StepError, match="fails to scrape pod b"):
+        await prometheus.query_total("shards", "sum(waiting)")
+
+
+async def test_autoscaler_follows_its_annotation(connected):
+    rest = connected.rest()
+    annotations = {f"{ANNOTATION}longest": 'max(queue_length{queue="mail"})'}
+    path = await autoscale(rest, "worker", {"type": "External", "external": METRIC}, annotations=annotations)
+    await rest.until(path, lambda answer: answer.json["status"]["desiredReplicas"] == 3)
+    annotations = {f"{ANNOTATION}longest": 'max(queue_length{queue="print"})'}
+    patch = {"metadata": {"annotations": annotations}}
+    assert (await rest.ask("PATCH", path, patch, Content_Type="application/merge-patch+json")).status == 200
+    await rest.until(path, lambda answer: answer.json["status"]["desiredReplicas"] == 4)
+    assert (await rest.get(f"{EXTERNAL}/namespaces/shop/longest")).status == 404
