@@ -2,7 +2,7 @@
 
 A foreign route of the main table conflicts with one of ours in three ways:
 
-- It has the same destination, whatever its metric.
+- It has the same destination, whatever its metric, and is no placeholder.
 - Our range has its gateway or its source address. So ours would cut the host off its own network.
 - It is a part of a node's pod range. Both routes work, but the pods in that part are lost.
 
@@ -74,6 +74,7 @@ def _conflicts_of(
 ) -> Iterator[Conflict]:
     """Yield a route's conflicts, the most serious first."""
     network = ip_network(route.destination)
+    suspects = [other for other in suspects if not (other.is_placeholder and other.destination == route.destination)]
     inside = [foreign for foreign in suspects if _is_inside(foreign, network)]
     for foreign in inside:
         if foreign.destination == route.destination:

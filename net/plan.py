@@ -185,13 +185,18 @@ class Route:
 
 @dataclass(frozen=True, slots=True)
 class ForeignRoute:
-    """A route that is not ours. `link` is empty for a blackhole, and `has_carrier` is that of its link."""
+    """A route that is not ours. `link` is empty for a blackhole, and `has_carrier` is that of its link.
+
+    `is_placeholder` means that it discards packets, and has a worse metric than our routes. Such a route lets a routing
+    daemon announce a range.
+    """
 
     destination: str
     link: str = ""
     gateway: str = ""
     source: str = ""
     has_carrier: bool = True
+    is_placeholder: bool = False
 
     def __str__(self) -> str:
         via = f" via {self.gateway}" if self.gateway else ""

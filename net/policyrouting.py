@@ -7,50 +7,55 @@ rule selects. So one rule for each range goes directly in front of the first suc
     5270:  from all lookup 52
 
 No fixed priority would do: the kernel puts a rule without a priority, as wg-quick adds them, in front of all others.
-A host without such rules gets none of ours. `suppress_prefixlength` ignores the main table's wider routes, so a packet
-for which we have no route never bypasses the VPN.
+`suppress_prefixlength` ignores the main table's wider routes, so a packet for which we have no route never bypasses the
+VPN. A table whose routes cover only a part of a range needs no rule, and its subnets stay reachable.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from net.plan import Items, RoutingRule
 from net.view import HostNetwork
 from steersman_common.network.ipfamilies import Family, parse_network
 
 MAIN_TABLE: Final = 254
+LOCAL_TABLE: Final = 255
 MAIN_PRIORITY: Final = 32766  # of the kernel's rule for the main table
 # No table (as in a VRF's rule), and the tables default, main and local.
-BUILT_IN_TABLES: Final = (0, 253, MAIN_TABLE, 255)
+BUILT_IN_TABLES: Final = (0, 253, MAIN_TABLE, LOCAL_TABLE)
 SHORTEST_PREFIX: Final = 8  # a rule for a narrower destination is an administrator's choice, and no default route
 
 
 @dataclass(frozen=True, slots=True)
 class ForeignRule:
-    """A routing rule that is not ours. `prefix_length` is that of the destination that it selects."""
+    """A routing rule that is not ours.
+
+    Attributes:
+        destinations: those of the routes in its table, unless that is a built-in one.
+        prefix_length: that of the destination that it selects.
+    """
 
     family: Family
     priority: int
-    table: int
+    destinations: Sequence[str]
     prefix_length: int = 0
+
+    def captures(self, network: Any) -> bool:
+        """Whether packets for the whole network are routed before the main table is consulted."""
+        is_early = 0 < self.priority < MAIN_PRIORITY and self.prefix_length < SHORTEST_PREFIX
+        return is_early and any(network.subnet_of(parse_network(route)) for route in self.destinations)
 
 
 def rules(host: HostNetwork, pod_cidr: str, foreign_rules: Sequence[ForeignRule]) -> Items:
     """Return the rules that the host needs."""
     planned: Items = {}
     for stack, _ in host.stacks(pod_cidr):
-        earlier = [rule for rule in foreign_rules if rule.family is stack.family and 0 < rule.priority < MAIN_PRIORITY]
-        capturing = [
-            rule.priority
-            for rule in earlier
-            if rule.table not in BUILT_IN_TABLES and rule.prefix_length < SHORTEST_PREFIX
-        ]
-        if not capturing:
-            continue
-        for cidr in (*stack.cluster_cidrs, stack.service_cidr):
-            item = RoutingRule(str(parse_network(cidr)), min(capturing) - 1)
-            planned[item.key] = item
+        for network in map(parse_network, (*stack.cluster_cidrs, stack.service_cidr)):
+            capturing = [rule for rule in foreign_rules if rule.family is stack.family and rule.captures(network)]
+            if capturing:
+                item = RoutingRule(str(network), min(rule.priority for rule in capturing) - 1)
+                planned[item.key] = item
     return planned

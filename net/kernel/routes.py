@@ -14,13 +14,14 @@ from typing import Any, Final
 
 from net.kernel.pyroute import IPRoute, NetlinkError
 from net.plan import OWN_LINKS, ROUTE_PROTOCOL, TUNNEL, ForeignRoute, Route, RoutingRule
-from net.policyrouting import MAIN_TABLE, ForeignRule
-from steersman_common.network.ipfamilies import Family, family_of
+from net.policyrouting import BUILT_IN_TABLES, MAIN_TABLE, ForeignRule
+from steersman_common.network.ipfamilies import IPV4, IPV6, Family, family_of
 
 RTNH_F_ONLINK: Final = 0x4
 RTNH_F_LINKDOWN: Final = 0x10
 RTN_LOCAL: Final = 2
-RTN_BLACKHOLE: Final = 6
+RTN_BLACKHOLE, RTN_UNREACHABLE, RTN_PROHIBIT, RTN_THROW = 6, 7, 8, 9
+OWN_METRIC: Final = {IPV4: 0, IPV6: 1024}  # the kernel's defaults
 NO_POLICY_ROUTING: Final = (errno.EOPNOTSUPP, errno.EAFNOSUPPORT)
 
 
@@ -41,8 +42,14 @@ class HostRoutes:
 
     def read(self, families: Sequence[Family], names: Mapping[int, str]) -> list[Route | RoutingRule]:
         """Return our routes and rules, and remember the foreign ones. `names` has the links' names by index."""
-        routes = [route for family in families for route in self._read_routes(family, names)]
-        rules = [rule for family in families for rule in self._read_rules(family)]
+        routes: list[Route | ForeignRoute] = []
+        rules: list[RoutingRule | ForeignRule] = []
+        for family in families:
+            tables: dict[int, list[Any]] = {}
+            for message in self._netlink.get_routes(family=family.socket_family):
+                tables.setdefault(message.get_attr("RTA_TABLE"), []).append(message)
+            routes += self._parse_routes(family, tables.get(MAIN_TABLE, ()), names)
+            rules += self._read_rules(family, tables)
         self.foreign_routes = [route for route in routes if isinstance(route, ForeignRoute)]
         self.foreign_rules = [rule for rule in rules if isinstance(rule, ForeignRule)]
         self._own = {}
@@ -51,8 +58,10 @@ class HostRoutes:
                 self._own.setdefault(route.destination, []).append(route)
         return [*(own[0] for own in self._own.values()), *(rule for rule in rules if isinstance(rule, RoutingRule))]
 
-    def _read_routes(self, family: Family, names: Mapping[int, str]) -> Iterator[Route | ForeignRoute]:
-        for message in self._netlink.get_routes(family=family.socket_family, table=MAIN_TABLE):
+    def _parse_routes(
+        self, family: Family, messages: Sequence[Any], names: Mapping[int, str]
+    ) -> Iterator[Route | ForeignRoute]:
+        for message in messages:
             destination = _destination(message, "RTA_DST", family)
             source = message.get_attr("RTA_PREFSRC") or ""
             # IPv6 merges routes with gateways into one with several hops, which has the protocol and source of the first.
@@ -61,8 +70,11 @@ class HostRoutes:
                 link = names.get(hop["oif"] if hops else hop.get_attr("RTA_OIF"), "")
                 gateway = hop.get_attr("RTA_GATEWAY") or ""
                 is_marked = message["proto"] == ROUTE_PROTOCOL
-                if message["type"] == RTN_BLACKHOLE:
-                    yield Route(destination, "") if is_marked else ForeignRoute(destination)
+                if is_marked and message["type"] == RTN_BLACKHOLE:
+                    yield Route(destination, "")
+                elif message["type"] in (RTN_BLACKHOLE, RTN_UNREACHABLE, RTN_PROHIBIT):
+                    metric = message.get_attr("RTA_PRIORITY") or 0
+                    yield ForeignRoute(destination, is_placeholder=metric > OWN_METRIC[family])
                 elif hops and link == TUNNEL:
                     known = self._own.get(destination)
                     yield Route(destination, link, gateway, known[0].source if known else source)
@@ -71,7 +83,7 @@ class HostRoutes:
                 else:
                     yield ForeignRoute(destination, link, gateway, source, not hop["flags"] & RTNH_F_LINKDOWN)
 
-    def _read_rules(self, family: Family) -> Iterator[RoutingRule | ForeignRule]:
+    def _read_rules(self, family: Family, tables: Mapping[int, Sequence[Any]]) -> Iterator[RoutingRule | ForeignRule]:
         try:
             messages = list(self._netlink.get_rules(family=family.socket_family))
         except NetlinkError as error:
@@ -83,7 +95,12 @@ class HostRoutes:
             if message.get_attr("FRA_PROTOCOL") == ROUTE_PROTOCOL:
                 yield RoutingRule(_destination(message, "FRA_DST", family), priority)
             else:
-                yield ForeignRule(family, priority, message.get_attr("FRA_TABLE") or 0, message["dst_len"])
+                table = message.get_attr("FRA_TABLE") or 0
+                routes = () if table in BUILT_IN_TABLES else tables.get(table, ())
+                destinations = [
+                    _destination(route, "RTA_DST", family) for route in routes if route["type"] != RTN_THROW
+                ]
+                yield ForeignRule(family, priority, destinations, message["dst_len"])
 
     def add(self, route: Route) -> None:
         """Add or change our route. If a foreign one is in its place, do nothing: the next read finds the conflict."""

@@ -15,7 +15,7 @@ from collections.abc import Callable, Collection, Iterator
 
 from net.kernel.nft import NETLINK_NETFILTER, NEW_GENERATION
 from net.plan import ROUTE_PROTOCOL
-from net.policyrouting import MAIN_TABLE
+from net.policyrouting import LOCAL_TABLE
 
 RTMGRP_LINK, RTMGRP_NEIGH, RTMGRP_IPV4_IFADDR, RTMGRP_IPV4_ROUTE = 0x1, 0x4, 0x10, 0x40
 RTMGRP_IPV6_IFADDR, RTMGRP_IPV6_ROUTE = 0x100, 0x400
@@ -60,7 +60,7 @@ def links_disturbed(data: bytes, own_links: Collection[int], watched: Collection
             return True
         if kind == RTM_NEWROUTE and offset + 22 <= len(data):
             table, protocol = struct.unpack_from("=BB", data, offset + 20)
-            if table == MAIN_TABLE and protocol != ROUTE_PROTOCOL:
+            if table != LOCAL_TABLE and protocol != ROUTE_PROTOCOL:
                 return True
         if kind in (RTM_NEWLINK, RTM_NEWADDR) and offset + 28 <= len(data):
             index, flags = struct.unpack_from("=iI", data, offset + 20)

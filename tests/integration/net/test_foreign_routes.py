@@ -114,6 +114,17 @@ async def test_a_wider_route_is_no_conflict(bare_world, hosts):
     assert await host.network.self_test() is None
 
 
+@BOTH_FAMILIES
+@pytest.mark.parametrize("kind", ["blackhole", "unreachable"])
+async def test_a_route_that_only_announces_the_nodes_range_is_no_conflict(bare_world, hosts, kind):
+    world, (host, other) = bare_world, hosts
+    ip(world, host, f"route add {kind} {host.pod_cidrs[-1]} metric 4000")
+    await start(world, host)
+    near, far = await world.pod(host), await world.pod(other)
+    assert await reaches(world, far.netns, near.netns, near.address)
+    assert await host.network.self_test() is None
+
+
 async def test_an_earlier_plug_ins_bridge_is_named_and_the_printed_command_cures_it(bare_world, hosts):
     world, (host, other) = bare_world, hosts
     ip(world, host, "link add cni0 type veth peer name cni1")
@@ -202,6 +213,18 @@ async def test_a_vpns_default_route_does_not_capture_the_clusters_ranges(bare_wo
     others = [line for line in ip(world, host, "rule").splitlines() if "proto 83" not in line]
     await host.network.stop(leave_pods=False)
     assert ip(world, host, "rule").splitlines() == others
+
+
+@BOTH_FAMILIES
+async def test_a_vpns_subnet_in_our_range_stays_reachable_until_it_gets_a_default_route(bare_world, hosts):
+    world, (host, _) = bare_world, hosts
+    subnet = next(ip_network(service_range(world)).subnets(prefixlen_diff=8))
+    add_vpn(world, host, "route delete default table 52", f"route add {subnet} dev vpn0 table 52", *TAILSCALE)
+    await start(world, host)
+    assert "vpn0" in ip(world, host, f"route get {subnet[9]}")
+
+    ip(world, host, "route add default dev vpn0 table 52")
+    await until(lambda: "proto 83" in ip(world, host, "rule"), "the rules are added")
 
 
 async def test_the_rules_follow_added_ranges_and_come_back_when_networkd_deletes_them(bare_world, hosts):
