@@ -1,6 +1,8 @@
 """Finds the address at which each WireGuard peer answers. Pure.
 
-A node may have several candidates (`steersman_common.network.nat`). While a peer has no session, they are tried in turn.
+A node may have several candidates, of which the first is its own address (`steersman_common.network.nat`). While a
+peer has no session, they are tried in turn.
+
 A peer with a session is left alone: the kernel follows the source of its packets, which is the only way to reach a node
 behind NAT. A wrong candidate is harmless, because only the holder of the peer's key can answer.
 """
@@ -36,11 +38,16 @@ class Endpoints:
         self._searches: dict[str, _Search] = {}
         self._candidates: Mapping[str, Sequence[str]] = {}
         self._due = -math.inf
+        self._has_choice = False
+
+    def has_session(self, key: str, now: float) -> bool:
+        """Whether a peer has been heard lately, or at all if the peers are no longer read."""
+        session_end = self._searches[key].session_end if key in self._searches else -math.inf
+        return session_end > (now if self._has_choice else -math.inf)
 
     def is_due(self, candidates: Mapping[str, Sequence[str]], now: float) -> bool:
         """Whether `advance` should be called. Most clusters have no peer with a choice, and need it only after a change."""
-        has_choice = any(len(addresses) > 1 for addresses in candidates.values())
-        return candidates != self._candidates or (has_choice and now >= self._due)
+        return candidates != self._candidates or (self._has_choice and now >= self._due)
 
     def advance(
         self, candidates: Mapping[str, Sequence[str]], contacts: Mapping[str, Contact], now: float, wall_time: float
@@ -49,6 +56,10 @@ class Endpoints:
         # A node that is not Ready has no candidates, and may return with others.
         self._searches = {key: search for key, search in self._searches.items() if key in contacts}
         self._candidates, self._due = candidates, now + SETTLED_PERIOD_S
+        self._has_choice = any(
+            len(addresses) > 1 or (key in contacts and contacts[key].endpoint not in addresses)
+            for key, addresses in candidates.items()
+        )
         changes = {}
         for key, addresses in candidates.items():
             if (contact := contacts.get(key)) is None:  # not added yet
@@ -62,15 +73,13 @@ class Endpoints:
                 search.received_bytes = contact.received_bytes
                 search.session_end = now + SESSION_S if contact.handshake else -math.inf
             former, search.candidates = search.candidates, addresses
-            added = [address for address in addresses if address not in former]
-            if added:  # the node may have moved, so its session counts only if it is heard again
+            if set(addresses) - set(former):  # the node may have moved, so its session counts only if it is heard again
                 search.session_end = min(search.session_end, now + KEEPALIVE_S)
-            has_session = now < search.session_end
             self._due = min(self._due, search.session_end)
             # A host that has moved to a private network still answers at its public address.
-            if added and contact.endpoint in former and contact.endpoint not in addresses:
-                changes[key] = added[0]
-            elif not has_session and now - search.tried_at >= TRY_S:
+            if contact.endpoint == former[0] and contact.endpoint not in addresses:
+                changes[key] = addresses[0]
+            elif not self.has_session(key, now) and now - search.tried_at >= TRY_S:
                 changes[key] = _after(contact.endpoint, addresses)
             else:
                 continue

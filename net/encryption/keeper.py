@@ -170,8 +170,10 @@ class Encryption:
                 wireguard.set_endpoint(link, key, address)
 
     def _is_kept_apart(self, peer: Peer, peer_keys: PublicKeys) -> bool:
-        """Whether NAT explains why a peer has never answered. It needs no key, and must not stop everyone's rotation."""
-        if not self._handshakes.isdisjoint(enumerate(peer_keys.keys)) or not (peer.addresses and self._addresses):
+        """Whether NAT explains why a peer does not answer. It needs no key, and must not stop everyone's rotation."""
+        now = self._clock.monotonic()
+        is_heard = any(search.has_session(key, now) for search, key in zip(self._searches, peer_keys.keys, strict=True))
+        if is_heard or not (peer.addresses and self._addresses):
             return False
         return nat.obstacle_between(self._addresses, peer.addresses, encrypted=True) is not None
 

@@ -54,8 +54,9 @@ class Addresses(NamedTuple):
         """Return where another node may reach this one's tunnel, in the order in which to try.
 
         Without NAT between them, an outage of their private network must not move the traffic to the public one.
+        Nodes that share a public address may still have a second NAT between them, so a stated address is tried.
         """
-        if not _is_hidden(self, viewer):
+        if not _is_hidden(self, viewer) and not (self.observed and self.external):
             return (self.internal,)
         return tuple(dict.fromkeys(filter(None, (self.internal, self.external, self.observed))))
 

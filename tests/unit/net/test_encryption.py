@@ -124,16 +124,25 @@ def test_a_closed_port_blocks_the_rotation_and_is_reported(cluster):
     assert "no handshake with b, c has used the newest keys: allow UDP ports 8473 and 8474" in finding.message
 
 
-def test_two_nodes_behind_different_nats_do_not_stop_the_rotation(cluster, monkeypatch):
+@pytest.mark.parametrize("were_connected", [False, True])
+def test_two_nodes_behind_different_nats_do_not_stop_the_rotation(cluster, monkeypatch, were_connected):
     addresses = {
         "a": Addresses("a", "203.0.113.1"),
         "b": Addresses("b", "192.168.1.10", observed="198.51.100.1"),
         "c": Addresses("c", "192.168.2.10", observed="198.51.100.2"),
     }
-    connected = cluster.connected
-    monkeypatch.setattr(
-        cluster, "connected", lambda one, other, link: "a" in (one, other) and connected(one, other, link)
-    )
+    first_keys = {key for name in "bc" for key in cluster.keys(name).keys} if were_connected else set()
+
+    def contacts(link, own_key, all_contacts=wireguard.contacts):
+        """The kernel remembers the last handshake of b and c, until one of their keys changes."""
+        keys_of_a = cluster.keys("a").keys
+        return {
+            key: contact
+            for key, contact in all_contacts(link, own_key).items()
+            if key in keys_of_a or own_key in keys_of_a or {key, own_key} <= first_keys
+        }
+
+    monkeypatch.setattr(wireguard, "contacts", contacts)
     monkeypatch.setattr(wireguard, "set_endpoint", lambda *_: None)
     for _ in range(80):
         cluster.clock.advance(5)

@@ -59,17 +59,29 @@ def test_the_search_resumes_when_the_session_has_ended():
     assert peer.changes == [EXTERNAL]
 
 
-@pytest.mark.parametrize(
-    ("before", "after"),
-    [((EXTERNAL,), (INTERNAL,)), ((INTERNAL, OBSERVED), (INTERNAL, ROAMED))],
-    ids=["move", "router"],
-)
-def test_an_address_that_the_node_has_left_is_replaced_once(before, after):
-    peer = Peer(before, {before[-1], after[-1]})
+def test_an_own_address_that_the_node_has_left_is_replaced_once():
+    peer = Peer((EXTERNAL,), {EXTERNAL, INTERNAL})
     peer.run(300)
-    peer.candidates, peer.changes = after, []
+    peer.candidates = (INTERNAL,)
     peer.run(300)
-    assert peer.changes == [after[-1]]
+    assert peer.changes == [INTERNAL]
+
+
+def test_a_working_endpoint_stays_when_the_agent_connects_through_another_uplink():
+    peer = Peer((INTERNAL, OBSERVED), {OBSERVED})
+    peer.run(300)
+    peer.candidates, peer.changes = (INTERNAL, ROAMED), []
+    peer.run(300)
+    assert peer.changes == []
+
+
+def test_the_search_does_not_stop_at_an_address_that_is_no_longer_published():
+    peer = Peer((INTERNAL, OBSERVED), set())
+    peer.run(3 * STEP_S)
+    assert peer.contact.endpoint == OBSERVED
+    peer.candidates = (INTERNAL,)
+    peer.run(30)
+    assert peer.contact.endpoint == INTERNAL
 
 
 def test_a_silent_neighbour_that_has_moved_behind_another_router_is_found_within_a_minute():
@@ -104,12 +116,12 @@ def test_an_old_handshake_is_no_session_for_a_restarted_agent():
     assert peer.contact.endpoint == EXTERNAL
 
 
-def test_a_node_that_returns_with_another_public_address_is_found_at_once():
+def test_a_node_that_returns_with_another_public_address_is_found_within_a_minute():
     peer = Peer((INTERNAL, EXTERNAL), {EXTERNAL})
     peer.run(30)
     peer.search.advance({}, {"key": peer.contact}, peer.now, peer.now)
-    peer.candidates = (INTERNAL, ROAMED)
-    peer.run(STEP_S)
+    peer.candidates, peer.answering = (INTERNAL, ROAMED), {ROAMED}
+    peer.run(60)
     assert peer.contact.endpoint == ROAMED
 
 

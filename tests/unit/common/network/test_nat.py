@@ -64,5 +64,10 @@ def test_public_addresses_are_no_endpoints_within_one_network():
     assert CLOUD.endpoints(HOME) == (CLOUD.internal, CLOUD.external)
 
 
+def test_a_stated_address_is_tried_behind_a_second_router():
+    guest = Addresses("guest", "10.0.2.15", external="192.168.1.9", observed=HOME.observed)
+    assert guest.endpoints(HOME)[:2] == (guest.internal, guest.external)
+
+
 def test_a_node_without_an_address_is_behind_nothing():
     assert obstacle_between(Addresses.of(Node.from_dict({"metadata": {"name": "new"}})), HOME, encrypted=False) is None
