@@ -31,7 +31,7 @@ def open_ports(host: Host, address: str, ports: Sequence[int], public: Collectio
     """Allow TCP connections to a new member. The `public` ports admit everyone in any case. Raises InstallError."""
     frontend = frontends.active(address)
     if frontend is None:
-        name_ports(host, ports)
+        name_ports(host, address, ports)
         return
     record = _read(host)  # of an interrupted run
     foreign = [port for port in covered(ports, frontend.rules()) if port not in covered(ports, _own_rules(record))]
@@ -176,11 +176,11 @@ def warn_about_closed_ports(host: Host, address: str, ports: Sequence[int]) -> N
         )
 
 
-def name_ports(host: Host, ports: Sequence[int]) -> None:
+def name_ports(host: Host, address: str, ports: Sequence[int]) -> None:
     """Warn if a firewall denies connections by default."""
     suspects = firewall.read(("input",))
     if any(suspect.denies_by_default for suspect in suspects or ()):
-        for finding in firewall.judge_control(suspects, ports):
+        for finding in firewall.judge_control(suspects, ports, address):
             host.warn(str(finding))
 
 

@@ -9,7 +9,7 @@ import http.client
 import pwd
 import ssl
 from collections.abc import Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
 
@@ -30,6 +30,7 @@ from node.checks.servers import CONTROL, Server
 from steersman import Client
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
+from steersman.errors import ApiError
 from steersman.transport import credentials
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.network.ipfamilies import canonical, host_of, host_port
@@ -164,7 +165,7 @@ def configure(
         if open_ports:
             firewall.open_ports(host, address_of(flags), ports(flags), public_ports)
         else:
-            firewall.name_ports(host, ports(flags))
+            firewall.name_ports(host, address_of(flags), ports(flags))
     write_unit(host, flags)
 
 
@@ -194,6 +195,19 @@ def connect_async(host: Host, addresses: Sequence[str]) -> AsyncClient:
     pki = PkiFolder(host.layout.pki)
     tls = credentials(pki.ca_certificate, pki.certificate, pki.key)
     return AsyncClient(InstallerTransport(host, addresses, tls))
+
+
+def leader_first(host: Host, flags: Flags) -> list[str]:
+    """Return the addresses for a client that opens streams to nodes.
+
+    Only the leader serves those for a member's certificate, because a follower takes them for forwarded ones.
+    """
+    own = [grpc_address(flags)]
+    with suppress(ApiError), connect(host, own) as client:  # the caller's own request reports it
+        response = client.members()
+        if response.leader != flags.get("--name"):
+            return [other.grpc_address for other in response.members if other.name == response.leader] + own
+    return own
 
 
 def unhealthy_voters(members: pb.MembersResponse) -> list[str]:

@@ -29,7 +29,7 @@ def missing(host: Host, client: Client, timeout_s: float) -> list[str]:
         unsearched, nodes = client.call(list_volumes).unsearched, client.list(Node).items
         names[:] = sorted(node.name for node in nodes if node.name in unsearched)
         ready = [node.name for node in nodes if node.ready and node.name in names]
-        return f"{', '.join(ready)} is Ready, but does not respond" if ready else ""
+        return f"{ready[0]} is Ready, but does not respond ({unsearched[ready[0]]})" if ready else ""
 
     services.wait(undecided, timeout_s)
     return names

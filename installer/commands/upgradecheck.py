@@ -51,7 +51,7 @@ class Checks:
         if sys.platform != "linux" or os.geteuid() != 0 or not (flags := units.installed_flags(Layout(), units.MEMBER)):
             return None
         host = Host(units.installed_layout(Layout()), timeout_s=self.timeout_s)
-        addresses = [member.grpc_address(flags)]
+        addresses = member.leader_first(host, flags)
         facts = {flags.get("--name"): hosts.read(timeout_s=self.timeout_s)}
         return replace(self, connect=lambda: member.connect_async(host, addresses), facts=facts)
 

@@ -16,7 +16,7 @@ from net.kernel.links import NetworkError
 from net.plan import BRIDGE, TUNNEL, VXLAN_PORT
 from net.view import HostNetwork
 from steersman_common.checks.findings import Finding, ok, skipped, warning
-from steersman_common.network.ipfamilies import IPV4, Family
+from steersman_common.network.ipfamilies import Family, family_of
 from steersman_common.text.shell import shell_command
 
 CHECK: Final = "firewall"
@@ -57,14 +57,14 @@ def judge_node(suspects: Sequence[Suspect] | None, *, managed: bool) -> list[Fin
     return [*findings, skipped(CHECK, message, fix)]
 
 
-def judge_control(suspects: Sequence[Suspect] | None, ports: Sequence[int]) -> list[Finding]:
+def judge_control(suspects: Sequence[Suspect] | None, ports: Sequence[int], address: str) -> list[Finding]:
     """Check a control host's firewalls. The fix admits one source, because the cluster may be private."""
     findings, denying = _summarize(suspects, "the control plane's ports")
     listed = ",".join(map(str, ports))
     for name in denying:
         fix = f"accept TCP ports {listed} from the cluster's hosts and clients in {name}"
         if name in ("ufw", "firewalld"):
-            command = ufw_admission(ports) if name == "ufw" else firewalld_admission(ports, IPV4)
+            command = ufw_admission(ports) if name == "ufw" else firewalld_admission(ports, family_of(address))
             fix = f"if a host or a client cannot connect, admit its address: {command}"
         message = (
             f"{name} denies incoming connections by default; only another host can test whether ports {listed} are open"
@@ -79,12 +79,11 @@ def ufw_admission(ports: Sequence[int]) -> str:
 
 
 def firewalld_admission(ports: Sequence[int], family: Family, zone: str = "") -> str:
-    """Return the instructions that admit one source to these TCP ports, by default in the default zone."""
+    """Return the instructions that admit one source to these TCP ports."""
     rule = f'rule family="{family.name.lower()}" source address="ADDRESS" port port="PORT" protocol="tcp" accept'
-    command = shell_command("sudo firewall-cmd --add-rich-rule={}", rule)
-    if zone:
-        command = shell_command("sudo firewall-cmd --zone={} --add-rich-rule={}", zone, rule)
-    return f"{command}, for each PORT of {','.join(map(str, ports))}, and again with --permanent"
+    command = shell_command("sudo firewall-cmd --zone={} --add-rich-rule={}", zone or "ZONE", rule)
+    where = "" if zone else ". `sudo firewall-cmd --get-active-zones` shows the ZONE of the interface"
+    return f"{command}, for each PORT of {','.join(map(str, ports))}, and again with --permanent{where}"
 
 
 def _summarize(suspects: Sequence[Suspect] | None, subject: str) -> tuple[list[Finding], list[str]]:

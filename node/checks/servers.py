@@ -164,7 +164,8 @@ def check(servers: list[Server], time: Clock) -> list[Finding]:
             managed = "--no-manage-firewall" not in server.arguments
             findings += firewall.judge_node(firewall.read(("input", "forward")), managed=managed)
         else:
-            findings += firewall.judge_control(firewall.read(("input",)), sorted(port.number for port in server.ports))
+            numbers = sorted(port.number for port in server.ports)
+            findings += firewall.judge_control(firewall.read(("input",)), numbers, server.location().address)
             findings.append(check_http2_library())
     return findings + _check_exposure(servers, agent)
 

@@ -122,6 +122,7 @@ def test_a_cluster_moves_from_the_public_network_to_a_private_one(site: Site) ->
         assert open_ports(site, at(site, host, VPN), [22, 6443]) == [22]
         assert "open to everyone" not in site.on(host, "steer doctor; true")
 
+    steer(site, f"cluster transfer-leader {first.name}")  # so that a follower moves
     join(site, second, at(site, first, PRIVATE), "--control", "--address", at(site, second, VPN))
     site.on(second, "systemctl restart steersman-control steersman-node; steer cluster init")
     assert f"{at(site, second, VPN)}:7444" in steer(site, "cluster members -o json")
