@@ -17,7 +17,7 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import re2  # type: ignore[import-untyped]
 
@@ -35,7 +35,16 @@ ASSUMED_STEP: Final = dt.timedelta(seconds=15)  # for a subquery without one, wh
 MAX_LABEL_COPIES: Final = 32  # nested calls of label_join could fill Prometheus' memory with one label
 MAX_PATTERN_BYTES: Final = 128 << 10  # of one compiled regular expression
 EXPERIMENTAL_AGGREGATIONS: Final = ("limitk", "limit_ratio")
+TARGET_LABELS: Final = ("pod", "job", "instance")  # set by Prometheus, and not by an application
 _OPERATION: Final = re.compile(r"[-+*/%^(<>]|[=!]=|\b(?:and|or|unless|atan2)\b", re.IGNORECASE)
+
+
+class Source(NamedTuple):
+    """A selector that names its metric. `targets` are its matchers that choose scrape targets, each after a comma."""
+
+    name: str
+    selector: str
+    targets: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,11 +53,11 @@ class Confined:
 
     Attributes:
         text: the PromQL, whose result is an instant vector.
-        selectors: the metric name and the PromQL of each selector that names its metric and has no offset.
+        sources: the selectors that name their metric and have no offset.
     """
 
     text: str
-    selectors: tuple[tuple[str, str], ...]
+    sources: tuple[Source, ...]
 
 
 @lru_cache(maxsize=1024)  # an autoscaler asks again in each round
@@ -75,7 +84,7 @@ def confine(query: str, namespace: str) -> Confined:
         text = f"vector({text})"
     elif not _is_valid(f"abs({literals.masked})"):
         raise QueryError("must return a number or an instant vector: pass a range to a function such as rate()")
-    return Confined(text, tuple(dict.fromkeys(printer.selectors)))
+    return Confined(text, tuple(dict.fromkeys(printer.sources)))
 
 
 def _parse(query: str) -> Expr:
@@ -123,7 +132,7 @@ class _Printer:
     def __init__(self, literals: Literals, namespace: str) -> None:
         self._literals = literals
         self._namespace = namespace
-        self.selectors: list[tuple[str, str]] = []
+        self.sources: list[Source] = []
 
     def expression(self, node: Any, nesting: _Nesting) -> str:
         match type(node).__name__:
@@ -206,14 +215,18 @@ class _Printer:
         terms = [f"namespace={json.dumps(self._namespace)}"]
         if name:  # between braces, a name such as `sum` or `bool` cannot be taken for a keyword
             terms.append(f"__name__={json.dumps(name)}")
+        targets = ""
         for matcher in node.matchers.matchers:
             terms.append(self._matcher(matcher))
-            if self._literals.value(matcher.name) == "__name__" and _variant(matcher.op) == "Equal":
+            label = self._literals.value(matcher.name)
+            if label in TARGET_LABELS:
+                targets += f",{terms[-1]}"
+            elif label == "__name__" and _variant(matcher.op) == "Equal":
                 name = self._literals.value(matcher.value)
         offset, nesting = _shifted(node, nesting)
         selector = f"{{{','.join(terms)}}}"
         if name and not nesting.offset:
-            self.selectors.append((name, selector))
+            self.sources.append(Source(name, selector, targets))
         return f"{selector}{window}{offset}"
 
     def _matcher(self, matcher: Matcher) -> str:

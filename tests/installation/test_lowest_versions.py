@@ -24,6 +24,7 @@ LIBRARY_TESTS = (
     "tests/unit/control/ca",
     "tests/unit/control/cel",
     "tests/unit/control/ingress/acme",
+    "tests/unit/control/promql",
     "tests/unit/control/registry/test_hostile_input.py",
     "tests/unit/control/scheduler",
     "tests/unit/net/dns",

@@ -8,13 +8,14 @@ targets is down. An empty result counts as 0 if the query reads nothing but unus
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 from typing import Final
 
 from control.autoscale.prometheus import idleness, promql, proxies
 from control.autoscale.prometheus.lookup import Scope, series_names, why_absent
 from control.autoscale.prometheus.server import Series, Server
 from control.autoscale.steps import Step, StepError
-from control.promql.confinement import confine
+from control.promql.confinement import Source, confine
 from control.promql.literals import QueryError
 from steersman_common.network.proxymetrics import REQUESTS_METRIC
 
@@ -74,32 +75,42 @@ class OwnQuery:
 
     async def _check_sources(self, scope: Scope) -> list[Series]:
         """Require that all metrics of the query are known. If all are unused counters, return their targets."""
+        unused = [await self._check_source(source, scope) for source in self._query.sources]
+        return unused[0] if unused and all(unused) else []
+
+    async def _check_source(self, source: Source, scope: Scope) -> list[Series]:
+        """Require that a metric is known. If it is an unused counter, return the targets that declare it."""
         server, namespace = self._server, self._namespace
-        up = await server.query(promql.series_in(namespace, promql.named("up")))
-        unused: list[Series] = []
-        has_series = False
-        for name, selector in self._query.selectors:
-            if scope.is_total:
-                await idleness.require_no_failed_source(server, namespace, selector)
-            if name == REQUESTS_METRIC:  # it starts at 0, so an Ingress without series does not exist
-                if not (jobs := await server.query(f"0 * count by (job) ({selector})")):
-                    raise proxies.absent("the query's selector")
-                await proxies.check_zero(server, jobs)
-                has_series = True
-            elif await series_names(server, selector):
-                has_series = True
-            elif declaring := [t for t in await idleness.declaring(server, namespace, name, up) if t.value]:
-                unused += declaring
-            elif await series_names(server, promql.series_in(namespace, promql.named(name))):
-                has_series = True  # only the labels match nothing, as for a queue that exists only while it has jobs
-            else:
-                raise await why_absent(server, scope, name, scope.narrow(up), as_series=True)
-        return [] if has_series else unused
+        if source.name == REQUESTS_METRIC:  # it starts at 0, so an Ingress without series does not exist
+            if not (jobs := await server.query(f"0 * count by (job) ({source.selector})")):
+                raise proxies.absent("the query's selector")
+            await proxies.check_zero(server, jobs)
+            return []
+        if scope.is_total:
+            await idleness.require_no_failed_source(server, namespace, source.selector)
+        if await series_names(server, source.selector):
+            return []
+        up = await server.query(self._select("up", source.targets))
+        if source.targets:
+            scope = replace(scope, subject=f"the targets with {source.targets.removeprefix(',')}")
+            if scope.is_total and (failing := [target for target in up if not target.value]):
+                raise idleness.scrape_failure(failing)
+        if declaring := await idleness.declaring(server, namespace, source.name, [t for t in up if t.value]):
+            return declaring
+        # Only the labels may match nothing, as for a queue that exists only while it has jobs. If the metric comes from
+        # outside the namespace, like kube_pod_info, its label `pod` names no target.
+        from_outside = f"{self._select(source.name)} unless on (job, instance) {self._select('up')}"
+        if await series_names(server, f"{self._select(source.name, source.targets)} or {from_outside}"):
+            return []
+        raise await why_absent(server, scope, source.name, scope.narrow(up), as_series=True)
+
+    def _select(self, name: str, matchers: str = "") -> str:
+        return promql.series_in(self._namespace, promql.named(name), matchers)
 
     async def _unused_by_pod(self, up: Sequence[Series]) -> set[str]:
         """Return the pods for which the query reads nothing but unused counters."""
-        pods = {target.labels["pod"] for target in up} if self._query.selectors else set()
-        for name, selector in self._query.selectors:
+        pods = {target.labels["pod"] for target in up} if self._query.sources else set()
+        for name, selector, _ in self._query.sources:
             declaring = await idleness.declaring(self._server, self._namespace, name, up) if pods else []
             pods &= {target.labels["pod"] for target in declaring}
             if pods:

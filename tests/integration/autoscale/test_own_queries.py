@@ -5,6 +5,7 @@ from __future__ import annotations
 import aiohttp
 import pytest
 
+from control.autoscale.prometheus import ownquery
 from control.autoscale.prometheus.rules import Configuration
 from control.autoscale.prometheus.source import Prometheus
 from control.autoscale.steps import Step, StepError
@@ -43,6 +44,7 @@ def prometheus(connected, prometheus_port):
         ("shop", 'sum(irate(http_requests_total{code="404"}[1m])) or vector(0)', 0),
         ("idle", f"{LATENCY} > 0 or vector(0)", 0),
         ("idle", LATENCY, 0),
+        ("mixed", 'sum(rate(http_requests_total{pod="web-2"}[1m]))', 0),
         ("idle", "sum(rate(visits_total[1m]))", 0),
     ],
 )
@@ -64,6 +66,10 @@ async def test_query_has_the_exported_value(prometheus, namespace, query, value)
         ("shop", "jobs[", Step.QUERY_FAILED, "valid PromQL"),
         ("idle", "sum(queue_length)", Step.NO_SUCH_NAME, "no metric queue_length"),
         ("idle", "sum(rate(views[1m]))", Step.NO_SUCH_NAME, "are views_total"),
+        ("mixed", 'sum(rate(http_requests_total{pod="web-3"}[1m])) or vector(0)', Step.SCRAPE_FAILS, "pod web-3"),
+        ("mixed", 'sum(rate(http_requests_total{pod=~"web-[23]"}[1m]))', Step.SCRAPE_FAILS, "pod web-3"),
+        ("mixed", 'sum(rate(http_requests_total{pod="api"}[1m])) or vector(0)', Step.NOT_SCRAPED, 'pod="api"'),
+        ("mixed", 'sum(rate(visits_total{pod="web-1"}[1m])) or vector(0)', Step.NO_SUCH_NAME, 'pod="web-1"'),
         ("default", f"{LATENCY} > 0 or vector(0)", Step.NOT_SCRAPED, "does not scrape"),
         ("shop", "sum(rate(steersman_ingress_requests_total[1m])) or vector(0)", Step.PROXY_NOT_SCRAPED, "no proxy"),
     ],
@@ -72,6 +78,12 @@ async def test_query_without_a_value_is_explained(prometheus, namespace, query, 
     with pytest.raises(StepError, match=message) as raised:
         await prometheus.query_total(namespace, query)
     assert raised.value.step is step
+
+
+async def test_prometheus_abandons_a_slow_query(prometheus, monkeypatch):
+    monkeypatch.setattr(ownquery, "TIMEOUT_S", 0)
+    with pytest.raises(StepError, match="query timed out"):
+        await prometheus.query_total("shop", "max(jobs)")
 
 
 async def test_pods_are_busy_or_idle_or_unknown(prometheus):
