@@ -29,6 +29,14 @@ METRIC = "steersman_ingress_requests_per_second"
 EXTERNAL_RATE = f"{EXTERNAL}/namespaces/default/{METRIC}?labelSelector=ingress%3Dshop.v2"
 INGRESS_RATE = f"{CUSTOM}/namespaces/default/ingresses.networking.k8s.io/shop.v2/{METRIC}"
 ROUTE_RATE = f"{CUSTOM}/namespaces/default/httproutes.gateway.networking.k8s.io/web/{METRIC}"
+DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
+QUERY = 'sum(rate(steersman_ingress_requests_total{ingress="shop.v2"}[4s]))'
+SHOP = {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "name": "shop.v2"}
+SOURCES = {  # by the name of a Deployment
+    "object": ("Object", {"metric": {"name": METRIC}, "describedObject": SHOP}),
+    "external": ("External", {"metric": {"name": METRIC, "selector": {"matchLabels": {"ingress": "shop.v2"}}}}),
+    "query": ("External", {"metric": {"name": "requests"}}),
+}
 
 
 @dataclass
@@ -62,6 +70,29 @@ class Cluster:
 
     async def until_error(self, path: str, text: str) -> None:
         await self.rest.until(path, lambda answer: answer.status != 200 and text in answer.json["message"])
+
+    async def autoscale(self, name: str) -> None:
+        """Create a Deployment, and an autoscaler that may scale it to zero."""
+        labels = {"app": name}
+        template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "app", "image": "app:v1"}]}}
+        deployment = {"selector": {"matchLabels": labels}, "template": template}
+        await self.rest.made(DEPLOYMENTS, {"metadata": {"name": name}, "spec": deployment})
+        kind, source = SOURCES[name]
+        target = {"type": "AverageValue", "averageValue": "1"}
+        spec = {
+            "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": name},
+            "minReplicas": 0,
+            "maxReplicas": 3,
+            "metrics": [{"type": kind, kind.lower(): {**source, "target": target}}],
+            "behavior": {"scaleDown": {"stabilizationWindowSeconds": 0}},
+        }
+        metadata = {"name": name, "annotations": {"query.steersman.io/requests": QUERY} if name == "query" else {}}
+        autoscalers = "/apis/autoscaling/v2/namespaces/default/horizontalpodautoscalers"
+        await self.rest.made(autoscalers, {"metadata": metadata, "spec": spec})
+
+    async def until_replicas(self, replicas: int) -> None:
+        for name in SOURCES:
+            await self.rest.until(f"{DEPLOYMENTS}/{name}", lambda answer: answer.json["spec"]["replicas"] == replicas)
 
     @asynccontextmanager
     async def load(self, session: aiohttp.ClientSession, name: str) -> AsyncIterator[None]:
@@ -101,7 +132,7 @@ async def cluster(tmp_path: Path) -> AsyncIterator[Cluster]:
         stack.push_async_callback(prometheus.wait)
         stack.callback(prometheus.kill)
         (tmp_path / "member").mkdir()
-        member = await stack.enter_async_context(InProcessCluster(tmp_path / "member", 1))
+        member = await stack.enter_async_context(InProcessCluster(tmp_path / "member", 1, autoscaler_sync_s=1.0))
         cluster.rest = member.rest()
         await cluster.rest.made(SECRETS, prometheusconnection.secret(f"http://{address}"))
         yield cluster
@@ -121,6 +152,15 @@ async def test_rate_is_zero_until_any_node_gets_requests(cluster: Cluster, sessi
     await cluster.until_zero(ROUTE_RATE)
     async with cluster.load(session, "a"):
         await cluster.until_rate(ROUTE_RATE)
+
+
+async def test_failed_requests_wake_applications_from_zero(cluster: Cluster, session: aiohttp.ClientSession) -> None:
+    for name in SOURCES:
+        await cluster.autoscale(name)
+    await cluster.until_replicas(0)
+    async with cluster.load(session, "a"):
+        await cluster.until_replicas(3)
+    await cluster.until_replicas(0)
 
 
 async def test_failed_scrape_is_no_zero(cluster: Cluster, session: aiohttp.ClientSession) -> None:
