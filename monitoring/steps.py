@@ -1,9 +1,9 @@
 """The steps of the Ansible role `monitoring` that run on the workstation.
 
-Their arguments are `install` or `verify`, and steer's configuration file.
+Their arguments are `install`, `verify` or `link`, and steer's configuration file.
 
 `install` reads the role's variables as JSON from standard input, and prints the host's files as JSON. Both contain
-credentials. Errors, and the output of `verify`, contain none.
+credentials. Errors, and the output of `verify`, contain none. `link` reads Grafana's URL from standard input.
 """
 
 from __future__ import annotations
@@ -30,6 +30,8 @@ from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 
 STANDBY_TIMEOUT_S: Final = 300.0
+GRAFANA_URL: Final = "steersman.io/grafana-url"
+LINK_MANAGER: Final = "steer-monitoring-host"
 # The role's variable for each option that an error can name.
 VARIABLES: Final = {
     "--notify (or STEER_NOTIFY)": "monitoring_notify",
@@ -56,6 +58,8 @@ async def _run(step: str, cluster: ClusterConfig) -> None:
     async with AsyncClient(GrpcTransport.from_config(cluster)) as client:
         if step == "install":
             json.dump(await install(client, json.load(sys.stdin)), sys.stdout)
+        elif step == "link":
+            await link(client, sys.stdin.read().strip())
         else:
             await _verify(client, cluster)
 
@@ -125,6 +129,17 @@ async def _fingerprint(client: AsyncClient) -> list[object]:
     secrets = await client.list("secrets", NAMESPACE)
     deployments = await client.list("deployments", NAMESPACE)
     return [*(secret.get("data") for secret in secrets), *(deployment["spec"] for deployment in deployments)]
+
+
+async def link(client: AsyncClient, grafana_url: str) -> None:
+    """Tell the dashboard where the host's Grafana is, unless a user has set another URL. Raises ApiError."""
+    metadata = {"name": NAMESPACE, "annotations": {GRAFANA_URL: grafana_url}}
+    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}
+    try:
+        await client.apply([namespace], server_side=True, field_manager=LINK_MANAGER, check=True)
+    except ApiError as error:
+        if error.reason != "Conflict":
+            raise
 
 
 async def _verify(client: AsyncClient, cluster: ClusterConfig) -> None:

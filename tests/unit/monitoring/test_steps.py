@@ -38,6 +38,22 @@ async def test_without_receivers_the_autoscaler_is_connected_and_no_pod_runs(cli
     assert list(await client.list("deployments", NAMESPACE)) == []
 
 
+async def test_link_follows_the_host_until_a_user_sets_another_url(client):
+    async def url():
+        return (await client.get("namespaces", NAMESPACE))["metadata"]["annotations"][steps.GRAFANA_URL]
+
+    await run(client)
+    await steps.link(client, "http://192.0.2.8:3000")
+    await steps.link(client, "http://192.0.2.9:3000")
+    await run(client)
+    assert await url() == "http://192.0.2.9:3000"
+
+    own = {"metadata": {"annotations": {steps.GRAFANA_URL: "https://grafana.test"}}}
+    await client.patch("namespaces", NAMESPACE, own, format="merge")
+    await steps.link(client, "http://192.0.2.9:3000")
+    assert await url() == "https://grafana.test"
+
+
 async def test_a_repeat_without_variables_keeps_the_receivers_and_the_password(client):
     first = await run(client, notify=HOOK)
     assert HOOK in first["alertmanager_config"]

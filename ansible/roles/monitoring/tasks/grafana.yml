@@ -94,10 +94,19 @@
       See `journalctl -u grafana-server`. If the Prometheus plug-in is missing, reinstall the package grafana.
   when: monitoring_data_source.status | default(200) not in [200, 401, 403]
 
+- name: Link to Grafana from the dashboard
+  ansible.builtin.command:
+    cmd: "{{ monitoring_step }} link {{ steersman_secrets | quote }}/config.yaml"
+    stdin: "{{ monitoring_grafana_url }}"
+  changed_when: false
+  delegate_to: localhost
+  become: false
+  when: not ansible_check_mode and monitoring_installed is defined and monitoring_plan.gateway_password | length > 0
+
 - name: Print Grafana's address
   ansible.builtin.debug:
     msg: >-
-      Grafana: http://{{ hostvars[inventory_hostname] | steersman_for_clients | steersman_host_port(3000) }}
+      Grafana: {{ monitoring_grafana_url }}
       ({{ 'user admin, the initial password is in ' ~ monitoring_password_file if monitoring_password_file is file
           else 'it was installed earlier, and keeps its users and passwords' }})
       {{ '' if monitoring_data_source.status | default(0) == 200 else 'Its data source was not checked, which needs the initial password.' }}
