@@ -194,4 +194,7 @@ export function event(object) {
   }
 }
 
-export const namespace = (object) => common('Namespace', object)
+export const namespace = (object) => ({
+  ...common('Namespace', object),
+  grafanaUrl: object.metadata.annotations?.['steersman.io/grafana-url'],
+})

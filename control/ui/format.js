@@ -31,6 +31,9 @@ export const cores = (value) =>
         ? `${Math.ceil(value * 1000 - 1e-6)}m`
         : '0'
 
+// Three significant digits: 0.025, 12.5, 1.2K.
+export const number = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 }).format
+
 export function bytes(value) {
   const units = ['B', 'Ki', 'Mi', 'Gi', 'Ti', 'Pi']
   let unit = 0

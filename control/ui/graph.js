@@ -1,26 +1,28 @@
-// A graph of one resource over time, with its request and limit, and with marks for restarts and rollouts.
+// A graph of one value over time, with lines such as its request and limit, and with marks for restarts and rollouts.
 
 import { html, useState } from './vendor/htm-preact.js'
-import { bytes, clockTime, cores } from './format.js'
+import { bytes, clockTime, cores, number } from './format.js'
 import { useWidth } from './parts.js'
 
 const [HEIGHT, TOP, BOTTOM, LEFT, RIGHT] = [168, 12, 144, 52, 8] // px
 const MINUTE_MS = 60000
+export const [MIN_RANGE_MS, MAX_RANGE_MS] = [5 * MINUTE_MS, 60 * MINUTE_MS]
 const GAP_MS = 100000 // the line breaks between samples that are further apart
 const TICK_PX = 64 // at least, between times on the axis
 const MAX_LINE_FACTOR = 20 // a request or limit further above the peak would flatten the curve, so it is only in the legend
 
-// The distance between the values on the axis, for at most four of them above zero.
-const RESOURCES = {
-  cpu: {
-    title: 'CPU',
-    format: cores,
-    tick: (top) =>
-      [1, 2, 5, 10]
-        .map((factor) => factor * 10 ** Math.floor(Math.log10(Math.max(top / 4, 0.001))))
-        .find((tick) => 4 * tick >= top),
-  },
+const decimalTick = (smallest) => (top) =>
+  [1, 2, 5, 10]
+    .map((factor) => factor * 10 ** Math.floor(Math.log10(Math.max(top / 4, smallest))))
+    .find((tick) => 4 * tick >= top)
+
+// `tick` is the distance between the values on the axis, for at most four of them above zero.
+export const UNITS = {
+  cpu: { title: 'CPU', format: cores, tick: decimalTick(0.001) },
   memory: { title: 'Memory', format: bytes, tick: (top) => 2 ** Math.ceil(Math.log2(Math.max(top / 4, 1024))) },
+  percent: { format: (value) => `${number(value)}%`, tick: decimalTick(1) },
+  count: { format: number, tick: decimalTick(1) },
+  number: { format: number, tick: decimalTick(0.001) },
 }
 
 function multiples(step, from, to) {
@@ -28,41 +30,58 @@ function multiples(step, from, to) {
   return Array.from({ length: Math.floor(to / step + 1e-6) - first + 1 }, (_, index) => (first + index) * step)
 }
 
-// samples: [{ time, highest, average }]. lines: [{ kind: 'request' or 'limit', label, value }]. marks: [{ kind, time, text }].
-export function Graph({ resource, samples, lines, marks, from, to }) {
+// The SVG paths of a field of the samples, one for each stretch without a gap, with the first sample's x.
+function curves(samples, field, { x, y, isStepped }) {
+  const paths = []
+  samples.forEach((sample, index) => {
+    const previous = samples[index - 1]
+    const continues = previous && previous[field] !== null && (isStepped || sample.time - previous.time <= GAP_MS)
+    if (continues && isStepped) paths.at(-1).d += `H${x(sample.time)}`
+    if (sample[field] === null) return
+    const point = `${x(sample.time)} ${y(sample[field])}`
+    if (continues) paths.at(-1).d += `L${point}`
+    else paths.push({ start: x(sample.time), d: `M${point}` })
+  })
+  return paths.map(({ start, d }) => ({ start, d: `${d}h.1` }))
+}
+
+// samples: [{ time, highest, average }], where null is a gap. If `isStepped`, each holds until the next. `curve` labels them.
+// lines: [{ kind: 'request' or 'limit', label, value, field, isAlwaysDrawn }]. With `field`, a line follows the samples.
+// marks: [{ kind, time, text }].
+export function Graph({ unit, title = unit.title, curve = 'usage', samples, lines, marks = [], from, to, isStepped }) {
   const [ref, width] = useWidth()
   const [selected, select] = useState(null) // a sample's index
-  const { title, format, tick } = RESOURCES[resource]
-  const peak = Math.max(0, ...samples.map((sample) => sample.highest))
-  const drawn = lines.filter(({ value }) => value && (!peak || value < MAX_LINE_FACTOR * peak))
-  const highest = Math.max(peak, ...drawn.map(({ value }) => value))
+  const { format, tick } = unit
+  const peakOf = (field) => Math.max(0, ...samples.map((sample) => sample[field]))
+  const peak = peakOf('highest')
+  const drawn = lines.filter(({ value, isAlwaysDrawn }) => value && (isAlwaysDrawn || !peak || value < MAX_LINE_FACTOR * peak))
+  const highest = Math.max(peak, ...drawn.map(({ value, field }) => (field ? peakOf(field) : value)))
   const step = tick(highest)
   const top = Math.max(step, highest) * 1.1
   const right = Math.max(LEFT + TICK_PX, width - RIGHT)
   const x = (time) => LEFT + ((right - LEFT) * (time - from)) / (to - from)
-  const y = (value) => BOTTOM - ((BOTTOM - TOP) * value) / top
+  const y = (value) => BOTTOM - ((BOTTOM - TOP) * Math.max(0, value)) / top
   const across = (value) => `M${LEFT} ${Math.round(y(value)) + 0.5}H${right}`
   const minutes = [1, 2, 5, 10, 15].find((count) => x(from + count * MINUTE_MS) - LEFT >= TICK_PX) || 30
 
-  const runs = []
-  samples.forEach((sample, index) =>
-    sample.time - samples[index - 1]?.time <= GAP_MS ? runs.at(-1).push(sample) : runs.push([sample]),
-  )
-  const curve = (run, field) => `M${run.map((sample) => `${x(sample.time)} ${y(sample[field])}`).join('L')}h.1`
-  const hasAverage = samples.some((sample) => sample.average !== sample.highest)
+  const pathsOf = (field) => curves(samples, field, { x, y, isStepped })
+  const hasAverage = samples.some(({ average, highest: own }) => average !== undefined && average !== own)
 
   const index = Math.min(selected ?? Infinity, samples.length - 1)
-  const sample = samples[index]
+  const sample = samples[index]?.highest === null ? undefined : samples[index]
   const bound = lines.findLast(({ value }) => value)
+  const boundValue = bound?.field ? sample?.[bound.field] : bound?.value
   const detail = [
-    sample && bound && `${Math.round((100 * sample.highest) / bound.value)}% of ${bound.label}`,
-    sample && clockTime(sample.time),
+    sample && boundValue && `${Math.round((100 * sample.highest) / boundValue)}% of ${bound.label}`,
+    samples[index] && clockTime(samples[index].time),
   ]
     .filter(Boolean)
     .join(' · ')
   const onPointerMove = ({ clientX }) => {
-    const distances = samples.map(({ time }) => Math.abs(ref.current.getBoundingClientRect().left + x(time) - clientX))
-    select(distances.indexOf(Math.min(...distances)))
+    const offsets = samples.map(({ time }) => ref.current.getBoundingClientRect().left + x(time) - clientX)
+    const distances = offsets.map(Math.abs)
+    const holding = Math.max(0, offsets.findLastIndex((offset) => offset <= 0))
+    select(isStepped ? holding : distances.indexOf(Math.min(...distances)))
   }
   const onKeyDown = (event) => {
     const next = { ArrowLeft: Math.max(0, index - 1), ArrowRight: index + 1, Home: 0, End: Infinity }[event.key]
@@ -87,12 +106,12 @@ export function Graph({ resource, samples, lines, marks, from, to }) {
           (time) =>
             html`<text x=${x(time)} y=${HEIGHT - 6} text-anchor="middle">${clockTime(time).replace(/\D\d\d$/, '')}</text>`,
         )}
-        ${runs.map(
-          (run) => html`<path class="area" d=${`${curve(run, 'highest')}V${BOTTOM}H${x(run[0].time)}z`} />
-            ${hasAverage && html`<path class="average" d=${curve(run, 'average')} />`}
-            <path class="highest" d=${curve(run, 'highest')} />`,
+        ${pathsOf('highest').map(({ start, d }) => html`<path class="area" d=${`${d}V${BOTTOM}H${start}z`} />`)}
+        ${hasAverage && pathsOf('average').map(({ d }) => html`<path class="average" d=${d} />`)}
+        ${pathsOf('highest').map(({ d }) => html`<path class="highest" d=${d} />`)}
+        ${drawn.map(
+          ({ kind, value, field }) => html`<path class=${kind} d=${field ? pathsOf(field).map(({ d }) => d).join('') : across(value)} />`,
         )}
-        ${drawn.map(({ kind, value }) => html`<path class=${kind} d=${across(value)} />`)}
         ${marks.map(
           ({
             kind,
@@ -106,11 +125,11 @@ export function Graph({ resource, samples, lines, marks, from, to }) {
       </svg>
     </div>
     <ul class="legend">
-      <li><i class="highest"></i>${hasAverage ? 'busiest pod' : 'usage'}</li>
+      <li><i class="highest"></i>${hasAverage ? 'busiest pod' : curve}</li>
       ${hasAverage && html`<li><i class="average"></i>average</li>`}
       ${lines.map(
         (line) =>
-          html`<li>${drawn.includes(line) && html`<i class=${line.kind}></i>`}${line.value ? `${line.label} ${format(line.value)}` : `no ${line.label}`}</li>`,
+          html`<li>${drawn.includes(line) && html`<i class=${line.kind}></i>`}${line.value || line.field ? `${line.label} ${format(line.value)}` : `no ${line.label}`}</li>`,
       )}
     </ul>
   </figure>`

@@ -20,6 +20,8 @@ const PATHS = {
   users: 'M5 5a3 3 0 0 0 6 0 3 3 0 0 0-6 0M2.5 14c1-5 10-5 11 0',
   backups: 'M2 3h12v3H2zM3 6v7h10V6M6.5 9h3',
   kinds: 'M6 4h8M6 8h8M6 12h8M2 4h1M2 8h1M2 12h1',
+  grafana: 'M2 2v12h12M5 10l3-4 2 2 4-4',
+  alerts: 'M2.5 12h11L12 10V6a4 4 0 0 0-8 0v4zM7 14h2',
   menu: 'M2 4h12M2 8h12M2 12h12',
   chevron: 'M6 4l4 4-4 4',
   ok: 'M3.5 8.5l3 3 6-7',

@@ -5,6 +5,7 @@ import { Events } from './events.js'
 import { Icon } from './icons.js'
 import { Backups, Images, NodeList, PodList, Projects, Releases, Trash, Users } from './inventory.js'
 import { Kinds, kindTabs } from './kinds.js'
+import { Monitoring, MonitoringMenu } from './monitoring.js'
 import { Overview } from './overview.js'
 import { href } from './route.js'
 import { Services } from './services.js'
@@ -56,7 +57,9 @@ const SECTIONS = {
   },
 }
 
-export const VIEWS = Object.assign(Object.create(null), ...Object.values(SECTIONS))
+export const VIEWS = Object.assign(Object.create(null), ...Object.values(SECTIONS), {
+  monitoring: ['Monitoring', Monitoring],
+})
 
 // `isOpen` matters only on a phone, where the menu replaces the view.
 export const Menu = ({ current, isOpen, close }) =>
@@ -69,4 +72,5 @@ export const Menu = ({ current, isOpen, close }) =>
         )}
       `,
     )}
+    <${MonitoringMenu} />
   </nav>`

@@ -7,6 +7,7 @@ import { LAST_APPLIED, Yaml } from './actions/editor.js'
 import { Terminal } from './actions/terminal.js'
 import { get, socket } from './api.js'
 import { events, keyOf, nodes, services, workloads } from './cluster.js'
+import { AutoscalerGraphs } from './details/autoscaler.js'
 import { Description, Related } from './details/describe.js'
 import { Facts, code, link, reference } from './details/facts.js'
 import { UsageGraphs } from './details/graphs.js'
@@ -133,6 +134,7 @@ function findDigest(view, objectRef) {
 function Summary({ view, parts, object, objectRef, about, pods }) {
   const names = new Set(pods.map((pod) => pod.name))
   const isNode = objectRef.kind === 'Node'
+  const isAutoscaler = objectRef.kind === 'HorizontalPodAutoscaler' && objectRef.apiVersion.startsWith('autoscaling/')
   const hasUsage = objectRef.kind !== 'Service' && (isNode || objectRef.namespace) && (about || pods.length > 0)
   const ownEvents = events(view).filter(
     ({ about: other, namespace }) =>
@@ -142,6 +144,7 @@ function Summary({ view, parts, object, objectRef, about, pods }) {
   return html`<div class="scroll summary" tabindex="0">
     <div>
       <${Why} parts=${parts} object=${object} about=${about} pods=${pods} />
+      ${isAutoscaler && html`<${AutoscalerGraphs} object=${object} />`}
       ${hasUsage && html`<${UsageGraphs} view=${view} object=${object} pods=${pods} node=${isNode && about} />`}
       ${objectRef.kind === 'Service' && about && html`<${Section} title="Endpoints"><${Way} service=${about} /><//>`}
       ${

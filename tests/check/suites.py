@@ -131,7 +131,7 @@ _ALL = (
     Suite("migration", "steer migrate from a real Kubernetes", budget_min=3, argument="SOURCE_KUBECONFIG"),
     Suite("postgres", "examples/postgres when its primary loses power", budget_min=2),
     Suite("certificates", "ACME with pebble, and CA rotation under load", budget_min=2),
-    Suite("dashboard", "The dashboard in a browser, with axe-core", budget_min=3),
+    Suite("dashboard", "The dashboard in a browser, with axe-core", budget_min=4),
     Suite(
         "monitoring",
         "Alerts and dashboards: healthy, with a dead node, and without quorum",

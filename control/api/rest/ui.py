@@ -5,6 +5,7 @@
     /ui/api/moment   which revision was the newest at a point in time: `at`
     /ui/api/health   the health of all objects: `namespace`, `at`
     /ui/api/history  an object's change history: `apiVersion`, `kind`, `namespace`, `name`, `limit`
+    /ui/api/versions the time, spec and status of each of those changes, with the same parameters
 
 The dashboard reads everything else from the API with its user's certificate or token, so the user's permissions apply.
 These paths are private to the dashboard, and change with it.
@@ -19,6 +20,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
 from typing import Any, Final
 
+import msgspec
 from google.protobuf.json_format import MessageToDict
 from multidict import CIMultiDict
 
@@ -76,6 +78,7 @@ class PageRoutes:
             "moment": self._point_in_time,
             "health": self._health,
             "history": self._history,
+            "versions": self._versions,
         }
 
     async def answer(self, request: Request, path: str, parameters: Query, caller: Caller) -> Response:
@@ -99,6 +102,21 @@ class PageRoutes:
         return await self._handlers.health(parameters.get("namespace", ""), parameters.get("at", ""), caller)
 
     async def _history(self, parameters: Query, caller: Caller) -> Any:
+        history = await self._read_history(parameters, caller)
+        for entry in history.entries:
+            entry.ClearField("object")  # the dashboard can fetch the object by its revision
+        return MessageToDict(history)
+
+    async def _versions(self, parameters: Query, caller: Caller) -> Any:
+        versions = []
+        for entry in (await self._read_history(parameters, caller)).entries:
+            if entry.object.json:
+                document = msgspec.json.decode(entry.object.json)
+                parts = {part: document.get(part, {}) for part in ("spec", "status")}
+                versions.append({"time": entry.time, "uid": entry.object.uid, **parts})
+        return versions
+
+    async def _read_history(self, parameters: Query, caller: Caller) -> pb.HistoryResponse:
         request = pb.HistoryRequest(
             type=_type(parameters),
             namespace=parameters.get("namespace", ""),
@@ -112,9 +130,7 @@ class PageRoutes:
             audit.note_read(caller, "get", resource, request.namespace, request.name, error)
             raise
         audit.note_read(caller, "get", resource, request.namespace, request.name)
-        for entry in history.entries:
-            entry.ClearField("object")  # the dashboard can fetch the object by its revision
-        return MessageToDict(history)
+        return history
 
 
 def _type(parameters: Query) -> pb.Type:

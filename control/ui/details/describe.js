@@ -6,6 +6,7 @@ import { keyOf, services, workloads } from '../cluster.js'
 import { apiPath } from '../discovery.js'
 import { Age, Mark, Section, useLoaded } from '../parts.js'
 import { store } from '../store.js'
+import { autoscalerSettings } from './autoscaler.js'
 import { Data } from './data.js'
 import { Facts, Tree, code, link, pairs, reference, selectorText } from './facts.js'
 import { PodSpec } from './pods.js'
@@ -62,6 +63,7 @@ const SETTINGS = {
     'Last scheduled': ago(status.lastScheduleTime) || 'never',
     'Last success': ago(status.lastSuccessfulTime),
   }),
+  'autoscaling/v2/HorizontalPodAutoscaler': autoscalerSettings,
   'v1/Service': ({ spec }) => ({
     Type: spec.type,
     Selector: code(pairs(spec.selector)),

@@ -5,12 +5,11 @@ import { call, get } from '../api.js'
 import { events } from '../cluster.js'
 import { apiPath } from '../discovery.js'
 import { clockTime, plural, quantity } from '../format.js'
-import { Graph } from '../graph.js'
+import { Graph, MAX_RANGE_MS, MIN_RANGE_MS, UNITS } from '../graph.js'
 import { Choice, Note, Section, useLoaded, usePolled } from '../parts.js'
 import { store } from '../store.js'
 
 const POLL_MS = 15000 // as often as agents measure
-const [MIN_RANGE_MS, MAX_RANGE_MS] = [5 * 60000, 60 * 60000]
 const HISTORY_ENTRIES = 300
 const MAX_RESTARTED_PODS = 10 // each costs a request
 const RESTART_COUNT = /^status\.(?:initC|c)ontainerStatuses\[(.+)\]\.restartCount$/
@@ -106,7 +105,7 @@ export function UsageGraphs({ view, object, pods, node }) {
   const marks = (history.value || []).filter(({ time }) => isInRange(time))
   const from = Math.min(to - MIN_RANGE_MS, ...rows.map(([seconds]) => seconds * 1000), ...marks.map(({ time }) => time))
   const graph = (resource, column, unit) => html`<${Graph}
-    resource=${resource} from=${from} to=${to} marks=${marks} lines=${node ? nodeLines(resource, node) : linesOf(resource, spec, container)}
+    unit=${UNITS[resource]} from=${from} to=${to} marks=${marks} lines=${node ? nodeLines(resource, node) : linesOf(resource, spec, container)}
     samples=${rows.map((row) => ({ time: row[0] * 1000, highest: row[column] / unit, average: row[column + 1] / unit }))}
   />`
   const choice =

@@ -115,6 +115,23 @@ def test_graphs_keep_the_usage_and_restarts_of_replaced_pods(lab: Lab, namespace
     assert re.match(r"[\d.]+ [KM]i", page.get_by_role("slider", name="Memory").get_attribute("aria-valuetext") or "")
 
 
+def test_an_autoscalers_graphs_show_a_scale_up_without_prometheus(lab: Lab, namespace: str, page: Page) -> None:
+    lab.apply(application("web", resources={"requests": {"cpu": "10m"}}), namespace=namespace)
+    lab.steer("-n", namespace, "autoscale", "deployment/web", "--max=2", "--cpu=500%", "--memory=1Ki")
+    go(page, "Workloads", "web")
+    page.get_by_role("region", name="Related objects").locator("li", has_text="Autoscaler").get_by_role("link").click()
+    page.locator("figcaption", has_text=re.compile(r"Replicas 2\b")).wait_for()
+    page.reload()
+    page.locator("figcaption", has_text=re.compile(r"CPU [\d.]+% \d+% of target")).wait_for()
+    page.locator("figure", has_text=re.compile(r"Memory [\d.]+ [KM]i")).get_by_text("target 1 Ki").wait_for()
+    replicas = page.get_by_role("slider", name="Replicas")
+    replicas.press("Home")
+    while not (shown := replicas.get_attribute("aria-valuetext") or "")[0].isdigit():
+        replicas.press("ArrowRight")
+    assert shown.startswith("1,")
+    assert page.get_by_role("link", name="Grafana").count() == 0
+
+
 def test_a_release_is_rolled_back_uninstalled_and_brought_back(lab: Lab, namespace: str, page: Page) -> None:
     def values() -> str:
         return lab.steer("-n", namespace, "package", "get", "values", "hello")
@@ -194,12 +211,14 @@ def test_an_image_is_tagged_and_removed(lab: Lab, namespace: str, page: Page, tm
 @pytest.mark.parametrize(("width", "scheme"), [(1280, "light"), (1280, "dark"), (360, "light")])
 def test_every_view_is_accessible(lab: Lab, namespace: str, page: Page, width: int, scheme: Any) -> None:
     lab.apply(application("web"), service("web"), application("broken", "exit 1"), namespace=namespace)
+    lab.steer("-n", namespace, "autoscale", "deployment/web", "--max=1", "--memory=1Gi")
     lab.wait_count(namespace, "app=web", 1)
     page.set_viewport_size({"width": width, "height": 720})
     page.emulate_media(color_scheme=scheme)
     views = page.locator(".menu a").evaluate_all("links => links.map(link => link.hash.slice(2))")
     workloads = f"object/apps/v1/deployments/{namespace}"
     views += ["apply", "search/web", f"object/core/v1/services/{namespace}/web", "object/core/v1/nodes/-/node-1"]
+    views += ["monitoring", f"object/autoscaling/v2/horizontalpodautoscalers/{namespace}/web"]
     views += [f"{workloads}/broken", *(f"{workloads}/web?tab={tab}" for tab in ("log", "history", "yaml", "terminal"))]
     faults = []
     for view in views:

@@ -4,14 +4,19 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from steersman import config as configuration
 from steersman.config import ClusterConfig
+from tests.integration.rest.dashboard import Open, proxied
 from tests.integration.served import InProcessCluster, Rest
 from tests.interruptions import run
+from tests.support.browser import LAUNCH, record_faults
+from tests.support.patience import PATIENCE_S
 
 
 @pytest.fixture(scope="session")
@@ -55,3 +60,33 @@ def steer(env):
         return (await asyncio.to_thread(run, command.split(), env)).output
 
     return output
+
+
+@pytest.fixture(scope="session")
+async def browser() -> AsyncIterator[Any]:
+    from playwright.async_api import async_playwright
+
+    async with async_playwright() as playwright:
+        chromium = await playwright.chromium.launch(**LAUNCH)
+        yield chromium
+        await chromium.close()
+
+
+@pytest.fixture
+async def opened(cluster: InProcessCluster, browser: Any) -> AsyncIterator[Open]:
+    """Opens the page, signed in; nothing in it may fail, and nothing of an object may run."""
+    faults: list[str] = []
+
+    @asynccontextmanager
+    async def open_page(user: str = "admin") -> AsyncIterator[Any]:
+        async with proxied(cluster, user) as proxy:
+            context = await browser.new_context()
+            context.set_default_timeout(PATIENCE_S * 1000)
+            page = await context.new_page()
+            record_faults(page, faults)
+            await page.goto(proxy.address)
+            yield page
+            await context.close()
+
+    yield open_page
+    assert not faults

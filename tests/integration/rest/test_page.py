@@ -11,76 +11,24 @@ import signal
 import socket
 import sys
 from asyncio.subprocess import PIPE
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
 import aiohttp
 import pytest
 import yaml
-from playwright.async_api import Page, async_playwright
+from playwright.async_api import Page
 
 from steersman import config as configuration
-from steersman.clock import SystemEntropy
 from steersman.config import ClusterConfig
-from steersman_cli.commands.insight.dashboardcalls import DashboardCalls
-from steersman_cli.commands.insight.dashboardserver import DashboardServer
-from steersman_cli.framework.session import Session
+from tests.integration.rest.dashboard import GO, Open, proxied
 from tests.integration.served import InProcessCluster, Rest
-from tests.support.browser import AXE, LAUNCH, SERIOUS_VIOLATIONS, record_faults
+from tests.support.browser import AXE, SERIOUS_VIOLATIONS
 from tests.support.patience import PATIENCE_S
 
 MARKUP = "<img src=x onerror=alert(1)>"
 CONTAINERS = [{"name": "app", "image": "app:v1"}]
 NOBODY = 65534
-GO = "address => { location.hash = `#/${address}` }"
-Open = Callable[..., Any]
-
-
-@asynccontextmanager
-async def proxied(
-    cluster: InProcessCluster, user: str = "admin", *, read_only: bool = False
-) -> AsyncIterator[DashboardServer]:
-    server, tls, folder = cluster.rest().base, cluster.tls(user), cluster.folder
-    files = folder / "ca" / "ca.crt", folder / f"{user}.crt", folder / f"{user}.key"
-    config = folder / f"dashboard-{user}.yaml"
-    configuration.save(ClusterConfig("tried", (cluster.members[0].config.grpc_listen,), *files, server=server), config)
-    calls = DashboardCalls(Session(config=config), read_only=read_only)
-    proxy = DashboardServer(server, tls, SystemEntropy(), {"cluster": "tried", "namespace": "default"}, calls=calls)
-    await proxy.start()
-    try:
-        yield proxy
-    finally:
-        await proxy.stop()
-
-
-@pytest.fixture(scope="session")
-async def browser() -> AsyncIterator[Any]:
-    async with async_playwright() as playwright:
-        chromium = await playwright.chromium.launch(**LAUNCH)
-        yield chromium
-        await chromium.close()
-
-
-@pytest.fixture
-async def opened(cluster: InProcessCluster, browser: Any) -> AsyncIterator[Open]:
-    """Opens the page, signed in; nothing in it may fail, and nothing of an object may run."""
-    faults: list[str] = []
-
-    @asynccontextmanager
-    async def open_page(user: str = "admin") -> AsyncIterator[Page]:
-        async with proxied(cluster, user) as proxy:
-            context = await browser.new_context()
-            context.set_default_timeout(PATIENCE_S * 1000)
-            page = await context.new_page()
-            record_faults(page, faults)
-            await page.goto(proxy.address)
-            yield page
-            await context.close()
-
-    yield open_page
-    assert not faults
 
 
 @pytest.mark.slow
