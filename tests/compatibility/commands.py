@@ -72,9 +72,14 @@ def broken(old: dict[str, Any], new: dict[str, Any]) -> str:
         return f"it took {old.get('values', 1)} values and takes {new.get('values', 1)}"
     if (old.get("takes") == "nothing") != (new.get("takes") == "nothing"):
         return f"it took {old.get('takes')} and takes {new.get('takes')}"
-    if old.get("default") != new.get("default") and not old.get("required"):
+    if _promised(old.get("default")) != _promised(new.get("default")) and not old.get("required"):
         return f"its default was {old.get('default')!r} and is {new.get('default')!r}"
     return ""
+
+
+def _promised(default: object) -> object:
+    """The tag of a default image follows the release."""
+    return default.partition(":")[0] if isinstance(default, str) and default.startswith("docker.io/") else default
 
 
 def unexpected(key: str, facts: dict[str, Any], recorded: dict[str, Any]) -> str:
