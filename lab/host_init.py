@@ -8,6 +8,7 @@ start quickly, it imports only the standard library.
 Description: {"hostname": …, "files": {path: text}, "tmpfs": [path, …], "binds": [[source, target], …],
 "services": [{"name": …, "argv": […], "log": path, "env": {…}}, …]}. Without "hostname", it only supervises services.
 A service with "restrictions" runs without privileges: see `restrict`. The optional "disks" maps loop devices to paths.
+A service is restarted when the one that its "part_of" names exits. Its "volatile" files are deleted before each start.
 """
 
 from __future__ import annotations
@@ -207,6 +208,9 @@ class Service:
         self.due = 0.0
 
     def start(self) -> None:
+        for path in self.description.get("volatile", ()):
+            with suppress(OSError):
+                os.unlink(path)
         log = os.open(self.description["log"], os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
         environment = {**os.environ, **self.description.get("env", {}), **_environment()}
         argv = self.description["argv"]
@@ -228,6 +232,12 @@ class Service:
             log.write(
                 f"{EXIT_MARK}{self.description['name']} ended with {how} after {lived:.1f} s; next start in {self.pause:.1f} s\n"
             )
+
+
+def _stop_parts(whole: Service, services: list[Service]) -> None:
+    for service in services:
+        if service.pid and service.description.get("part_of") == whole.description["name"]:
+            os.kill(service.pid, signal.SIGTERM)
 
 
 def _environment() -> dict[str, str]:
@@ -270,6 +280,7 @@ def supervise(services: list[Service], files: Iterable[str] = (), other_logs: It
             for service in services:
                 if service.pid == pid:
                     service.ended(status)
+                    _stop_parts(service, services)
         now = _now()
         waiting = [service for service in services if not service.pid]
         for service in waiting:

@@ -109,7 +109,10 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
         ]
     if host.role == "monitoring":
         return [
-            *(service(name, *argv) for name, argv in monitoring.servers(topology, host).items()),
+            *(
+                service(name, *argv) | monitoring.SUPERVISION.get(name, {})
+                for name, argv in monitoring.servers(topology, host).items()
+            ),
             service("gateway", *steersman_servers.command("lab-gateway")),
         ]
     if host.role == "storage":

@@ -8,6 +8,7 @@ Prometheus through `monitoring.gateway`. The host runs Alertmanager if its disk 
 from __future__ import annotations
 
 import asyncio
+import json
 import re
 import shutil
 import subprocess
@@ -19,6 +20,7 @@ from lab.topology import PROMETHEUS_PORT, Host, LabError, Topology
 from monitoring import gateway
 from monitoring import host as monitoring_host
 from monitoring.alertmanager import configuration as alertmanager
+from monitoring.alertmanager import versions
 from monitoring.prometheus import configuration
 from steersman._files import write_atomically
 from steersman.client import AsyncClient
@@ -37,12 +39,16 @@ SERVER: Final = (
     "--log.level=warn",
 )
 ALERTMANAGER_FILE: Final = "alertmanager.yml"  # in HOME
+JOBS_FILE: Final = "alertmanager-jobs.json"  # in HOME: Prometheus' scrape jobs for that configuration
+ALERTMANAGER_STORAGE: Final = "/var/lib/steersman/alertmanager"
 ALERTMANAGER: Final = (
     monitoring_host.ALERTMANAGER,
     f"--config.file={HOME}/{ALERTMANAGER_FILE}",
-    "--storage.path=/var/lib/steersman/alertmanager",
-    *monitoring_host.ALERTMANAGER_FLAGS,
+    f"--storage.path={ALERTMANAGER_STORAGE}",
 )
+SUPERVISION: Final = {
+    "alertmanager": {"part_of": "prometheus", "volatile": [f"{ALERTMANAGER_STORAGE}/{alertmanager.NOTIFICATION_LOG}"]}
+}
 GATEWAY_FILE: Final = Path(gateway.LAB_FILE).name  # in HOME
 GROUPS: Final = ("system:monitoring",)
 POLL_S: Final = 0.05
@@ -57,7 +63,16 @@ def servers(topology: Topology, host: Host) -> dict[str, tuple[str, ...]]:
     """Return the command lines of Prometheus and, if there are receivers, of Alertmanager."""
     if not (directory(topology, host) / ALERTMANAGER_FILE).exists():
         return {"prometheus": SERVER}
-    return {"prometheus": (*SERVER, *alertmanager.PROMETHEUS_FLAGS), "alertmanager": ALERTMANAGER}
+    return {
+        "prometheus": (*SERVER, *alertmanager.PROMETHEUS_FLAGS),
+        "alertmanager": (*ALERTMANAGER, *monitoring_host.alertmanager_flags(alertmanager_version())),
+    }
+
+
+def alertmanager_version() -> versions.Version | None:
+    """Return the version of this machine's Alertmanager."""
+    program = shutil.which(monitoring_host.ALERTMANAGER)
+    return versions.parse(_version_text(program)) if program else None
 
 
 def make_pki(topology: Topology, host: Host) -> None:
@@ -73,16 +88,21 @@ def configure(etc: Path) -> None:
     folder = etc / "prometheus"
     text = configuration.render(SCRAPE_INTERVAL, _major_version())
     if (folder / ALERTMANAGER_FILE).exists():
-        text = monitoring_host.with_alertmanager(text)
+        jobs = json.loads((folder / JOBS_FILE).read_text()) if (folder / JOBS_FILE).exists() else []
+        text = monitoring_host.with_alertmanager(text, jobs)
     (folder / "prometheus.yml").write_text(text)
     if not (folder / GATEWAY_FILE).exists():
         write_atomically(folder / GATEWAY_FILE, SystemEntropy().token(32), mode=0o600)
     shutil.copytree(SOURCE / "rules", folder / "rules", dirs_exist_ok=True)
 
 
+def _version_text(program: str) -> str:
+    done = subprocess.run([program, "--version"], capture_output=True, text=True, check=False)
+    return done.stdout + done.stderr
+
+
 def _major_version() -> int:
-    done = subprocess.run([SERVER[0], "--version"], capture_output=True, text=True, check=False)
-    version = re.search(r"version v?(\d+)", done.stdout + done.stderr)
+    version = re.search(r"version v?(\d+)", _version_text(SERVER[0]))
     return int(version[1]) if version else 2
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -13,7 +14,7 @@ from lab.patience import patience
 from lab.topology import Host, LabError, Topology
 from monitoring import host as monitoring_host
 from monitoring import installation, standby, verification
-from monitoring.alertmanager import configuration, secrecy
+from monitoring.alertmanager import configuration, secrecy, versions
 from monitoring.alertmanager.configuration import Notifications
 from monitoring.alertmanager.receivers import NotificationError
 from monitoring.installation import Status
@@ -27,6 +28,9 @@ from steersman_cli.machine.invoker import Invoker
 from steersman_cli.machine.progress import Progress
 
 RESTART_S: Final = 60.0
+LAB_REMEDY: Final = (
+    "The monitoring host runs this machine's: leave out --monitoring, and use `steer monitoring install`"
+)
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -134,6 +138,10 @@ def _check_alertmanager(notifications: Notifications) -> None:
             f"`{packages.INSTALL['apt']} {monitoring_host.ALERTMANAGER}`. On other systems, leave out --monitoring, "
             "and use `steer monitoring install`"
         )
+    try:
+        versions.require(notifications, monitoring.alertmanager_version(), LAB_REMEDY)
+    except NotificationError as error:
+        raise LabError(str(error)) from None
     text = configuration.render(notifications)
     done = subprocess.run([amtool, "check-config"], input=text, capture_output=True, text=True, check=False)
     if done.returncode != 0:
@@ -154,7 +162,12 @@ async def _give_host(topology: Topology, host: Host, notifications: Notification
     if text:
         # The log of a failed delivery has the receiver's URL.
         (topology.host_directory(host) / "log" / "alertmanager.log").touch(0o600)
+        write_atomically(
+            file.with_name(monitoring.JOBS_FILE), json.dumps(monitoring_host.scrape_jobs(notifications)), 0o600
+        )
         write_atomically(file, text, 0o600)
+        for warning in versions.warnings(notifications, monitoring.alertmanager_version()):
+            progress(f"warning: {warning}")
     else:
         file.unlink(missing_ok=True)
     progress("restarting the monitoring host with the new notification settings")

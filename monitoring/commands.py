@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 import click
 from click.core import ParameterSource
 
-from monitoring import delivery, edits, installation, removal, verification
+from monitoring import delivery, edits, images, installation, removal, verification
 from monitoring.alertmanager.configuration import Notifications
 from monitoring.alertmanager.receivers import NotificationError
 from monitoring.images import image_options
@@ -85,7 +85,8 @@ def install(session: Session, /, timeout: float, output: str, **options: Any) ->
     connected to Prometheus. With a receiver, Alertmanager runs too, and a standby on another node reports the failure
     of Prometheus' node.
 
-    Running the command again keeps the data, the password and the options that you leave out, except for the images.
+    Running the command again keeps the data, the password and the options that you leave out. Default images follow
+    the release.
 
     \b
     Examples:
@@ -139,6 +140,10 @@ async def _say_what_is_kept(client: AsyncClient, installed: Settings, chosen: Se
         _progress("keeping the receivers")
     if before.heartbeat_url and before.heartbeat_url == after.heartbeat_url:
         _progress("keeping the heartbeat")
+    for name, default in images.DEFAULTS.items():
+        if default != getattr(installed, name) == getattr(chosen, name):
+            option = f"--{name.replace('_', '-')}"
+            _progress(f"keeping your image {getattr(chosen, name)}. `{option} {default}` follows the release again")
     if installed.prometheus_url and installed.prometheus_url == chosen.prometheus_url:
         _progress("keeping the Prometheus of --prometheus-url. `--prometheus-url none` installs one instead")
     if not chosen.prometheus_url and await edits.own_alerting(client):
@@ -168,7 +173,8 @@ async def _revert_if_refused(client: AsyncClient, current: Status, earlier: Sett
 def status(session: Session, output: str) -> None:
     """Print Grafana's address and password, and what is not ready.
 
-    It also shows whether the autoscaler reaches Prometheus, and lists the receivers without their credentials.
+    It also shows whether the autoscaler reaches Prometheus, and lists the receivers without their credentials. The
+    exit code is 1 if a part is not ready, or if a receiver does not get its messages.
 
     \b
     Examples:
@@ -177,7 +183,11 @@ def status(session: Session, output: str) -> None:
 
     async def work(client: AsyncClient) -> Status | None:
         current = await installation.status(client)
-        return current and await verification.check_autoscaler(session.registry_config(), current)
+        if current is None:
+            return None
+        return await verification.check_receivers(
+            client, await verification.check_autoscaler(session.registry_config(), current)
+        )
 
     _report(session.run(work), output)
 
@@ -262,5 +272,5 @@ def _report(current: Status | None, output: str) -> None:
             "`steer monitoring install`, with --notify or --alertmanager-config"
         )
     print_outcome(output, current.document(), *current.lines())
-    if not current.ready:
+    if not current.ready or current.failing_receivers:
         raise click.exceptions.Exit(1)

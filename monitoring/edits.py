@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import yaml
 
-from monitoring import manifests
+from monitoring import manifests, verbatim
 from monitoring.alertmanager import configuration as alertmanager
 from monitoring.settings import FIELD_MANAGER, NAMESPACE
 from steersman.client import AsyncClient
@@ -89,7 +89,7 @@ async def _only_alerting_was_edited(client: AsyncClient) -> bool:
 
 def _parsed(config_map: Document | None) -> dict[str, Any]:
     try:
-        config = yaml.safe_load((config_map or {}).get("data", {}).get(CONFIG_FILE, ""))
+        config = verbatim.load((config_map or {}).get("data", {}).get(CONFIG_FILE, ""))
     except yaml.YAMLError:
         return {}
     return config if isinstance(config, dict) else {}

@@ -42,7 +42,7 @@ class Gateway(ThreadingHTTPServer):
 
 
 class Forwarder(BaseHTTPRequestHandler):
-    """Forwards one request for Prometheus' API or its own metrics."""
+    """Forwards one request for Prometheus' API, its own metrics or its recorded series."""
 
     server: Gateway
     timeout = CLIENT_TIMEOUT_S
@@ -52,7 +52,7 @@ class Forwarder(BaseHTTPRequestHandler):
         length = self.headers.get("Content-Length", "0")
         if not hmac.compare_digest(authorization, self.server.authorization):
             self._answer(HTTPStatus.UNAUTHORIZED, b"", {"WWW-Authenticate": "Basic"})
-        elif not self.path.startswith("/api/") and self.path != "/metrics":
+        elif not self.path.startswith(("/api/", "/federate?")) and self.path != "/metrics":
             self._answer(HTTPStatus.NOT_FOUND, b"", {})
         elif not length.isdecimal() or "Transfer-Encoding" in self.headers:
             self._answer(HTTPStatus.LENGTH_REQUIRED, b"", {})

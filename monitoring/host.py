@@ -10,10 +10,9 @@ from dataclasses import replace
 from typing import Final
 from urllib.parse import urlsplit
 
-import yaml
-
-from monitoring import gateway, installation
-from monitoring.alertmanager import configuration
+from monitoring import gateway, installation, verbatim
+from monitoring.alertmanager import configuration, failures, versions
+from monitoring.alertmanager.configuration import Notifications
 from monitoring.settings import Settings
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
@@ -21,11 +20,6 @@ from steersman_common.network.ipfamilies import host_port
 
 ALERTMANAGER: Final = "prometheus-alertmanager"  # Debian's name for the program and its package
 ALERTMANAGER_ADDRESS: Final = "127.0.0.1:9095"  # a user's own Alertmanager on the host has 9093 and 9094
-# The verbose log is only for `steer monitoring test`, which reads the standby's.
-ALERTMANAGER_FLAGS: Final = (
-    f"--web.listen-address={ALERTMANAGER_ADDRESS}",
-    *(flag for flag in configuration.FLAGS if not flag.startswith("--log.")),
-)
 OTHER_PROMETHEUS: Final = (
     "`steer monitoring install` has set up this cluster with another Prometheus. Give the notification settings to "
     "that command, or run `steer monitoring uninstall` first"
@@ -55,10 +49,21 @@ async def current_settings(
     )
 
 
-def with_alertmanager(prometheus_config: str) -> str:
-    """Add the host's Alertmanager to the text of prometheus.yml. A user's own Alertmanagers stay."""
-    config = yaml.safe_load(prometheus_config)
+def alertmanager_flags(version: versions.Version | None) -> tuple[str, ...]:
+    """The verbose log is left out. It is only for `steer monitoring test`, which reads the standby's."""
+    flags = (flag for flag in versions.flags(version) if not flag.startswith("--log."))
+    return (f"--web.listen-address={ALERTMANAGER_ADDRESS}", *flags)
+
+
+def with_alertmanager(prometheus_config: str, jobs: list[configuration.Config]) -> str:
+    """Add the host's Alertmanager and its `scrape_jobs` to the text of prometheus.yml. A user's own Alertmanagers stay."""
+    config = verbatim.load(prometheus_config)
     own = config.get("alerting") or {}
     ours = configuration.alerting(ALERTMANAGER_ADDRESS)["alertmanagers"]
     config["alerting"] = {**own, "alertmanagers": [*ours, *(own.get("alertmanagers") or ())]}
-    return yaml.safe_dump(config, sort_keys=False)
+    config["scrape_configs"] = [*(config.get("scrape_configs") or ()), *jobs]
+    return verbatim.dump(config)
+
+
+def scrape_jobs(notifications: Notifications) -> list[configuration.Config]:
+    return failures.scrape_jobs(notifications, ALERTMANAGER_ADDRESS)

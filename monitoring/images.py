@@ -9,8 +9,24 @@ import click
 from steersman_cli.framework.options import F
 
 GRAFANA_IMAGE: Final = "docker.io/grafana/grafana:13.2.3"
-PROMETHEUS_IMAGE: Final = "docker.io/prom/prometheus:v3.13.1"
+PROMETHEUS_IMAGE: Final = "docker.io/prom/prometheus:v3.13.2"
 ALERTMANAGER_IMAGE: Final = "docker.io/prom/alertmanager:v0.34.1"
+DEFAULTS: Final = {
+    "grafana_image": GRAFANA_IMAGE,
+    "prometheus_image": PROMETHEUS_IMAGE,
+    "alertmanager_image": ALERTMANAGER_IMAGE,
+}
+# The defaults of the releases that did not record which images a user had given.
+UNRECORDED_DEFAULTS: Final = (
+    "docker.io/grafana/grafana:13.2.3",
+    "docker.io/prom/prometheus:v3.13.1",
+    "docker.io/prom/alertmanager:v0.34.1",
+)
+
+
+def tag(image: str) -> str:
+    """Return an image's tag, or ""."""
+    return image.partition("@")[0].rpartition("/")[2].partition(":")[2]
 
 
 def image_options(command: F) -> F:

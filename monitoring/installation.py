@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Final
 
 from monitoring import autoscaler, edits, manifests, removal, standby
-from monitoring.alertmanager import secrecy
+from monitoring.alertmanager import secrecy, versions
 from monitoring.alertmanager.receivers import NotificationError
 from monitoring.manifests import Key, documents
 from monitoring.settings import FIELD_MANAGER, INSTALLED_URL, NAMESPACE, Settings, installed_settings
@@ -51,6 +51,8 @@ async def install(client: AsyncClient, settings: Settings) -> list[str]:
             standby_objects = manifests.standby_documents(settings, standby.placement(node, nodes))
             warnings += await _apply(client, standby_objects)
             objects += standby_objects
+    if not settings.prometheus_host:
+        warnings += versions.warnings(settings.notifications, settings.alertmanager_version)
     return warnings + await _prune(client, objects)
 
 
@@ -61,6 +63,7 @@ async def check(client: AsyncClient, settings: Settings) -> None:
             f"the Alertmanager configuration names files, which its pod does not have: {', '.join(fields)}. "
             "Put their content into the configuration, which is stored in a Secret"
         )
+    versions.require(settings.notifications, settings.alertmanager_version, versions.IMAGE_REMEDY)
     size = (await installed_settings(client)).get("storage")
     if size and not settings.prometheus_url and quantity.parse(settings.storage) < quantity.parse(size):
         # The API would refuse only the claim. Prometheus would get the lower size limit, and delete data.

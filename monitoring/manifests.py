@@ -11,8 +11,9 @@ from urllib.parse import unquote, urlsplit
 
 import yaml
 
-from monitoring import standby
+from monitoring import images, standby, verbatim
 from monitoring.alertmanager import configuration as alertmanager
+from monitoring.alertmanager import failures, versions
 from monitoring.images import ALERTMANAGER_IMAGE, GRAFANA_IMAGE, PROMETHEUS_IMAGE
 from monitoring.prometheus import configuration
 from monitoring.settings import (
@@ -33,6 +34,8 @@ RETAINED_SHARE: Final = 0.8  # the fraction of the volume for retained data; com
 CREDENTIALS: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 CHECKSUM: Final = "checksum/config"
 ALERTMANAGER_CONFIG: Final = "steersman-alertmanager"  # a user's own Secret may have the plain name
+ALERTMANAGER_STORAGE: Final = "/data/alertmanager"
+STANDBY_STORAGE: Final = "/tmp/alertmanager"  # noqa: S108 - in the container, so each start has an empty notification log
 
 
 class Key(NamedTuple):
@@ -71,10 +74,10 @@ def documents(settings: Settings, own_alerting: dict[str, Any] | None = None) ->
 
 def standby_documents(settings: Settings, placement: standby.Placement) -> list[Document]:
     """The standby's objects. Beside an installed Prometheus it would die with it, so it needs another node."""
-    _, policy, deployment = yaml.safe_load_all((DIRECTORY / "notifications.yaml").read_text())
+    _, _, policy, deployment = _notification_parts()
     files = secret(standby.NAME, standby.files(settings, _prometheus_config(settings), placement.primary_node))
     _complete(deployment, settings.prometheus_image, [files])
-    _add_alertmanager(deployment, settings)
+    _add_alertmanager(deployment, settings, STANDBY_STORAGE)
     deployment["spec"]["replicas"] = 1 if placement.has_other_node or settings.prometheus_url else 0
     if placement.primary_node and placement.has_other_node:
         elsewhere = {"matchFields": [{"key": "metadata.name", "operator": "NotIn", "values": [placement.primary_node]}]}
@@ -98,7 +101,7 @@ def checksum(files: object) -> str:
 def prometheus_files(config: dict[str, Any], rules: dict[str, str]) -> list[Document]:
     """Return Prometheus' ConfigMaps."""
     return [
-        _config_map("prometheus", {"prometheus.yml": yaml.safe_dump(config, sort_keys=False)}),
+        _config_map("prometheus", {"prometheus.yml": verbatim.dump(config)}),
         _config_map("prometheus-rules", dict(sorted(rules.items()))),
     ]
 
@@ -110,7 +113,8 @@ def _prometheus(settings: Settings, parts: dict[str, Document], own_alerting: di
     alerting = dict(own_alerting)
     if settings.notifications.enabled:
         alerting["alertmanagers"] = [*alertmanager.alerting()["alertmanagers"], *alerting.get("alertmanagers", ())]
-        _add_alertmanager(deployment, settings)
+        config["scrape_configs"] += failures.scrape_jobs(settings.notifications)
+        _keep_only_silences(deployment, _add_alertmanager(deployment, settings, ALERTMANAGER_STORAGE))
         service["spec"]["ports"].append({"name": "alertmanager", "port": alertmanager.PORT})
         # Grafana and the autoscaler need no Alertmanager. The standby must reach a Prometheus whose agent has died.
         service["spec"]["publishNotReadyAddresses"] = True
@@ -118,7 +122,7 @@ def _prometheus(settings: Settings, parts: dict[str, Document], own_alerting: di
     container = _complete(deployment, settings.prometheus_image, prometheus_files(config, rules))
     if alerting:
         config["alerting"] = alerting
-        _annotate(deployment, "checksum/alerting", checksum(yaml.safe_dump(alerting)))
+        _annotate(deployment, "checksum/alerting", checksum(verbatim.dump(alerting)))
     retained = int(float(quantity.parse(settings.storage)) * RETAINED_SHARE)
     container["args"].append(f"--storage.tsdb.retention.size={retained}B")
     claim["spec"]["resources"]["requests"]["storage"] = settings.storage
@@ -139,17 +143,33 @@ def _alertmanager_secret(settings: Settings) -> Document:
     return secret(ALERTMANAGER_CONFIG, {"alertmanager.yml": alertmanager.render(settings.notifications)})
 
 
-def _add_alertmanager(deployment: Document, settings: Settings) -> None:
-    """Run Alertmanager in a Prometheus' pod. Its silences and its notification log are on that Prometheus' volume."""
-    container = next(yaml.safe_load_all((DIRECTORY / "notifications.yaml").read_text()))
+def _notification_parts() -> list[Document]:
+    return list(yaml.safe_load_all((DIRECTORY / "notifications.yaml").read_text()))
+
+
+def _add_alertmanager(deployment: Document, settings: Settings, storage: str) -> Document:
+    """Run Alertmanager in a Prometheus' pod, restart it whenever Prometheus exits, and return its container."""
+    container = _notification_parts()[0]
     container["image"] = settings.alertmanager_image
-    container["args"] += alertmanager.FLAGS
+    container["args"] += (f"--storage.path={storage}", *versions.flags(settings.alertmanager_version))
     pod = deployment["spec"]["template"]["spec"]
     pod["containers"][0]["args"] += alertmanager.PROMETHEUS_FLAGS
+    always = {"action": "RestartAllContainers", "exitCodes": {"operator": "NotIn", "values": []}}
+    pod["containers"][0] |= {"restartPolicy": "Always", "restartPolicyRules": [always]}
     pod["containers"].append(container)
     pod["volumes"].append({"name": "alertmanager", "secret": {"secretName": ALERTMANAGER_CONFIG}})
     _annotate(deployment, "checksum/alertmanager", checksum(_alertmanager_secret(settings)))
     _annotate(deployment, "kubectl.kubernetes.io/default-container", "prometheus")
+    return container
+
+
+def _keep_only_silences(deployment: Document, container: Document) -> None:
+    """Put an Alertmanager's storage on Prometheus' volume, and delete its notification log before each start."""
+    forget = _notification_parts()[1]
+    forget["image"] = container["image"]
+    forget["command"].append(f"{ALERTMANAGER_STORAGE}/{alertmanager.NOTIFICATION_LOG}")
+    container["volumeMounts"] += forget["volumeMounts"]
+    deployment["spec"]["template"]["spec"]["initContainers"] = [forget]
 
 
 def _complete(deployment: Document, image: str, files: list[Document]) -> Document:
@@ -176,8 +196,7 @@ def _prefer_node_of(name: str, deployment: Document) -> None:
 
 def _major_version(image: str) -> int:
     """Read Prometheus' major version from its image's tag. Tags such as `latest` count as version 3."""
-    tag = image.partition("@")[0].rpartition("/")[2].partition(":")[2]
-    return 2 if tag.removeprefix("v").partition(".")[0] == "2" else 3
+    return 2 if images.tag(image).removeprefix("v").partition(".")[0] == "2" else 3
 
 
 def _grafana_files(prometheus_url: str) -> list[Document]:

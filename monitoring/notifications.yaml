@@ -2,15 +2,21 @@
 #
 # This container joins the pod of each Prometheus, which therefore reaches it without DNS or Service rules.
 name: alertmanager
-args: [--config.file=/etc/alertmanager/alertmanager.yml, --storage.path=/data/alertmanager]
+args: [--config.file=/etc/alertmanager/alertmanager.yml]
 ports: [{name: alertmanager, containerPort: 9093}]
 readinessProbe: {httpGet: {path: /-/ready, port: alertmanager}, periodSeconds: 2}
 resources: {requests: {cpu: 5m, memory: 24Mi}}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
-volumeMounts:
-  - {name: data, mountPath: /data}
-  - {name: alertmanager, mountPath: /etc/alertmanager}
+volumeMounts: [{name: alertmanager, mountPath: /etc/alertmanager}]
+---
+# This init container runs again after a reboot, and after Prometheus has exited.
+name: forget-sent-alerts
+command: [rm, -f]
+resources: {requests: {cpu: 5m, memory: 8Mi}}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+volumeMounts: [{name: data, mountPath: /data}]
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -35,15 +41,13 @@ spec:
         {runAsNonRoot: true, runAsUser: 65534, runAsGroup: 65534, fsGroup: 65534, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: prometheus
-          args: [--config.file=/etc/prometheus/prometheus.yml, --storage.tsdb.path=/prometheus, --storage.tsdb.retention.time=2h]
+          # The data is disposable, and an emptyDir would make `drain` refuse the node.
+          args: [--config.file=/etc/prometheus/prometheus.yml, --storage.tsdb.path=/tmp/prometheus, --storage.tsdb.retention.time=2h]
           ports: [{name: http, containerPort: 9090}]
           readinessProbe: {httpGet: {path: /-/ready, port: http}, periodSeconds: 2}
           resources: {requests: {cpu: 10m, memory: 48Mi}}
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
-          volumeMounts:
-            - {name: data, mountPath: /prometheus}
-            - {name: config, mountPath: /etc/prometheus}
+          volumeMounts: [{name: config, mountPath: /etc/prometheus}]
       volumes:
-        - {name: data, emptyDir: {}}
         - {name: config, secret: {secretName: standby}}

@@ -45,7 +45,8 @@ def notification_options(command: F) -> F:
         multiple=True,
         envvar="STEER_NOTIFY",
         show_envvar=True,
-        help="Send alerts to a webhook, to Slack, or by mail: smtp://USER:PASSWORD@HOST:PORT?from=ADDRESS&to=ADDRESS. "
+        help="Send alerts to Slack, Discord, Teams, Telegram, ntfy or a webhook, or by mail: "
+        "smtp://USER:PASSWORD@HOST:PORT?from=ADDRESS&to=ADDRESS. "
         "Can be repeated. Replaces the earlier receivers, and `none` removes them.",
     )(command)
 

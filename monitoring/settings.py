@@ -10,6 +10,8 @@ from urllib.parse import quote, urlsplit
 
 import yaml
 
+from monitoring import images
+from monitoring.alertmanager import versions
 from monitoring.alertmanager.configuration import Notifications
 from monitoring.images import ALERTMANAGER_IMAGE, GRAFANA_IMAGE, PROMETHEUS_IMAGE
 from steersman.client import AsyncClient
@@ -48,6 +50,11 @@ class Settings:
         """Whether a standby has work. Without receivers, a heartbeat that stops is what reports Prometheus' death."""
         return self.notifications.enabled if self.prometheus_url else self.notifications.has_receivers
 
+    @property
+    def alertmanager_version(self) -> versions.Version | None:
+        """The version that the image's tag shows."""
+        return versions.parse(images.tag(self.alertmanager_image))
+
 
 def secret(name: str, files: dict[str, str]) -> Document:
     """Return a Secret with these files."""
@@ -56,12 +63,14 @@ def secret(name: str, files: dict[str, str]) -> Document:
 
 
 def record(settings: Settings) -> Document:
-    """Return the Secret with the settings that other objects do not show. Images are left out: they follow the release."""
+    """Return the Secret with the settings that other objects do not show. Default images are left out, to follow the release."""
+    chosen = {name: getattr(settings, name) for name in images.DEFAULTS}
     remembered = {
         "prometheus_url": settings.prometheus_url,
         "prometheus_host": settings.prometheus_host,
         "grafana": settings.grafana,
         "notifications": asdict(settings.notifications),
+        "images": {name: image for name, image in chosen.items() if image != images.DEFAULTS[name]},
     }
     return secret(RECORD, {RECORD_KEY: json.dumps(remembered)})
 
@@ -74,6 +83,7 @@ async def recorded(client: AsyncClient) -> dict[str, Any]:
     saved = json.loads(text)
     notifications = saved["notifications"]
     return {
+        **(saved["images"] if "images" in saved else await _unrecorded_images(client)),
         "prometheus_url": saved["prometheus_url"],
         "prometheus_host": saved["prometheus_host"],
         "grafana": saved["grafana"],
@@ -86,13 +96,27 @@ async def recorded(client: AsyncClient) -> dict[str, Any]:
 async def installed_settings(client: AsyncClient) -> dict[str, Any]:
     """Return the fields of Settings that an update keeps unless they are given. Raises ApiError."""
     settings = await recorded(client)
-    if not settings and (url := await _data_source_url(client)):
-        settings["prometheus_url"] = url
+    if not settings:
+        settings |= await _unrecorded_images(client)
+        if url := await _data_source_url(client):
+            settings["prometheus_url"] = url
     for claim in await client.list("persistentvolumeclaims", NAMESPACE, fields="metadata.name=prometheus"):
         settings["storage"] = claim["spec"]["resources"]["requests"]["storage"]
     for service in await client.list("services", NAMESPACE, fields="metadata.name=grafana"):
         settings["service_type"] = service["spec"]["type"]
     return settings
+
+
+async def _unrecorded_images(client: AsyncClient) -> dict[str, str]:
+    """Return the images that a user gave to a release that did not record them, from the Deployments."""
+    own = {}
+    for deployment in await client.list("deployments", NAMESPACE):
+        if deployment["metadata"]["name"] in ("grafana", "prometheus", "standby"):
+            for container in deployment["spec"]["template"]["spec"]["containers"]:
+                name = f"{container['name']}_image"
+                if name in images.DEFAULTS and container["image"] not in images.UNRECORDED_DEFAULTS:
+                    own[name] = container["image"]
+    return own
 
 
 async def _data_source_url(client: AsyncClient) -> str:

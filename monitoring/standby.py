@@ -19,9 +19,11 @@ from urllib.parse import unquote, urlsplit
 import yaml
 
 from monitoring.alertmanager import configuration as alertmanager
+from monitoring.alertmanager import failures
 from monitoring.prometheus import configuration
 from monitoring.settings import INSTALLED_URL, Settings
 from steersman.types import Node
+from steersman_cli.doctor.receivers import FAILURES
 
 NAME: Final = "standby"
 INTERVAL: Final = "10s"
@@ -67,12 +69,15 @@ def files(settings: Settings, primary_config: dict[str, Any], primary_node: str)
     names = set(re.findall(r"\b(?:kube|steersman)_\w+", " ".join(rule["expr"] for rule in rules)))
     keep = {"source_labels": ["__name__"], "regex": "|".join(sorted(names)), "action": "keep"}
     jobs = [job for job in primary_config["scrape_configs"] if job["job_name"] in JOBS]
-    config = {
+    config: dict[str, Any] = {
         "global": {"scrape_interval": INTERVAL, "evaluation_interval": INTERVAL},
         "rule_files": ["rules.yml"],
         "alerting": alertmanager.alerting(),
         "scrape_configs": [{**job, "metric_relabel_configs": [keep]} for job in (*jobs, _primary_job(settings))],
     }
+    config["scrape_configs"] += failures.scrape_jobs(settings.notifications)
+    if settings.prometheus_url and settings.notifications.has_receivers:
+        config["scrape_configs"].append(_primary_failures_job(settings))
     return {
         "prometheus.yml": yaml.safe_dump(config, sort_keys=False),
         "rules.yml": yaml.safe_dump({"groups": [{"name": NAME, "rules": rules}]}, sort_keys=False),
@@ -95,16 +100,30 @@ def _primary_job(settings: Settings) -> dict[str, Any]:
     return job
 
 
+def _primary_failures_job(settings: Settings) -> dict[str, Any]:
+    """Copy a host's failed messages. They must stop this heartbeat too, and `steer` cannot reach the host."""
+    job = _primary_job(settings)
+    return job | {
+        "job_name": f"{PRIMARY_JOB}-receivers",
+        "metrics_path": f"{job['metrics_path'].removesuffix('/metrics')}/federate",
+        "params": {"match[]": [FAILURES]},
+        "honor_timestamps": False,  # so that the series end when the host is down
+    }
+
+
 def _rules(settings: Settings, primary_node: str) -> list[Rule]:
     if not settings.notifications.has_receivers:
         return [_watchdog(f'vector(1) and on () up{{job="{PRIMARY_JOB}"}} == 1')]
     groups = yaml.safe_load((configuration.DIRECTORY / "rules" / "alerts.yml").read_text())["groups"]
-    alerts = {rule.get("alert"): rule for group in groups for rule in group["rules"]}
+    alerts = {rule.get("alert", rule.get("record")): rule for group in groups for rule in group["rules"]}
+    heartbeat = alerts["Watchdog"]["expr"]
     return [
         *(_only_while_primary_is_down(alerts[name]) for name in BORROWED_ALERTS),
         _primary_down(settings, primary_node),
-        # The heartbeat stops only when nobody is left to send a message.
-        _watchdog("vector(1)" if settings.prometheus_url else f"vector(1) and on () {PRIMARY_DOWN}"),
+        alerts[FAILURES],
+        alerts[alertmanager.RECEIVER_ALERT],
+        # The heartbeat stops only when nobody is left to send a message, or to receive it.
+        _watchdog(heartbeat if settings.prometheus_url else f"({heartbeat}) and on () {PRIMARY_DOWN}"),
     ]
 
 

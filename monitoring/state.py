@@ -10,7 +10,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from monitoring import autoscaler, edits, standby
-from monitoring.alertmanager import configuration, secrecy
+from monitoring.alertmanager import configuration, secrecy, versions
 from monitoring.alertmanager.configuration import Notifications
 from monitoring.autoscaler import Connection
 from monitoring.settings import NAMESPACE, Settings, recorded
@@ -18,6 +18,7 @@ from node.checks import system
 from steersman.client import AsyncClient
 from steersman.types import Deployment, Event, Node, PersistentVolume, PersistentVolumeClaim, Pod
 from steersman.types.core import ContainerStatus
+from steersman_common.checks.findings import Finding
 from steersman_common.network.ipfamilies import host_port
 from steersman_common.pods import failover
 from steersman_common.text.shell import shell_command
@@ -27,6 +28,8 @@ USER: Final = "admin"
 PORT: Final = 3000
 SENDERS: Final = ("prometheus", standby.NAME)  # the parts that have an Alertmanager
 CRASHES: Final = 2  # after this many restarts, a waiting container is taken to be in a crash loop
+FORGETTER: Final = "forget-sent-alerts"  # the init container, which has Alertmanager's image
+RESTARTED_WITH_PROMETHEUS: Final = "RestartingAllContainers"
 PULL_FAILURES: Final = frozenset(("ErrImagePull", "ImagePullBackOff", "InvalidImageName"))
 
 
@@ -59,6 +62,7 @@ class Status:
         receivers: descriptions without credentials, like `heartbeat`.
         is_external: whether Prometheus is not part of the installation.
         prometheus_host: the monitoring host of Ansible, Vagrant or a lab.
+        failing_receivers: what `steer doctor` says about the receivers that do not get their messages.
     """
 
     parts: tuple[Part, ...]
@@ -70,6 +74,7 @@ class Status:
     heartbeat: str = ""
     is_external: bool = False
     prometheus_host: str = ""
+    failing_receivers: tuple[Finding, ...] = ()
 
     @property
     def ready(self) -> bool:
@@ -95,6 +100,7 @@ class Status:
             "warnings": list(self.warnings),
             "autoscaler": asdict(self.autoscaler),
             "receivers": list(self.receivers),
+            "receiverProblems": [finding.message for finding in self.failing_receivers],
             "heartbeat": self.heartbeat,
             **parts,
         }
@@ -127,7 +133,7 @@ class Status:
             )
         if self.heartbeat:
             lines.append(f"Heartbeat: {self.heartbeat}")
-        return lines
+        return lines + [f"Problem: {finding}" for finding in self.failing_receivers]
 
 
 async def status(client: AsyncClient) -> Status | None:
@@ -238,13 +244,16 @@ async def _part(client: AsyncClient, deployment: Deployment) -> Part:
 
 def _failure(pod: Pod) -> str:
     """Say why a pod will not start without help, or return ""."""
-    for container in pod.status.container_statuses:
+    for container in (*pod.status.init_container_statuses, *pod.status.container_statuses):
         waiting = container.state.waiting
+        is_init = container.name == FORGETTER
+        option = f"--{'alertmanager' if is_init else container.name}-image"
         if waiting is not None and waiting.reason in PULL_FAILURES:
-            option = f"--{container.name}-image"
             remedy = f"It starts when the image can be pulled; `steer monitoring install {option}` names another."
             return f"{waiting.message.rstrip('.')}. {remedy}"
         if crash := _crash(container):
+            if is_init:
+                return f"{crash}. The image of {option} needs the program `rm`, as the official one has"
             logs = shell_command("steer logs -n {} {} -c {} --previous", NAMESPACE, pod.name, container.name)
             return f"{crash}. See `{logs}`"
     return ""
@@ -254,6 +263,8 @@ def _crash(container: ContainerStatus) -> str:
     """Say why a container keeps exiting, or return ""."""
     last_run = container.last_state.terminated
     if last_run is None or container.state.waiting is None or container.restart_count < CRASHES:
+        return ""
+    if last_run.reason == RESTARTED_WITH_PROMETHEUS or (last_run.exit_code == 0 and container.name == FORGETTER):
         return ""
     lines = (last_run.message or "").strip().splitlines() or [last_run.reason]
     errors = [line for line in lines if '"level":"error"' in line.lower()]  # Alertmanager logs on after an error
@@ -266,7 +277,7 @@ def _logged_error(line: str) -> str:
         error = str(json.loads(line)["err"])
     except (ValueError, KeyError, TypeError):
         return line
-    reasons = error.removeprefix("yaml: unmarshal errors:").strip().splitlines()
+    reasons = versions.explain(error).removeprefix("yaml: unmarshal errors:").strip().splitlines()
     return "; ".join(re.sub(r"^(yaml: )?line \d+: ", "", reason.strip()) for reason in reasons)
 
 
@@ -275,11 +286,12 @@ async def _downloading(client: AsyncClient, pod: Pod) -> str:
     if not pod.spec.node_name or pod.status.phase != "Pending":
         return ""
     events = await client.list(Event, NAMESPACE, fields=f"involvedObject.name={pod.name}")
+    containers = (*pod.spec.init_containers, *pod.spec.containers)
     pulled = sum(event.reason == "Pulled" for event in events)
-    if pulled >= len(pod.spec.containers) or not any(event.reason == "Pulling" for event in events):
+    if pulled >= len(containers) or not any(event.reason == "Pulling" for event in events):
         return ""
     nodes = await client.list(Node, fields=f"metadata.name={pod.spec.node_name}")
-    return pod.spec.containers[pulled].image if any(node.ready for node in nodes) else ""
+    return containers[pulled].image if any(node.ready for node in nodes) else ""
 
 
 async def _placement_warnings(client: AsyncClient) -> tuple[str, ...]:

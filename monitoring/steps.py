@@ -19,7 +19,7 @@ from urllib.parse import urlsplit
 import yaml
 
 from monitoring import host, installation, verification
-from monitoring.alertmanager import configuration
+from monitoring.alertmanager import configuration, versions
 from monitoring.alertmanager.receivers import NotificationError
 from monitoring.options import NONE, choose_notifications
 from monitoring.settings import NAMESPACE, Settings
@@ -67,6 +67,7 @@ async def _run(step: str, cluster: ClusterConfig) -> None:
 async def install(client: AsyncClient, request: dict[str, Any]) -> dict[str, Any]:
     """Update the cluster, unless `check` is set, and return what the host needs. Raises ApiError, NotificationError."""
     options = _options(request)
+    version = versions.parse(request.get("alertmanager_version", ""))
     before = await _fingerprint(client)
     current = await host.current_settings(
         client, request["name"], request["address"], request["password"], grafana=False
@@ -74,17 +75,19 @@ async def install(client: AsyncClient, request: dict[str, Any]) -> dict[str, Any
     if current is None:
         if any(options.values()):
             raise NotificationError(host.OTHER_PROMETHEUS)
-        return {**_host_files(Settings(), request["prometheus_config"]), "changed": False, "warnings": []}
+        return {**_host_files(Settings(), request["prometheus_config"], version), "changed": False, "warnings": []}
     settings = replace(current, notifications=choose_notifications(current.notifications, **options))
+    versions.require(settings.notifications, version, versions.HOST_REMEDY)
     await installation.check(client, settings)
     warnings = [] if request["check"] else await installation.install(client, settings)
+    warnings += versions.warnings(settings.notifications, version)
     if (yaml.safe_load(request["prometheus_config"]).get("alerting") or {}).get("alertmanagers"):
         warnings.append(
             "keeping your section `alerting` in prometheus.yml.j2. Your Alertmanager should route the alert Watchdog to "
             "no receiver, because it always fires"
         )
     changed = settings.notifications != current.notifications or await _fingerprint(client) != before
-    return {**_host_files(settings, request["prometheus_config"]), "changed": changed, "warnings": warnings}
+    return {**_host_files(settings, request["prometheus_config"], version), "changed": changed, "warnings": warnings}
 
 
 def _options(request: dict[str, Any]) -> dict[str, Any]:
@@ -112,14 +115,16 @@ def _options(request: dict[str, Any]) -> dict[str, Any]:
     return {"notify": urls, "alertmanager_config": own_config, "heartbeat_url": heartbeat_url}
 
 
-def _host_files(settings: Settings, prometheus_config: str) -> dict[str, Any]:
+def _host_files(settings: Settings, prometheus_config: str, version: versions.Version | None) -> dict[str, Any]:
     is_enabled = settings.notifications.enabled
+    if is_enabled:
+        prometheus_config = host.with_alertmanager(prometheus_config, host.scrape_jobs(settings.notifications))
     return {
         "gateway_password": urlsplit(settings.prometheus_url).password or "",
-        "prometheus_config": host.with_alertmanager(prometheus_config) if is_enabled else prometheus_config,
+        "prometheus_config": prometheus_config,
         "prometheus_flags": configuration.PROMETHEUS_FLAGS if is_enabled else (),
         "alertmanager_config": configuration.render(settings.notifications) if is_enabled else "",
-        "alertmanager_flags": host.ALERTMANAGER_FLAGS,
+        "alertmanager_flags": host.alertmanager_flags(version),
         "alertmanager_address": host.ALERTMANAGER_ADDRESS,
     }
 

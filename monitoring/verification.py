@@ -20,7 +20,10 @@ from monitoring.settings import INSTALLED_URL, NAMESPACE, Settings
 from monitoring.state import PORT, USER, Status
 from steersman.client import AsyncClient
 from steersman.config import ClusterConfig
+from steersman.errors import ApiError
 from steersman.types import Node
+from steersman_cli.doctor import receivers
+from steersman_common.checks import findings
 
 PROMETHEUS_PORT: Final = 9090
 DATA_SOURCE_ATTEMPTS: Final = 20  # a new Prometheus pod takes a moment to become reachable
@@ -119,6 +122,17 @@ async def check_autoscaler(cluster: ClusterConfig, current: Status, attempts: in
     elif code == 503 and connection.url == INSTALLED_URL and current.ready:
         current = current.failing("prometheus", "the autoscaler cannot read it")
     return replace(current, autoscaler=replace(connection, problem=message))
+
+
+async def check_receivers(client: AsyncClient, current: Status) -> Status:
+    """Record the receivers whose messages have failed lately."""
+    try:
+        found = await receivers.check(client)
+    except ApiError as error:
+        return replace(current, warnings=(*current.warnings, f"the receivers were not checked: {error}"))
+    unchecked = (finding.message for finding in found if finding.status is findings.Status.WARNING)
+    failing = tuple(finding for finding in found if finding.status is findings.Status.ERROR)
+    return replace(current, warnings=(*current.warnings, *unchecked), failing_receivers=failing)
 
 
 async def check_data_source(

@@ -1,7 +1,11 @@
 """Builds Alertmanager's configuration from the notification settings, for Alertmanager 0.25 and later. Pure functions.
 
 A user's own configuration keeps its routes and receivers. Steersman's routes come before them, and take only the alerts
-that are no messages: the heartbeat, and the alert of `steer monitoring test`.
+about notifications themselves: the heartbeat, the alert of `steer monitoring test`, and that of a failing receiver.
+
+Alertmanager's notification log suppresses an alert that it has already sent. If an outage ends while Prometheus is down,
+no closing message clears that entry, and the next outage would be taken for the same. Every installation therefore
+restarts Alertmanager together with Prometheus, and without that log. Alerts that still fire are then sent again.
 
 The test alert goes to a copy of each integration. Alertmanager's log names the copy, and so tells what became of the test.
 """
@@ -14,13 +18,16 @@ from typing import Any, Final
 
 import yaml
 
+from monitoring import verbatim
 from monitoring.alertmanager import receivers
-from monitoring.alertmanager.receivers import Integration, NotificationError
+from monitoring.alertmanager.integration import Integration, NotificationError
 
 PORT: Final = 9093
+ADDRESS: Final = f"127.0.0.1:{PORT}"
+NOTIFICATION_LOG: Final = "nflog"  # in --storage.path, beside the silences
 FLAGS: Final = (
     "--cluster.listen-address=",  # no gossip
-    "--data.maintenance-interval=15s",  # after a power failure, an old notification log would repeat or withhold messages
+    "--data.maintenance-interval=15s",  # how soon a silence, or its end, survives a power failure
     "--log.level=debug",  # a successful delivery is logged only at this level
     "--log.format=json",
 )
@@ -28,6 +35,7 @@ FLAGS: Final = (
 PROMETHEUS_FLAGS: Final = ("--rules.alert.for-grace-period=1s",)
 
 TEST_ALERT: Final = "SteersmanTest"
+RECEIVER_ALERT: Final = "SteersmanReceiverFailing"
 OUTAGES: Final = "KubeNodeNotReady|SteersmanMemberDown|SteersmanNoLeader|SteersmanPrometheusDown"
 SUMMARY: Final = "SteersmanApplicationFailing"  # fires once for each problem that has any of these alerts:
 SUMMARIZED: Final = (
@@ -74,11 +82,16 @@ class Notifications:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Destination:
-    """An integration, with its description for the user and the name of the receiver that tests it."""
+    """An integration, with its description for the user and the name of the receiver that tests it.
+
+    `is_routed` says whether a route sends alerts to `receiver`, to which the integration belongs.
+    """
 
     description: str
     integration: Integration
     test_receiver: str
+    receiver: str
+    is_routed: bool = False
     is_heartbeat: bool = False
 
     @property
@@ -94,6 +107,8 @@ def render(notifications: Notifications) -> str:
     tests = []
     for destination in destinations(notifications):
         integration = destination.integration
+        if integration.problem:
+            raise NotificationError(integration.problem)
         if destination.is_heartbeat:
             config["receivers"].append({"name": HEARTBEAT, integration.key: [integration.config]})
         copy = {**integration.config, "send_resolved": False}
@@ -105,27 +120,32 @@ def render(notifications: Notifications) -> str:
     routes = [_test_route(tests), *_watchdog_routes(notifications, own_routes)]
     if notifications.own_config and SUMMARY not in notifications.own_config:
         routes.append({"matchers": [f'alertname="{SUMMARY}"'], "receiver": NOBODY})  # the user gets its parts
+    if notifications.has_receivers and RECEIVER_ALERT not in json.dumps(own_routes, default=str):
+        routes.append(_failing_receiver_route(notifications))
     config["route"]["routes"] = [*routes, *own_routes]
-    return yaml.safe_dump(config, sort_keys=False)
+    return verbatim.dump(config)
 
 
 def destinations(notifications: Notifications) -> list[Destination]:
     """Return every integration, with the heartbeat last. Raises NotificationError."""
     listed: list[Destination] = []
-    for receiver in _base(notifications)["receivers"]:
-        for integration in _integrations(receiver):
-            description = integration.describe()
-            if notifications.own_config:
-                description = f"{receiver['name']} ({description})"
-            listed.append(Destination(description, integration, f"{PREFIX}test-{len(listed)}"))
+    config = _base(notifications)
+    routed = _routed_receivers(config["route"])
+    for name, integration in _named_integrations(notifications):
+        description = integration.describe()
+        if notifications.own_config:
+            description = f"{name} ({description})"
+        listed.append(Destination(description, integration, f"{PREFIX}test-{len(listed)}", name, name in routed))
     listed = _numbered(listed)
     if notifications.heartbeat_url:
         integration = receivers.heartbeat(notifications.heartbeat_url)
-        listed.append(Destination(integration.describe(), integration, f"{PREFIX}test-heartbeat", is_heartbeat=True))
+        listed.append(
+            Destination(integration.describe(), integration, f"{PREFIX}test-heartbeat", HEARTBEAT, is_heartbeat=True)
+        )
     return listed
 
 
-def alerting(address: str = f"127.0.0.1:{PORT}") -> Config:
+def alerting(address: str = ADDRESS) -> Config:
     """Return the section `alerting` of prometheus.yml for an Alertmanager at this address.
 
     The label has no effect. It tells this entry from one that a user has added.
@@ -150,12 +170,32 @@ def _base(notifications: Notifications) -> Config:
         raise NotificationError("give either receivers' URLs or an Alertmanager configuration, not both")
     if notifications.own_config:
         return _parse_own(notifications.own_config)
-    # Each URL has its own receiver and route. In a shared one, a server that hangs would hold back the others' messages.
-    named = []
-    for number, url in enumerate(dict.fromkeys(notifications.urls), 1):
-        integration = receivers.parse(url)
-        named.append({"name": f"{PREFIX}{number}", integration.key: [integration.config]})
+    named = [
+        {"name": name, integration.key: [integration.config]}
+        for name, integration in _named_integrations(notifications)
+    ]
     return {"route": _route([str(receiver["name"]) for receiver in named]), "receivers": named}
+
+
+def _named_integrations(notifications: Notifications) -> list[tuple[str, Integration]]:
+    """Return each integration with the name of its receiver."""
+    if notifications.own_config:
+        own = _parse_own(notifications.own_config)["receivers"]
+        return [(str(receiver["name"]), integration) for receiver in own for integration in _integrations(receiver)]
+    # Each URL has its own receiver and route. In a shared one, a server that hangs would hold back the others' messages.
+    urls = dict.fromkeys(notifications.urls)
+    return [(f"{PREFIX}{number}", receivers.parse(url)) for number, url in enumerate(urls, 1)]
+
+
+def _routed_receivers(root: Config) -> set[str]:
+    routes = [root]
+    for route in routes:
+        children = route.get("routes")
+        if isinstance(children, list):
+            routes += [
+                child for child in children if isinstance(child, dict) and not any(child is seen for seen in routes)
+            ]
+    return {str(route["receiver"]) for route in routes if "receiver" in route}
 
 
 def _route(names: list[str]) -> Config:
@@ -181,8 +221,21 @@ def _outage_route() -> Config:
         "group_by": ["alertname", "object"],
         "group_wait": "1s",
         "group_interval": "30s",
-        # If an outage ends while Prometheus is down, Alertmanager takes the next one for the same, until this time is over.
         "repeat_interval": "30m",
+    }
+
+
+def _failing_receiver_route(notifications: Notifications) -> Config:
+    """Tell every receiver. The failing one is tried each minute, which keeps the alert firing until it works again."""
+    names = dict.fromkeys(destination.receiver for destination in destinations(notifications) if destination.is_routed)
+    return {
+        "matchers": [f'alertname="{RECEIVER_ALERT}"'],
+        "receiver": NOBODY,
+        "group_by": ["alertname"],
+        "group_wait": "1s",
+        "group_interval": "1m",
+        "repeat_interval": "4h",
+        "routes": [{"receiver": name, "continue": True} for name in names],
     }
 
 
@@ -211,7 +264,7 @@ def _watchdog_routes(notifications: Notifications, own_routes: list[Config]) -> 
 def _parse_own(text: str) -> Config:
     """Check what this module relies on. Alertmanager checks the rest when it starts."""
     try:
-        config = yaml.safe_load(text)
+        config = verbatim.load(text)
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)  # the error's own text quotes the line, which may be a password
         where = f" in line {mark.line + 1}" if mark else ""

@@ -1,63 +1,20 @@
-"""Turns the URLs of `--notify` into Alertmanager's integrations, and describes integrations without their credentials."""
+"""Turns the URLs of `--notify` and `--heartbeat-url` into Alertmanager's integrations."""
 
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from typing import Any, Final
 from urllib.parse import SplitResult, unquote, urlsplit
 
+from monitoring.alertmanager import messages, services
+from monitoring.alertmanager.integration import Integration, NotificationError
 from steersman_common.network.ipfamilies import host_port
 
-SLACK_HOSTS: Final = ("hooks.slack.com", "hooks.slack-gov.com")
+__all__ = ["NotificationError", "heartbeat", "parse"]
+
 SUBMISSION_PORT: Final = 587
 IMPLICIT_TLS_PORT: Final = 465
 MAIL_FORM: Final = "smtp://USER:PASSWORD@HOST:PORT?from=ADDRESS&to=ADDRESS"
-
-# The message's templates. They are part of the configuration, so that it is a single file.
-TITLE: Final = (
-    '{{ if eq .Status "resolved" }}Resolved: {{ end }}'
-    "{{ if .CommonAnnotations.summary }}{{ .CommonAnnotations.summary }}"
-    "{{ else }}{{ .CommonLabels.alertname }} ({{ len .Alerts }} alerts){{ end }}"
-)
-TEXT: Final = """\
-{{ range .Alerts.Firing }}{{ or .Annotations.summary .Labels.alertname }} ({{ .Labels.alertname }}, {{ .Labels.severity }})
-{{ with .Annotations.description }}{{ . }}
-{{ end }}{{ with .Labels.command }}To find the cause, run: `{{ . }}`
-{{ end }}
-{{ end }}{{ range .Alerts.Resolved }}Resolved: {{ or .Annotations.summary .Labels.alertname }} ({{ .Labels.alertname }})
-{{ end }}"""
-# Slack reads <...> as a link or a mention.
-SLACK_ESCAPES: Final = ' | reReplaceAll "&" "&amp;" | reReplaceAll "<" "&lt;" | reReplaceAll ">" "&gt;"'
-
-
-class NotificationError(ValueError):
-    """A notification setting is invalid. The message contains no credential."""
-
-
-@dataclass(frozen=True, slots=True)
-class Integration:
-    """One destination of a receiver. `kind` is Alertmanager's name for it, such as webhook, slack or email."""
-
-    kind: str
-    config: dict[str, Any]
-
-    @property
-    def key(self) -> str:
-        """The field of a receiver that lists integrations of this kind."""
-        return f"{self.kind}_configs"
-
-    def describe(self) -> str:
-        """Name the destination. A URL is reduced to its host, because its path is often the credential."""
-        if self.kind == "email":
-            return f"mail to {self.config.get('to', '')}"
-        title = "Slack" if self.kind == "slack" else self.kind
-        try:
-            address = urlsplit(str(self.config.get("url") or self.config.get("api_url") or ""))
-        except ValueError:
-            return title
-        host = address.netloc.rpartition("@")[2]
-        return f"{title} at {host}" if host else title
 
 
 def parse(url: str) -> Integration:
@@ -65,13 +22,13 @@ def parse(url: str) -> Integration:
     address = _split(url)
     if address.scheme == "smtp":
         return _mail(address)
-    if address.scheme in ("slack+http", "slack+https"):
-        return _slack(url[len("slack+") :])
-    if address.scheme not in ("http", "https"):
-        raise NotificationError(f"a receiver's URL starts with https://, http://, slack+https:// or is {MAIL_FORM}")
-    if address.hostname in SLACK_HOSTS:
-        return _slack(url)
-    return Integration("webhook", {"url": url, "send_resolved": True})
+    service, plus, scheme = address.scheme.rpartition("+")
+    if scheme not in ("http", "https") or (plus and service not in services.BY_NAME):
+        raise NotificationError(
+            f"a receiver's URL is {MAIL_FORM}, or starts with https://, http:// or SERVICE+https://. "
+            f"The services are {', '.join(services.BY_NAME)}"
+        )
+    return services.BY_NAME[service or services.recognize(url)](url[len(service + plus) :])
 
 
 def heartbeat(url: str) -> Integration:
@@ -97,26 +54,6 @@ def _split(url: str) -> SplitResult:
     return address
 
 
-def _slack(url: str) -> Integration:
-    title = _escaped_for_slack(TITLE)
-    config = {
-        "api_url": url,
-        "send_resolved": True,
-        "username": "Steersman",
-        "title": title,
-        "fallback": title,
-        "title_link": "",  # the default is Alertmanager's own address, which no browser reaches
-        "text": _escaped_for_slack(TEXT),
-    }
-    return Integration("slack", config)
-
-
-def _escaped_for_slack(template: str) -> str:
-    for value in ("{{ .CommonAnnotations.summary", "{{ or .Annotations.summary .Labels.alertname", "{{ ."):
-        template = template.replace(value + " }}", value + SLACK_ESCAPES + " }}")
-    return template
-
-
 def _mail(address: SplitResult) -> Integration:
     options = _mail_options(address.query)
     port = address.port or SUBMISSION_PORT
@@ -127,10 +64,12 @@ def _mail(address: SplitResult) -> Integration:
         # To Alertmanager, this means STARTTLS, which a server does not offer on a connection that has TLS already.
         "require_tls": port != IMPLICIT_TLS_PORT and options["starttls"] != ["false"],
         "send_resolved": True,
-        "headers": {"Subject": f"[Steersman] {TITLE}"},
-        "text": TEXT,
+        "headers": {"Subject": f"[Steersman] {messages.MAIL.title}"},
+        "text": messages.MAIL.text,
         "html": "",
     }
+    if domain := re.search(r"@([A-Za-z0-9.-]+)>?$", config["from"]):
+        config["hello"] = domain[1]  # Google's relay refuses the default, localhost
     if address.username:
         if not address.password:
             raise NotificationError(f"the mail URL has a user but no password. Write {MAIL_FORM}")

@@ -8,8 +8,7 @@ from contextlib import suppress
 from typing import Final
 from urllib.parse import unquote, urlsplit
 
-import yaml
-
+from monitoring import verbatim
 from monitoring.alertmanager import configuration
 from monitoring.alertmanager.configuration import Notifications
 
@@ -29,7 +28,7 @@ def redact(text: str, notifications: Notifications) -> str:
 
 def file_fields(notifications: Notifications) -> list[str]:
     """Return the fields of a user's own configuration that name files."""
-    fields = _fields(yaml.safe_load(notifications.own_config))
+    fields = _fields(verbatim.load(notifications.own_config))
     return sorted({name for name, _ in fields if name in ("templates", "files") or name.endswith("_file")})
 
 
@@ -41,7 +40,8 @@ def _host_only(url: re.Match[str]) -> str:
 
 def _secrets(notifications: Notifications) -> set[str]:
     secrets = set()
-    for name, value in _fields(yaml.safe_load(configuration.render(notifications))):
+    configs = [destination.integration.config for destination in configuration.destinations(notifications)]
+    for name, value in _fields([verbatim.load(notifications.own_config), configs]):
         if name.rpartition("_")[2] in SECRET_FIELDS:
             secrets.add(value)
         elif name.endswith("url"):

@@ -22,7 +22,11 @@ RETRY_S: Final = 8.0  # how long Alertmanager may retry a failed delivery
 ANSWER_S: Final = 40.0  # longer than Alertmanager waits for a receiver
 PAST: Final = "2000-01-01T00:00:00Z"
 NO_ANSWER: Final = f"no answer in {ANSWER_S:.0f} seconds. The server hangs, or a silence matches the test alert"
-STARTTLS_HINT: Final = "To send without TLS, add &starttls=false to the URL"
+# What to change in a URL of `--notify`, by a part of Alertmanager's error.
+HINTS: Final = {
+    "does not advertise the STARTTLS": "To send without TLS, add &starttls=false to the URL",
+    "unencrypted connection": "A password is sent only over TLS. Remove &starttls=false from the URL, or the login",
+}
 
 ReadLog = Callable[[], Awaitable[list[str]]]
 
@@ -57,8 +61,8 @@ async def send(port: int, read_log: ReadLog, notifications: Notifications, sende
     deliveries = []
     for destination in destinations:
         error = secrecy.redact(results.get(destination.test_receiver, NO_ANSWER), notifications)
-        if "does not advertise the STARTTLS" in error and notifications.urls:
-            error += f". {STARTTLS_HINT}"
+        if notifications.urls:
+            error += "".join(f". {hint}" for cause, hint in HINTS.items() if cause in error)
         deliveries.append(Delivery(destination.title, error))
     return deliveries
 

@@ -58,6 +58,10 @@ NEEDS = {
         ".tools/prometheus/usr/bin/prometheus --version",
         "run scripts/setup --dev on Debian, or copy a Prometheus 3 to .tools/prometheus/usr/bin",
     ),
+    "chat": Need(
+        ".tools/prometheus-alertmanager/usr/bin/prometheus-alertmanager --version && .tools/ntfy/usr/bin/ntfy --help",
+        "run scripts/setup --dev on Debian, which unpacks a current Alertmanager and ntfy",
+    ),
     "public-dashboards": Need(
         'test -d "$STEERSMAN_PUBLIC_DASHBOARDS"',
         "run ./check public-dashboards DIRECTORY or set STEERSMAN_PUBLIC_DASHBOARDS, "

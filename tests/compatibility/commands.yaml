@@ -1684,7 +1684,7 @@ steer lab up --offline: {takes: nothing}
 steer lab up --online: {takes: nothing}
 steer lab up --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer lab up --profile: {takes: choice, choices: [default, hardened], default: default}
-steer lab up --prometheus-image: {takes: text, default: 'docker.io/prom/prometheus:v3.13.1'}
+steer lab up --prometheus-image: {takes: text, default: 'docker.io/prom/prometheus:v3.13.2'}
 steer lab up --prometheus-port: {takes: integer, default: 9090}
 steer lab up --rest-port: {takes: integer}
 steer lab up --restore: {takes: directory}
@@ -1764,7 +1764,7 @@ steer monitoring install --grafana-image: {takes: text, default: 'docker.io/graf
 steer monitoring install --heartbeat-url: {takes: text}
 steer monitoring install --notify: {takes: text, repeatable: true}
 steer monitoring install --output: {takes: choice, choices: [text, json, yaml], default: text}
-steer monitoring install --prometheus-image: {takes: text, default: 'docker.io/prom/prometheus:v3.13.1'}
+steer monitoring install --prometheus-image: {takes: text, default: 'docker.io/prom/prometheus:v3.13.2'}
 steer monitoring install --prometheus-url: {takes: text}
 steer monitoring install --service-type: {takes: choice, choices: [LoadBalancer, NodePort, ClusterIP], default: LoadBalancer}
 steer monitoring install --storage: {takes: text, default: 5Gi}

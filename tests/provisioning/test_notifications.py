@@ -87,12 +87,19 @@ def test_the_test_message_and_the_heartbeat_arrive(site: Site, receiver: Receive
     eventually(lambda: ["Watchdog"] in [message.names for message in receiver.heartbeats], "a heartbeat", every=1)
 
 
-def test_the_hosts_alertmanager_sends_an_alert(site: Site, receiver: Receiver) -> None:
+def test_the_hosts_alertmanager_sends_an_alert_and_again_after_a_restart_of_prometheus(
+    site: Site, receiver: Receiver
+) -> None:
     began = time.time()
     site.steer("create", "job", "failing", "--image", BUSYBOX, "--", "false")
     site.steer("patch", "job", "failing", "-p", '{"spec": {"backoffLimit": 0}}')
     (message,) = eventually(lambda: receiver.messages_since(began), "a message", COMMAND_S, every=1)
     assert message.summary == "job/failing in namespace default is failing"
+    for restart in ("systemctl kill -s KILL prometheus", "systemctl stop prometheus && systemctl start prometheus"):
+        began = time.time()
+        on_monitoring(site, restart)
+        again, *_ = eventually(lambda t=began: receiver.messages_since(t), f"a message after {restart}", every=1)
+        assert (again.status, again.summary) == ("firing", message.summary)
     site.steer("delete", "job", "failing")
 
 
@@ -119,7 +126,7 @@ def test_a_repeat_without_the_variables_keeps_the_receivers(site: Site, receiver
 def test_an_invalid_receiver_is_named_without_its_credential(site: Site, receiver: Receiver) -> None:
     played = play(site, "--limit=monitoring", monitoring_notify=f"ftp://172.29.0.1/{CREDENTIAL}")
     assert played.code != 0
-    assert "a receiver's URL starts with https://" in played.one_line.replace("''", "'")
+    assert "a receiver's URL is smtp://" in played.one_line.replace("''", "'")
     assert "Receiver: webhook" in site.steer("monitoring", "status")
 
 

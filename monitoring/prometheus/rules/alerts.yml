@@ -1060,8 +1060,27 @@ groups:
             The target's metrics are missing, so alerts that depend on them cannot fire. The /targets page of Prometheus shows
             the error.
 
+      # monitoring/alertmanager/failures.py has the job. Alertmanager tries a failed message again each minute.
+      - record: receiver:alertmanager_notifications_failed:increase2m
+        expr: sum by (receiver) (increase(alertmanager_notifications_failed_total{job="steersman-alertmanager"}[2m]))
+
+      # It outlasts the pause of a heartbeat that fails itself, and that an old Alertmanager counts among the webhooks.
+      - alert: SteersmanReceiverFailing
+        expr: sum by (receiver) (increase(alertmanager_notifications_failed_total{job="steersman-alertmanager"}[4m])) > 0
+        labels:
+          severity: critical
+          rank: "1"
+          object: prometheus
+          command: steer monitoring test
+        annotations:
+          summary: "Messages are not delivered to {{ $labels.receiver }}"
+          description: >-
+            The receiver refuses them or does not answer, so whoever reads it does not learn of outages. Repair it, or give a
+            working URL to `steer monitoring install --notify`.
+
+      # The standby has two jobs with failures: its own, and a copy of those of a monitoring host.
       - alert: Watchdog
-        expr: vector(1)
+        expr: vector(1) unless on () min by (job) (receiver:alertmanager_notifications_failed:increase2m) > 0
         labels:
           severity: none
           rank: "6"
@@ -1070,5 +1089,5 @@ groups:
         annotations:
           summary: Prometheus is running and evaluates its rules
           description: >-
-            This alert always fires. Send it to a service outside the cluster, which can then report that it has stopped
-            arriving because the cluster or its monitoring is down.
+            This alert fires unless all receivers fail. Send it to a service outside the cluster, which can then report that it
+            has stopped arriving because the cluster or its monitoring is down.

@@ -41,5 +41,6 @@ def stand_in(port: int, *paths: str, answer: str = "ok") -> images.BuiltImage:
 
 
 def _image_of(path: str, program: Path, *more: images.File) -> images.BuiltImage:
+    """Like the official images, this is based on busybox."""
     files = [images.File(path, program.read_bytes(), 0o755), *images.shared_libraries(program), *more]
-    return images.build([files], entrypoint=(path,), user="65534")
+    return images.build([images.busybox_files(), files], entrypoint=(path,), env=("PATH=/bin",), user="65534")

@@ -50,9 +50,10 @@ class Message:
 
 @dataclass(slots=True)
 class Receiver:
-    """`messages` has everything that was posted, except the heartbeats."""
+    """`messages` has everything that was posted, except the heartbeats. While `is_refusing`, it accepts only those."""
 
     port: int = 0
+    is_refusing: bool = False
     messages: list[Message] = field(default_factory=list)
     heartbeats: list[Message] = field(default_factory=list)
 
@@ -79,8 +80,10 @@ def receiving(topology: Topology) -> Iterator[Receiver]:
         def do_POST(self) -> None:
             body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             inbox = receiver.heartbeats if self.path == HEARTBEAT_PATH else receiver.messages
-            inbox.append(Message(time.time(), self.path, body))
-            self.send_response(200)
+            is_refused = receiver.is_refusing and inbox is receiver.messages
+            if not is_refused:
+                inbox.append(Message(time.time(), self.path, body))
+            self.send_response(404 if is_refused else 200)
             self.send_header("Content-Length", "0")
             self.end_headers()
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+import signal
 import time
 from collections.abc import Iterator
 
@@ -71,6 +73,13 @@ def test_the_hosts_alertmanager_sends_an_alert(lab: Lab, receiver: Receiver) -> 
     assert message.commands == ["steer why -n default job/failing"]
 
 
+def test_after_a_crash_of_prometheus_a_firing_alert_is_sent_again(lab: Lab, receiver: Receiver) -> None:
+    began = time.time()
+    os.kill(services(lab)["prometheus"], signal.SIGKILL)
+    message, *_ = eventually(lambda: receiver.messages_since(began), "a message", every=1)
+    assert (message.status, message.summary) == ("firing", "job/failing in namespace default is failing")
+
+
 def test_alertmanager_and_its_credentials_are_private(lab: Lab, receiver: Receiver) -> None:
     ask = "curl -s --max-time 30 http://{}:9095/-/ready || echo refused"
     assert lab.on("monitoring", ask.format("127.0.0.1")) == "OK"
@@ -100,6 +109,16 @@ def test_the_death_of_the_monitoring_host_sends_a_message(lab: Lab, receiver: Re
         print(f"from the outage to its message: {time.time() - began:.0f} s")
     eventually(lambda: len(reports()) > 1, "a second message", every=1)
     assert reports() == [("firing", down), ("resolved", down)]
+
+
+def test_status_and_doctor_name_a_receiver_that_refuses_the_hosts_messages(lab: Lab, receiver: Receiver) -> None:
+    receiver.is_refusing = True
+    os.kill(services(lab)["prometheus"], signal.SIGTERM)  # the failing Job is sent again
+    eventually(lambda: lab.run("monitoring", "status").returncode == 1, "status fails", every=5)
+    for command in (("monitoring", "status"), ("doctor", "--only", "cluster")):
+        done = lab.run(*command)
+        assert done.returncode == 1
+        assert f"messages are not delivered to webhook at 172.29.0.1:{receiver.port}" in done.stdout
 
 
 def test_none_removes_the_receivers_from_the_host_and_the_cluster(lab: Lab, receiver: Receiver) -> None:

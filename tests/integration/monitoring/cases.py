@@ -468,6 +468,12 @@ CASES: dict[str, Case] = {
         2.5,
         'instance="n"',
     ),
+    "SteersmanReceiverFailing": Case(
+        {'alertmanager_notifications_failed_total{job="steersman-alertmanager",receiver="a"}': "3 3 4x99"},
+        {'alertmanager_notifications_failed_total{job="steersman-alertmanager",receiver="a"}': "3x99"},
+        1,
+        'receiver="a"',
+    ),
 }
 
 

@@ -85,18 +85,6 @@ async def test_a_failing_application_has_one_message_although_its_alerts_fire_in
     assert seen(got.posts["/hook"]) == [("firing", "deployment/web"), ("firing", "node/node-1")]
 
 
-async def test_a_restart_repeats_no_message_and_still_sends_the_end_once(tmp_path):
-    async with inbox() as got:
-        notifications = Notifications((f"{got.url}/hook",))
-        for state in ({}, {}, ENDED, ENDED):
-            async with alertmanager(tmp_path, notifications) as server:
-                await server.post(alert() | state)
-                await until(lambda: "flushing" in server.log.read_text())
-                assert await server.test() == [""]
-    outage = [entry for entry in seen(got.posts["/hook"]) if entry[1] != "cluster"]
-    assert outage == [("firing", "node/node-1"), ("resolved", "node/node-1")]
-
-
 async def test_a_broken_receiver_fails_the_test_with_its_answer_and_stops_no_other(tmp_path):
     async with inbox() as got:
         urls = (
@@ -178,12 +166,36 @@ async def test_the_test_message_is_green_in_slack_and_advises_nothing(tmp_path):
     assert "steer why" not in test["text"]
 
 
-async def test_an_outage_is_reported_within_half_an_hour_although_the_last_one_had_no_end(tmp_path):
-    """Half an hour lasts a second here. Alertmanager takes the second outage for the first."""
+async def test_a_mail_server_is_greeted_with_the_senders_domain(tmp_path):
+    async with inbox() as got, alertmanager(tmp_path, Notifications((got.mail_url(),))) as server:
+        await server.test()
+    assert got.commands[0] == "EHLO example.com"
+
+
+async def test_a_password_that_would_be_sent_without_tls_fails_the_test_with_the_remedy(tmp_path):
+    """Alertmanager exempts only the names localhost, 127.0.0.1 and ::1."""
+    async with inbox("127.0.0.2") as got:
+        url = got.mail_url("ann:secret@", "127.0.0.2")
+        async with alertmanager(tmp_path, Notifications((url,))) as server:
+            (error,) = await server.test()
+    assert "Remove &starttls=false" in error
+
+
+@pytest.mark.parametrize("password", ["04711234", "18:00", "1_000", "1.10", "0x1F", "no", "2024-01-01", "=", "'null'"])
+async def test_a_value_in_an_own_configuration_arrives_as_it_was_written(tmp_path, password):
     async with inbox() as got:
-        for _ in range(2):
-            async with alertmanager(tmp_path, Notifications((f"{got.url}/hook",)), half_hour="1s") as server:
-                got.posts.clear()
-                await server.post(alert())
-                await until(lambda: got.posts["/hook"])
-    assert seen(got.posts["/hook"])[0] == ("firing", "node/node-1")
+        config = f"""
+            route: {{receiver: 007}}
+            receivers:
+              - name: 007
+                email_configs:
+                  - <<: {{from: a@example.com, to: b@example.com, require_tls: no}}
+                    smarthost: 127.0.0.1:{got.mail_port}
+                    auth_username: ann
+                    auth_password: {password}
+            time_intervals: [{{name: office, time_intervals: [{{times: [{{start_time: 08:30, end_time: 18:00}}]}}]}}]
+        """
+        async with alertmanager(tmp_path, Notifications(own_config=config)) as server:
+            assert await server.test() == [""]
+    login = b"\0ann\0" + password.strip("'").encode()
+    assert "AUTH PLAIN " + base64.b64encode(login).decode() in got.commands

@@ -7,8 +7,10 @@ import pytest
 import yaml
 
 from monitoring import manifests, standby
+from monitoring.alertmanager import failures
 from monitoring.alertmanager.configuration import Notifications
 from monitoring.settings import Settings
+from steersman_cli.doctor.receivers import FAILURES
 
 NOTIFICATIONS = Notifications(("https://hooks.test",))
 INSTALLED = Settings(notifications=NOTIFICATIONS)
@@ -67,6 +69,26 @@ def test_alerts(tmp_path, settings, primary, node_a, alert, alerting):
         checks.append({"expr": FIRING, "eval_time": f"{minute}m30s", "exp_samples": samples})
     inputs = [{"series": name, "values": minutes(states)} for name, states in series.items()]
     test = {"interval": standby.INTERVAL, "input_series": inputs, "promql_expr_test": checks}
+    suite = {"rule_files": ["rules.yml"], "evaluation_interval": standby.INTERVAL, "tests": [test]}
+    (tmp_path / "test.yml").write_text(yaml.safe_dump(suite))
+    promtool(tmp_path, "test", "rules", "test.yml")
+
+
+@pytest.mark.parametrize(
+    ("own", "copied", "beats"), [("00", "01", 1), ("01", "00", 1), ("11", "00", 0), ("00", "11", 0)]
+)
+def test_the_heartbeat_stops_when_the_standby_or_the_host_reaches_no_receiver(tmp_path, own, copied, beats):
+    """`own` and `copied` say for each of two receivers whether its messages fail."""
+    write_files(tmp_path, EXTERNAL, "")
+    inputs = []
+    for name, here, there in zip("ab", own, copied, strict=True):
+        inputs += [
+            {"series": f'{failures.METRIC}{{job="{failures.JOB}", receiver="{name}"}}', "values": f"0+{here}x9"},
+            {"series": f'{FAILURES}{{job="primary-receivers", receiver="{name}"}}', "values": f"{there}x9"},
+        ]
+    query = 'count(ALERTS{alertname="Watchdog"}) or vector(0)'
+    check = {"expr": query, "eval_time": "1m", "exp_samples": [{"labels": "{}", "value": beats}]}
+    test = {"interval": standby.INTERVAL, "input_series": inputs, "promql_expr_test": [check]}
     suite = {"rule_files": ["rules.yml"], "evaluation_interval": standby.INTERVAL, "tests": [test]}
     (tmp_path / "test.yml").write_text(yaml.safe_dump(suite))
     promtool(tmp_path, "test", "rules", "test.yml")

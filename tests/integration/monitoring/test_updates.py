@@ -3,16 +3,19 @@
 import asyncio
 import base64
 import json
+from dataclasses import replace
 
 import pytest
 import yaml
 
-from monitoring import installation, removal
+from monitoring import images, installation, removal
 from monitoring.alertmanager.configuration import Notifications
 from monitoring.alertmanager.receivers import NotificationError
 from monitoring.manifests import NAMESPACE, Settings
+from monitoring.settings import RECORD, RECORD_KEY
 from steersman.testing import simulated_cluster
 from steersman.types import Deployment, Pod
+from steersman_cli.commands.admin.drain import drain_node
 from steersman_common import prometheusconnection
 from steersman_common.volumes import local as localvolumes
 
@@ -69,6 +72,49 @@ async def test_a_repeat_keeps_the_receivers_and_restarts_nothing(cluster):
     status = await installation.status(cluster.async_client)
     assert (status.receivers, status.heartbeat) == (("webhook at hooks.test",), "webhook at beat.test")
     assert names(cluster, "pods") == pods
+
+
+def running_images(cluster):
+    specs = [deployment.spec.template.spec for deployment in cluster.client.list(Deployment, NAMESPACE)]
+    return {container.image for spec in specs for container in (*spec.init_containers, *spec.containers)}
+
+
+@pytest.mark.slow
+async def test_a_repeat_keeps_a_users_images_and_updates_the_default_ones(cluster, monkeypatch):
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setitem(images.DEFAULTS, "grafana_image", "grafana:old")
+        await install(cluster, replace(NOTIFIED, grafana_image="grafana:old", alertmanager_image="mirror.test/am:1"))
+    await install(cluster)
+    assert running_images(cluster) == {images.GRAFANA_IMAGE, images.PROMETHEUS_IMAGE, "mirror.test/am:1"}
+
+
+@pytest.mark.slow
+async def test_the_images_of_a_release_that_recorded_none_are_told_apart_too(cluster):
+    await install(
+        cluster, Settings(grafana_image="mirror.test/g:1", prometheus_image="docker.io/prom/prometheus:v3.13.1")
+    )
+    saved = json.loads(base64.b64decode(cluster.client.get("secrets", RECORD, NAMESPACE)["data"][RECORD_KEY]))
+    del saved["images"]
+    cluster.client.patch("secrets", RECORD, {"stringData": {RECORD_KEY: json.dumps(saved)}}, NAMESPACE)
+    await install(cluster)
+    assert running_images(cluster) == {"mirror.test/g:1", images.PROMETHEUS_IMAGE}
+
+
+@pytest.mark.slow
+async def test_values_in_a_users_section_alerting_stay(cluster):
+    await install(cluster, Settings())
+    edit_config(cluster, lambda text: f"{text}{OWN_ALERTING}    basic_auth: {{username: no, password: 04711234}}\n")
+    assert await install(cluster, NOTIFIED) == []
+    text = cluster.client.get("configmaps", "prometheus", NAMESPACE)["data"]["prometheus.yml"]
+    assert "username: no password: 04711234" in " ".join(text.split())
+
+
+@pytest.mark.slow
+async def test_the_documented_drain_evicts_every_pod(cluster):
+    await install(cluster, NOTIFIED)
+    for node in ("node-1", "node-2"):
+        await finished(cluster, drain_node(cluster.async_client, node, force=False, delete_emptydir_data=False))
+    assert {pod.spec.node_name for pod in cluster.client.list(Pod, NAMESPACE)} == {""}
 
 
 async def test_credentials_are_only_in_secrets(cluster):

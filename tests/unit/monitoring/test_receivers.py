@@ -2,7 +2,7 @@
 
 import pytest
 
-from monitoring.alertmanager import configuration, receivers, secrecy
+from monitoring.alertmanager import configuration, receivers, secrecy, versions
 from monitoring.alertmanager.configuration import Notifications
 from monitoring.alertmanager.receivers import NotificationError
 from monitoring.options import choose_notifications
@@ -17,6 +17,19 @@ OWN = "{route: {receiver: a}, receivers: [{name: a, pagerduty_configs: [{routing
         ("https://ann:hunter2@hooks.test:8443/hunter2?key=hunter2", "webhook at hooks.test:8443"),
         ("https://hooks.slack.com/services/T/B/hunter2", "Slack at hooks.slack.com"),
         ("https://hooks.slack.com.example.test/hunter2", "webhook at hooks.slack.com.example.test"),
+        ("https://discord.com/api/webhooks/1/hunter2?thread_id=2", "Discord at discord.com"),
+        ("https://PTB.discordapp.com/api/v10/webhooks/1/hunter2", "Discord at PTB.discordapp.com"),
+        ("https://discord.com/api/webhooks/1/hunter2/slack", "Slack at discord.com"),
+        (
+            "https://prod-1.westus.logic.azure.com:443/workflows/1?sig=hunter2",
+            "Teams at prod-1.westus.logic.azure.com:443",
+        ),
+        ("https://a.environment.api.powerplatform.com/x?sig=hunter2", "Teams at a.environment.api.powerplatform.com"),
+        ("webhook+https://a.logic.azure.com/hunter2", "webhook at a.logic.azure.com"),
+        ("https://api.telegram.org/bot1:hunter2/sendMessage?chat_id=-5", "Telegram at api.telegram.org"),
+        ("https://api.telegram.org/hunter2/bot1", "Telegram at api.telegram.org"),
+        ("https://:hunter2@ntfy.example.test/hunter2", "ntfy at ntfy.example.test"),
+        ("https://ntfy-bridge.test/hunter2", "webhook at ntfy-bridge.test"),
         ("slack+http://[::1]:8065/hooks/hunter2", "Slack at [::1]:8065"),
         ("smtp://a@b.test:hunter2@mail.test?from=a@b.test&to=c+d@e.test&to=f@e.test", "mail to c+d@e.test, f@e.test"),
     ],
@@ -35,6 +48,13 @@ def test_mail_needs_starttls_except_on_the_port_that_has_tls_already(port, start
     [
         "",
         "hooks.test/hunter2",
+        "irc+https://hooks.test/hunter2",
+        "https://discord.com/channels/1/hunter2",
+        "https://a.webhook.office.com/webhookb2/hunter2",
+        "https://api.telegram.org/bot1:hunter2/sendMessage",
+        "https://api.telegram.org/bot1:hunter2/sendMessage?chat_id=@hunter2",
+        "https://api.telegram.org/bot1:hunter2/getUpdates?chat_id=1",
+        "https://ann:hunter2@ntfy.sh/",
         "ftp://hooks.test/hunter2",
         "https://hooks.test/{{hunter2}}",
         "smtp://ann:hunter2/x@mail.test?from=a@b.test&to=c@d.test",
@@ -103,3 +123,25 @@ def test_receivers_on_one_host_are_numbered_in_the_given_order():
         "webhook at a.test #2",
         "heartbeat (webhook at a.test)",
     ]
+
+
+def test_a_users_own_template_for_ntfy_gets_the_json_of_few_alerts():
+    url = "https://ntfy.sh/topic?template=alertmanager"
+    assert receivers.parse(url).config == {"url": url, "send_resolved": True, "max_alerts": 3}
+
+
+@pytest.mark.parametrize(
+    "url", ["teams+https://a.test/x", "https://api.telegram.org/bot1:a?chat_id=1&message_thread_id=2"]
+)
+def test_a_receiver_is_refused_only_if_alertmanager_is_known_to_be_too_old(url):
+    for text in ("v0.28.0", "latest", "1", "alertmanager, version 0.33.1 (branch: debian/sid)"):
+        versions.require(Notifications((url,)), versions.parse(text), "")
+    for text in ("v0.27.0", "0.25", "alertmanager, version 0.25.0 (branch: debian/sid)"):
+        with pytest.raises(NotificationError, match=r"needs Alertmanager 0\.28"):
+            versions.require(Notifications((url,)), versions.parse(text), "")
+
+
+@pytest.mark.parametrize("text", ["18:00", "04711234", "1e3", "0o17", "y", "null", "true", "2024-01-01"])
+def test_a_password_from_a_url_is_quoted_if_it_looks_like_another_type(text):
+    url = f"smtp://ann:{text}@mail.test?from=a@b.test&to=c@d.test"
+    assert f"auth_password: '{text}'" in configuration.render(Notifications((url,)))

@@ -96,3 +96,14 @@ async def test_an_invalid_variable_changes_nothing(client):
         with pytest.raises(NotificationError, match=message):
             await run(client, **variables)
     assert await installation.status(client) is None
+
+
+async def test_a_host_whose_alertmanager_is_too_old_for_a_receiver_changes_nothing(client):
+    with pytest.raises(NotificationError, match=r"Teams needs Alertmanager 0\.28 or later, but the version is 0\.25"):
+        await run(client, notify="teams+https://a.test/x", alertmanager_version="alertmanager, version 0.25.0")
+    assert await installation.status(client) is None
+
+
+async def test_values_in_a_users_prometheus_configuration_stay(client):
+    files = await run(client, notify=HOOK, prometheus_config="remote_write: [{basic_auth: {password: 04711234}}]")
+    assert "password: 04711234" in files["prometheus_config"]

@@ -1,5 +1,5 @@
 # As the options of `steer monitoring install`. An empty variable keeps the cluster's value, and "none" removes it.
-monitoring_notify: [] # URLs of webhooks, Slack channels or mail servers
+monitoring_notify: [] # URLs of chat channels, webhooks or mail servers
 monitoring_alertmanager_config: "" # instead of monitoring_notify: the path of a file on the workstation
 monitoring_heartbeat_url: ""
 # Addresses and networks that may query Prometheus (port 9090), besides this host and the control hosts. They can read all

@@ -3,6 +3,17 @@
   ansible.builtin.script: "{{ role_path | quote }}/../common/files/install-packages.sh --yes prometheus-alertmanager"
   args: { creates: /usr/bin/prometheus-alertmanager }
 
+- name: Read Alertmanager's version
+  ansible.builtin.command: prometheus-alertmanager --version
+  register: monitoring_alertmanager_version
+  changed_when: false
+  failed_when: monitoring_alertmanager_version.rc != 0 and not ansible_check_mode
+  check_mode: false
+
+- name: Compute the host's settings for that version
+  ansible.builtin.include_tasks: cluster.yml
+  vars: { monitoring_applies: false }
+
 - name: Check Alertmanager's configuration
   ansible.builtin.command:
     cmd: amtool check-config
@@ -32,6 +43,9 @@
         content: "{{ lookup('ansible.builtin.template', 'service.j2') }}"
   vars:
     unit_description: Steersman's Alertmanager
+    # monitoring/alertmanager/configuration.py says why it restarts with Prometheus, and without its notification log.
+    unit_part_of: prometheus.service
+    unit_preparation: /bin/rm -f %S/%N/nflog
     unit_command: >-
       /usr/bin/prometheus-alertmanager --config.file=/etc/prometheus/steersman/alertmanager.yml --storage.path=%S/%N
       {{ monitoring_plan.alertmanager_flags | join(' ') }}

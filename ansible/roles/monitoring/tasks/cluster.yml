@@ -1,5 +1,5 @@
 # monitoring/steps.py decides, with the code of `steer monitoring install`. Its request and its answer contain credentials.
-# The role runs it twice, so that the cluster gets only settings that the host has accepted.
+# The role applies it last, so that the cluster gets only settings that the host has accepted.
 - name: "{{ 'Connect the autoscaler, and store the receivers' if monitoring_applies else 'Read the receivers' }}"
   ansible.builtin.command:
     cmd: "{{ monitoring_step }} install {{ steersman_secrets | quote }}/config.yaml"
@@ -14,6 +14,7 @@
       alertmanager_config: "{{ monitoring_alertmanager_config }}"
       heartbeat_url: "{{ monitoring_heartbeat_url }}"
       prometheus_config: "{{ configuration if before_version_3 else configuration | replace('# Prometheus 3: ', '') }}"
+      alertmanager_version: "{{ monitoring_alertmanager_version.stdout | default('') }}"
       password: "{{ monitoring_plan.gateway_password if monitoring_applies else '' }}"
       check: "{{ ansible_check_mode or not monitoring_applies }}"
   register: monitoring_installed
