@@ -35,16 +35,23 @@ ASSUMED_STEP: Final = dt.timedelta(seconds=15)  # for a subquery without one, wh
 MAX_LABEL_COPIES: Final = 32  # nested calls of label_join could fill Prometheus' memory with one label
 MAX_PATTERN_BYTES: Final = 128 << 10  # of one compiled regular expression
 EXPERIMENTAL_AGGREGATIONS: Final = ("limitk", "limit_ratio")
+RATE_FUNCTIONS: Final = ("rate", "irate", "increase", "delta", "idelta", "deriv")  # these need two samples
 TARGET_LABELS: Final = ("pod", "job", "instance")  # set by Prometheus, and not by an application
 _OPERATION: Final = re.compile(r"[-+*/%^(<>]|[=!]=|\b(?:and|or|unless|atan2)\b", re.IGNORECASE)
 
 
 class Source(NamedTuple):
-    """A selector that names its metric. `targets` are its matchers that choose scrape targets, each after a comma."""
+    """A selector that names its metric.
+
+    Attributes:
+        targets: its matchers that choose scrape targets, each after a comma.
+        rate_range: its range, such as "1m", if a function needs two samples in it.
+    """
 
     name: str
     selector: str
     targets: str
+    rate_range: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,12 +111,13 @@ def _is_valid(query: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class _Nesting:
-    """What the expressions around a node add to its cost."""
+    """What the expressions around a node add to its cost, and the innermost function among them."""
 
     range: dt.timedelta = dt.timedelta()
     offset: dt.timedelta = dt.timedelta()
     steps: float = 1
     label_copies: int = 1
+    function: str = ""
 
     def __post_init__(self) -> None:
         if self.range > MAX_RANGE:
@@ -158,7 +166,7 @@ class _Printer:
                 return self._selector(node, nesting)
             case "MatrixSelector":
                 nesting = replace(nesting, range=nesting.range + node.range)
-                return self._selector(node.vector_selector, nesting, f"[{_duration(node.range)}]")
+                return self._selector(node.vector_selector, nesting, _duration(node.range))
         raise QueryError(f"must not use a {type(node).__name__}")
 
     def _operator(self, node: BinaryExpr) -> str:
@@ -197,7 +205,7 @@ class _Printer:
         elif name == "label_replace":
             copies = self._text(node.args[2]).count("$")
             _check_pattern(self._text(node.args[4]))
-        nesting = replace(nesting, label_copies=nesting.label_copies * max(1, copies))
+        nesting = replace(nesting, label_copies=nesting.label_copies * max(1, copies), function=name)
         return f"{name}({', '.join(self.expression(argument, nesting) for argument in node.args)})"
 
     def _subquery(self, node: SubqueryExpr, nesting: _Nesting) -> str:
@@ -226,8 +234,8 @@ class _Printer:
         offset, nesting = _shifted(node, nesting)
         selector = f"{{{','.join(terms)}}}"
         if name and not nesting.offset:
-            self.sources.append(Source(name, selector, targets))
-        return f"{selector}{window}{offset}"
+            self.sources.append(Source(name, selector, targets, window if nesting.function in RATE_FUNCTIONS else ""))
+        return f"{selector}[{window}]{offset}" if window else f"{selector}{offset}"
 
     def _matcher(self, matcher: Matcher) -> str:
         operator = {"Equal": "=", "NotEqual": "!=", "Re": "=~", "NotRe": "!~"}[_variant(matcher.op)]

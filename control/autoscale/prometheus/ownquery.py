@@ -1,8 +1,8 @@
 """Runs the query that an autoscaler carries.
 
 PromQL cannot tell an idle application from a mistyped name or a failed scrape: `… or vector(0)` gives 0 for all three.
-So a result without load is believed only if each metric that the query reads is exported or declared, and none of its
-targets is down. An empty result counts as 0 if the query reads nothing but unused counters.
+So a result without load is believed only if each metric that the query reads is exported or declared, none of its
+targets is down, and each rate has two samples. An empty result counts as 0 if the query reads nothing but unused counters.
 """
 
 from __future__ import annotations
@@ -81,6 +81,12 @@ class OwnQuery:
     async def _check_source(self, source: Source, scope: Scope) -> list[Series]:
         """Require that a metric is known. If it is an unused counter, return the targets that declare it."""
         server, namespace = self._server, self._namespace
+        if source.rate_range:
+            has_rate = f"count_over_time({source.selector}[{source.rate_range}]) > 1"
+            if await series_names(server, f"{source.selector} unless {has_rate}"):
+                raise StepError(
+                    Step.NO_VALUE, f"the rate of {source.name} needs two scrapes within {source.rate_range}"
+                )
         if source.name == REQUESTS_METRIC:  # it starts at 0, so an Ingress without series does not exist
             if not (jobs := await server.query(f"0 * count by (job) ({source.selector})")):
                 raise proxies.absent("the query's selector")
@@ -110,7 +116,7 @@ class OwnQuery:
     async def _unused_by_pod(self, up: Sequence[Series]) -> set[str]:
         """Return the pods for which the query reads nothing but unused counters."""
         pods = {target.labels["pod"] for target in up} if self._query.sources else set()
-        for name, selector, _ in self._query.sources:
+        for name, selector, *_ in self._query.sources:
             declaring = await idleness.declaring(self._server, self._namespace, name, up) if pods else []
             pods &= {target.labels["pod"] for target in declaring}
             if pods:

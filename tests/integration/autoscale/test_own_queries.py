@@ -70,6 +70,7 @@ async def test_query_has_the_exported_value(prometheus, namespace, query, value)
         ("mixed", 'sum(rate(http_requests_total{pod=~"web-[23]"}[1m]))', Step.SCRAPE_FAILS, "pod web-3"),
         ("mixed", 'sum(rate(http_requests_total{pod="api"}[1m])) or vector(0)', Step.NOT_SCRAPED, 'pod="api"'),
         ("mixed", 'sum(rate(visits_total{pod="web-1"}[1m])) or vector(0)', Step.NO_SUCH_NAME, 'pod="web-1"'),
+        ("shop", "sum(rate(jobs_total[1ms])) or vector(0)", Step.NO_VALUE, "two scrapes within 1ms"),
         ("default", f"{LATENCY} > 0 or vector(0)", Step.NOT_SCRAPED, "does not scrape"),
         ("shop", "sum(rate(steersman_ingress_requests_total[1m])) or vector(0)", Step.PROXY_NOT_SCRAPED, "no proxy"),
     ],

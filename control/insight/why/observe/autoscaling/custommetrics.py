@@ -73,6 +73,8 @@ def explain(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, 
             return waiting(state, quoted("metric-has-no-value", message), "wait for the next scrape")
         case Step.NO_VALUE:
             cause = quoted("metric-has-no-value", message)
+            if queries_in(autoscaler.metadata.annotations):
+                return wrong(state, cause, Fix("give the query's rates a range of four scrape intervals", own))
             return wrong(state, cause, "make the application export a number, also while it is idle")
         case Step.EMPTY_RULE:
             cause = quoted("metric-rule-empty", message)
