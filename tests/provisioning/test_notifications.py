@@ -123,6 +123,21 @@ def test_a_repeat_without_the_variables_keeps_the_receivers(site: Site, receiver
     assert set(play(site, "--check").changed.values()) == {0}
 
 
+def test_a_chat_gets_its_templates_and_one_that_needs_a_newer_alertmanager_is_refused(
+    site: Site, receiver: Receiver
+) -> None:
+    played = play(site, "--limit=monitoring", monitoring_notify=[receiver.url, f"discord+{receiver.url}/webhooks/1/a"])
+    assert played.code == 0, played.output[-6000:]
+    assert "{{ range .Alerts.Firing }}" in " ".join(
+        on_monitoring(site, "cat /etc/prometheus/steersman/alertmanager.yml").replace("\\", "").split()
+    )
+    if "version 0.25" in on_monitoring(site, "prometheus-alertmanager --version"):
+        played = play(site, "--limit=monitoring", monitoring_notify=f"teams+{receiver.url}")
+        assert played.code != 0
+        assert "Teams needs Alertmanager 0.28 or later" in played.one_line
+    assert play(site, "--limit=monitoring", monitoring_notify=receiver.url).code == 0
+
+
 def test_an_invalid_receiver_is_named_without_its_credential(site: Site, receiver: Receiver) -> None:
     played = play(site, "--limit=monitoring", monitoring_notify=f"ftp://172.29.0.1/{CREDENTIAL}")
     assert played.code != 0

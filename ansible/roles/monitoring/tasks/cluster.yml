@@ -15,7 +15,7 @@
       heartbeat_url: "{{ monitoring_heartbeat_url }}"
       prometheus_config: "{{ configuration if before_version_3 else configuration | replace('# Prometheus 3: ', '') }}"
       alertmanager_version: "{{ monitoring_alertmanager_version.stdout | default('') }}"
-      password: "{{ monitoring_plan.gateway_password if monitoring_applies else '' }}"
+      password: "{{ monitoring_plan.gateway_password if monitoring_installed is defined else '' }}"
       check: "{{ ansible_check_mode or not monitoring_applies }}"
   register: monitoring_installed
   changed_when: monitoring_applies and monitoring_installed.rc == 0 and (monitoring_installed.stdout | from_json).changed

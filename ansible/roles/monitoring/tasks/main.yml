@@ -59,11 +59,11 @@
   ansible.builtin.import_tasks: cluster.yml
   vars: { monitoring_applies: false }
 
-- name: Set up or remove Alertmanager
-  ansible.builtin.include_tasks: "{{ 'alertmanager.yml' if monitoring_plan.alertmanager_config else 'no-alertmanager.yml' }}"
-
 - name: Set up the gateway
   ansible.builtin.import_tasks: gateway.yml
+
+- name: Set up or remove Alertmanager
+  ansible.builtin.include_tasks: "{{ 'alertmanager.yml' if monitoring_plan.alertmanager_config else 'no-alertmanager.yml' }}"
 
 - name: Configure Prometheus
   steersman_files:
