@@ -6,6 +6,8 @@ from collections.abc import AsyncIterator, Callable, Collection, Iterator
 from functools import partial
 from typing import Final
 
+from control.autoscale.prometheus import names as metric_names
+from control.promql.annotations import queries_in
 from installer.upgradecheck import podfields, workloads
 from installer.upgradecheck.report import Finding, Report
 from installer.upgradecheck.state import Cluster, label, pages
@@ -14,13 +16,17 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import KubeObject, Namespace, Node, Pod, Service
+from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from steersman_common import foreign
+from steersman_common import foreign, scaledtozero
+from steersman_common.annotations import OBSERVED_ADDRESS
 from steersman_common.checks.findings import Status
 from steersman_common.cluster import versions
 from steersman_common.foreign.values import TRAEFIK_CLASS
 from steersman_common.network import ingressproxy, nodebalancer
 from steersman_common.network.ipfamilies import IPV6
+from steersman_common.network.podencryption import published_keys
+from steersman_common.network.proxymetrics import REQUESTS_METRIC
 from steersman_common.newdefaults import DEFAULTS, Default
 from steersman_common.pods import exits
 from steersman_common.pods.agentfeatures import FEATURES, Feature, features_of
@@ -119,6 +125,28 @@ async def _envoy_sandbox(client: AsyncClient, _settings: Namespace) -> AsyncIter
         yield f"{label('node', node)} would give no new routes or endpoints to an Envoy that is already running"
 
 
+async def _autoscaler_metrics(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+    for autoscaler in await client.list(HorizontalPodAutoscaler):
+        queries = queries_in(autoscaler.metadata.annotations)
+        sources = (metric.pods or metric.object or metric.external for metric in autoscaler.spec.metrics)
+        for name in (source.metric.name for source in sources if source):
+            if name in queries or REQUESTS_METRIC in metric_names.relevant(name):
+                yield f"{label('hpa', autoscaler)} would lose its metric {name}, and not start its target from zero"
+
+
+async def _stopped_targets(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+    for autoscaler in await client.list(HorizontalPodAutoscaler):
+        is_stopped = any(condition.reason == scaledtozero.DISABLED for condition in autoscaler.status.conditions)
+        if is_stopped and autoscaler.spec.min_replicas == 0:
+            yield f"{label('hpa', autoscaler)} would start its stopped target when there is load"
+
+
+async def _nodes_behind_nat(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+    for node in await client.list(Node):
+        if node.metadata.annotations.get(OBSERVED_ADDRESS) and published_keys(node):
+            yield f"{label('node', node)} is behind NAT, so its pods may no longer reach those of other nodes"
+
+
 async def _reopened(default: Default, _client: AsyncClient, settings: Namespace) -> AsyncIterator[str]:
     is_in_use = settings.metadata.annotations.get(default.annotation, "false") != "false"
     if is_in_use and (effect := default.loss or default.risk):
@@ -148,6 +176,9 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
             "mesh connections, until its agent starts a new Envoy some seconds later"
         ),
     ),
+    "autoscaler-metrics": (_autoscaler_metrics, "use other metrics, or set minReplicas high enough for the load"),
+    "stopped-targets": (_stopped_targets, "set minReplicas to 1, which leaves a stopped target alone"),
+    "nodes-behind-nat": (_nodes_behind_nat, "drain these nodes, or connect them with a VPN"),
     **{
         feature.check: (
             partial(_pods, partial(_agent_feature, feature)),
@@ -157,7 +188,7 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
     },
 }
 # A rollback is an emergency path, so findings that may be harmless do not stop it.
-WARNINGS: Final = frozenset(("nested-files", "exited-services", "envoy-sandbox"))
+WARNINGS: Final = frozenset(("nested-files", "exited-services", "envoy-sandbox", "stopped-targets", "nodes-behind-nat"))
 SINCE: Final = {
     **{name: default.since for name, default in DEFAULTS.items()},
     **{feature.check: feature.since for feature in FEATURES},
@@ -170,6 +201,9 @@ SINCE: Final = {
     "held-claims": "0.7.0",
     "volume-groups": "0.7.0",
     "exited-services": "0.7.0",
+    "autoscaler-metrics": "0.8.0",
+    "stopped-targets": "0.8.0",
+    "nodes-behind-nat": "0.8.0",
 }
 
 

@@ -14,9 +14,12 @@ from installer.commands.upgradecheck import Checks
 from installer.upgradecheck import downgrade
 from steersman.errors import unavailable
 from steersman.types import Namespace, Node, ObjectMeta
+from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.version import VERSION
 from steersman_cli.machine import sshcommand
+from steersman_common.annotations import OBSERVED_ADDRESS
 from steersman_common.network import proxyhealth
+from steersman_common.network.podencryption import CONDITION, PublicKeys
 from steersman_common.newdefaults import API_OVER_IPV6
 from steersman_common.pods import exits
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
@@ -206,3 +209,42 @@ async def test_a_volume_that_gives_its_pods_a_group_stops_a_rollback():
     spec = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "hostPath": {"path": "/srv/data"}}
     volume = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec}
     assert list(await errors_of_rollback(volume)) == ["volume-groups"]
+
+
+def autoscaler(metric_name, annotations):
+    metric = {"metric": {"name": metric_name}, "target": {"type": "AverageValue", "averageValue": "5"}}
+    spec = {
+        "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"},
+        "minReplicas": 0,
+        "maxReplicas": 3,
+        "metrics": [{"type": "External", "external": metric}],
+    }
+    metadata = {"name": "web", "namespace": "default", "annotations": annotations}
+    return {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": metadata, "spec": spec}
+
+
+@pytest.mark.parametrize(
+    ("metric", "errors"),
+    [
+        ("jobs", ["autoscaler-metrics"]),
+        ("steersman_ingress_requests_per_second", ["autoscaler-metrics"]),
+        ("queue", []),
+    ],
+)
+async def test_an_autoscaler_that_would_lose_its_metric_stops_a_rollback(metric, errors):
+    assert list(await errors_of_rollback(autoscaler(metric, {"query.steersman.io/jobs": "max(queue)"}))) == errors
+
+
+async def test_a_stopped_target_and_a_node_behind_nat_are_warnings():
+    conditions = [{"type": "ScalingActive", "status": "False", "reason": "ScalingDisabled"}]
+    stopped = HorizontalPodAutoscaler.from_dict(autoscaler("queue", {}) | {"status": {"conditions": conditions}})
+    keys = {"type": CONDITION, "status": "True", "message": str(PublicKeys(1, ("A" * 43 + "=", "B" * 42 + "A=")))}
+    nodes = [
+        Node.from_dict({"metadata": {"name": name, "annotations": annotations}, "status": {"conditions": [keys]}})
+        for name, annotations in (("home", {OBSERVED_ADDRESS: "198.51.100.1"}), ("vps", {}))
+    ]
+    client = AsyncMock()
+    client.list.side_effect = lambda kind: nodes if kind is Node else [stopped]
+    report = await downgrade.examine(client, ["stopped-targets", "nodes-behind-nat"], [])
+    named = [(finding.status, [text.split()[0] for text in finding.objects]) for finding in report.findings]
+    assert named == [("warning", ["hpa/web"]), ("warning", ["node/home"])]
