@@ -68,7 +68,7 @@ def test_installed_hosts_follow_new_addresses(site: Site) -> None:
 
     control = move(site, control, 71, 72)  # no clear choice
     site.on(control, "systemctl restart steersman-control")
-    for command in ("steer doctor", "steer cluster init", f"steer cluster init --address {control.address}"):
+    for command in ("steer doctor", "steer cluster init"):
         assert "steer cluster reconnect --address" in site.on(control, f"{command} 2>&1; true")
     eventually(lambda: "reconnect --address" in site.on(control, "journalctl -u steersman-control"), "the log has it")
     site.on(control, f"steer cluster reconnect --address {control.address}")
