@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Final
 
 from monitoring import autoscaler, edits, manifests, removal, standby
@@ -125,6 +126,8 @@ async def wait(client: AsyncClient, seconds: float | None, progress: Callable[[s
     waited = 0.0
     reported: dict[str, float] = {}
     while (current := await status(client)) is not None:
+        if await _adapt_to_old_alertmanager(client, current, progress):
+            continue
         for part in current.parts:
             line = _progress_line(part)
             if line not in reported:
@@ -140,6 +143,18 @@ async def wait(client: AsyncClient, seconds: float | None, progress: Callable[[s
             break
         await asyncio.sleep(POLL_S)
     return current
+
+
+async def _adapt_to_old_alertmanager(client: AsyncClient, current: Status, progress: Callable[[str], None]) -> bool:
+    """Install again without the flag that a tag promised, and return whether that was needed. Raises ApiError."""
+    if not any(versions.REFUSED_FLAG in part.alertmanager_crash for part in current.parts):
+        return False
+    settings = Settings(**await installed_settings(client))
+    if settings.alertmanager_version is None:
+        return False
+    progress(f"{settings.alertmanager_image} has an older Alertmanager than its tag says: leaving out a newer flag")
+    await install(client, replace(settings, mistagged_image=settings.alertmanager_image))
+    return True
 
 
 def _progress_line(part: Part) -> str:

@@ -33,6 +33,7 @@ class Settings:
         prometheus_url: a Prometheus to use instead of installing one. It may contain USER:PASSWORD.
         prometheus_host: the name of that Prometheus' host, for messages. The standby avoids a node of this name.
         grafana: False if Grafana runs outside the cluster.
+        mistagged_image: an image of Alertmanager that has turned out to be older than its tag.
     """
 
     grafana_image: str = GRAFANA_IMAGE
@@ -44,6 +45,7 @@ class Settings:
     notifications: Notifications = field(default_factory=Notifications)
     prometheus_host: str = ""
     grafana: bool = True
+    mistagged_image: str = ""
 
     @property
     def has_standby(self) -> bool:
@@ -53,6 +55,8 @@ class Settings:
     @property
     def alertmanager_version(self) -> versions.Version | None:
         """The version that the image's tag shows."""
+        if self.alertmanager_image == self.mistagged_image:
+            return None
         return versions.parse(images.tag(self.alertmanager_image))
 
 
@@ -70,6 +74,7 @@ def record(settings: Settings) -> Document:
         "prometheus_host": settings.prometheus_host,
         "grafana": settings.grafana,
         "notifications": asdict(settings.notifications),
+        "mistagged_image": settings.mistagged_image,
         "images": {name: image for name, image in chosen.items() if image != images.DEFAULTS[name]},
     }
     return secret(RECORD, {RECORD_KEY: json.dumps(remembered)})
@@ -87,6 +92,7 @@ async def recorded(client: AsyncClient) -> dict[str, Any]:
         "prometheus_url": saved["prometheus_url"],
         "prometheus_host": saved["prometheus_host"],
         "grafana": saved["grafana"],
+        "mistagged_image": saved.get("mistagged_image", ""),
         "notifications": Notifications(
             tuple(notifications["urls"]), notifications["heartbeat_url"], notifications["own_config"]
         ),

@@ -18,6 +18,7 @@ NEW_FIELDS: Final = {
     "msteamsv2_configs": ((0, 28), "Teams"),
     "message_thread_id": ((0, 28), "a topic in Telegram"),
 }
+REFUSED_FLAG: Final = "unknown long flag '--enable-feature'"
 IMAGE_REMEDY: Final = "Give a newer image with --alertmanager-image"
 HOST_REMEDY: Final = (
     "Use a host with Debian 13 or newer, or run monitoring in the cluster with `steer monitoring install`"

@@ -144,6 +144,7 @@ _ALL = (
         settings={"OUTAGE_HOSTS": "control-1,prometheus"},
         budget_min=6,
     ),
+    Suite("notifications", "Chat services, failing receivers, and outages across restarts of monitoring", budget_min=3),
     Suite("ipv6", "IPv6 and dual stack in namespaces and labs", budget_min=1),
     # Other programs.
     Suite("clients", "The SDK's types, and its example", ("examples/controller/test_website.py",), budget_min=0.5),

@@ -27,6 +27,7 @@ def prometheus_image() -> images.BuiltImage:
 
 
 def alertmanager_image() -> images.BuiltImage:
+    """Debian 12's is older than the default image's tag, which an installation must cope with."""
     program = shutil.which("prometheus-alertmanager")
     assert program, "Alertmanager is missing: run scripts/setup --dev"
     templates = [images.File(str(path), path.read_bytes()) for path in ALERTMANAGER_TEMPLATES.glob("*.tmpl")]

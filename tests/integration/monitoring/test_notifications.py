@@ -3,6 +3,7 @@
 import base64
 
 import pytest
+from aiohttp import ClientSession
 
 from monitoring.alertmanager import testalert
 from monitoring.alertmanager.configuration import SUMMARIZED, SUMMARY, Notifications
@@ -83,6 +84,34 @@ async def test_a_failing_application_has_one_message_although_its_alerts_fire_in
         await server.post(alert("KubePodNotReady"))
         await until(lambda: len(got.posts["/hook"]) >= 2)
     assert seen(got.posts["/hook"]) == [("firing", "deployment/web"), ("firing", "node/node-1")]
+
+
+@pytest.mark.slow
+@pytest.mark.xfail(strict=True, reason="Alertmanager does not record the end of a silenced alert")
+async def test_an_outage_is_sent_although_the_last_one_ended_during_a_silence(tmp_path):
+    silence = {
+        "matchers": [{"name": "object", "value": "node/node-1", "isRegex": False}],
+        "startsAt": ENDED["startsAt"],
+        "endsAt": "2200-01-01T00:00:00Z",
+        "createdBy": "ann",
+        "comment": "known",
+    }
+    async with inbox() as got, alertmanager(tmp_path, Notifications((f"{got.url}/hook",))) as server:
+
+        async def post_and_flush(state):
+            await server.post(alert() | state)
+            flushes = server.log.read_text().count("flushing")
+            await until(lambda: server.log.read_text().count("flushing") > flushes)
+
+        await server.post(alert())
+        await until(lambda: got.posts["/hook"])
+        async with ClientSession(f"http://127.0.0.1:{server.port}", raise_for_status=True) as session:
+            created = await (await session.post("/api/v2/silences", json=silence)).json()
+            await post_and_flush(ENDED)
+            await session.delete(f"/api/v2/silence/{created['silenceID']}")
+        await post_and_flush({})
+        await post_and_flush({})
+    assert len(got.posts["/hook"]) >= 2
 
 
 async def test_a_broken_receiver_fails_the_test_with_its_answer_and_stops_no_other(tmp_path):
