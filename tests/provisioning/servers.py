@@ -96,6 +96,8 @@ class Servers:
             "rm /usr/bin/python3 /usr/bin/python3.[0-9]*",
             shlex.join(["ln", "-s", f"/opt/python/bin/python{version}", "/usr/bin"]),
             shlex.join(["ln", "-s", f"python{version}", "/usr/bin/python3"]),
+            # A release looks for the standard library beside /usr/bin, where distributions have it.
+            shlex.join(["ln", "-s", f"/opt/python/lib/python{version}", "/usr/lib"]),
         )
         self.on(host, " && ".join(commands))
 
