@@ -131,7 +131,7 @@ _ALL = (
     Suite("migration", "steer migrate from a real Kubernetes", budget_min=3, argument="SOURCE_KUBECONFIG"),
     Suite("postgres", "examples/postgres when its primary loses power", budget_min=2),
     Suite("certificates", "ACME with pebble, and CA rotation under load", budget_min=2),
-    Suite("dashboard", "The dashboard in a browser, with axe-core", budget_min=4),
+    Suite("dashboard", "The dashboard in a browser, with axe-core", budget_min=3),
     Suite(
         "monitoring",
         "Alerts and dashboards: healthy, with a dead node, and without quorum",
@@ -144,7 +144,6 @@ _ALL = (
         settings={"OUTAGE_HOSTS": "control-1,prometheus"},
         budget_min=6,
     ),
-    Suite("notifications", "Chat services, failing receivers, and outages across restarts of monitoring", budget_min=3),
     Suite("ipv6", "IPv6 and dual stack in namespaces and labs", budget_min=1),
     # Other programs.
     Suite("clients", "The SDK's types, and its example", ("examples/controller/test_website.py",), budget_min=0.5),
@@ -380,6 +379,8 @@ _SOAK = (
         ("tests/e2e/monitoring/test_monitoring_path.py",),
         whole_core=True,
     ),
+    Suite("notifications", "Chat services, failing receivers, and outages across restarts of monitoring"),
+    Suite("autoscalers", "The guide's autoscalers through a release, an idle period and a burst"),
     Suite("quiet-rollouts", "No message during half an hour of rollouts", settings={"ROLLOUT_MINUTES": "30"}),
     Suite(
         "public-dashboards",
