@@ -1061,12 +1061,17 @@ groups:
             the error.
 
       # monitoring/alertmanager/failures.py has the job. Alertmanager tries a failed message again each minute.
+      # A new series counts whole, because an old Alertmanager creates some with their first failure.
       - record: receiver:alertmanager_notifications_failed:increase2m
-        expr: sum by (receiver) (increase(alertmanager_notifications_failed_total{job="steersman-alertmanager"}[2m]))
+        expr: |
+          sum by (receiver) (
+            (alertmanager_notifications_failed_total{job="steersman-alertmanager"} unless alertmanager_notifications_failed_total offset 2m)
+            or increase(alertmanager_notifications_failed_total{job="steersman-alertmanager"}[2m])
+          )
 
       # It outlasts the pause of a heartbeat that fails itself, and that an old Alertmanager counts among the webhooks.
       - alert: SteersmanReceiverFailing
-        expr: sum by (receiver) (increase(alertmanager_notifications_failed_total{job="steersman-alertmanager"}[4m])) > 0
+        expr: max_over_time(receiver:alertmanager_notifications_failed:increase2m[2m]) > 0
         labels:
           severity: critical
           rank: "1"

@@ -468,9 +468,9 @@ CASES: dict[str, Case] = {
         2.5,
         'instance="n"',
     ),
-    "SteersmanReceiverFailing": Case(
-        {'alertmanager_notifications_failed_total{job="steersman-alertmanager",receiver="a"}': "3 3 4x99"},
-        {'alertmanager_notifications_failed_total{job="steersman-alertmanager",receiver="a"}': "3x99"},
+    "SteersmanReceiverFailing": Case(  # Alertmanager 0.25 has no counter for Discord until a message fails
+        {'alertmanager_notifications_failed_total{job="steersman-alertmanager",receiver="a"}': "_ _ 1x99"},
+        {'alertmanager_notifications_failed_total{job="steersman-alertmanager",receiver="a"}': "0x99"},
         1,
         'receiver="a"',
     ),

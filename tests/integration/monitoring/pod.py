@@ -56,7 +56,7 @@ class Pod:
             ],
         }
         text = self._objects["configmap/prometheus-rules"]["data"]["alerts.yml"]
-        rules = yaml.safe_load(text.replace("[2m]", "[4s]").replace("[4m]", "[8s]"))["groups"][-1]["rules"]
+        rules = yaml.safe_load(text.replace("[2m]", "[4s]").replace("offset 2m", "offset 4s"))["groups"][-1]["rules"]
         own = [
             rule for rule in rules if "alertmanager_notifications" in rule["expr"] or rule.get("alert") == "Watchdog"
         ]
