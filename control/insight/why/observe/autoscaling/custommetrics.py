@@ -14,7 +14,7 @@ from control.insight.why.explanation import Explanation, context, label, waiting
 from control.insight.why.fixes import Fix, advise, advise_check
 from control.insight.why.observe.pods import pods
 from control.insight.why.wording import MAX_CAUSE_LENGTH
-from control.promql.annotations import queries_in
+from control.promql.annotations import PREFIX, queries_in
 from steersman.types import Pod, Service
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.meta import Condition
@@ -28,10 +28,24 @@ def lacks_pods(autoscaler: HorizontalPodAutoscaler, failed: Condition) -> bool:
     return scaledtozero.is_at_zero(autoscaler) and failed.reason in (Step.NOT_SCRAPED, Step.NO_SUCH_NAME)
 
 
+def _misnamed_query(autoscaler: HorizontalPodAutoscaler) -> tuple[str, str] | None:
+    """Return an annotation that is named after a metric without a query, and the name that would make it one."""
+    annotations = autoscaler.metadata.annotations
+    sources = (metric.pods or metric.object or metric.external for metric in autoscaler.spec.metrics)
+    for name in (source.metric.name for source in sources if source):
+        for key in annotations:
+            if "steersman" in key and key.endswith(name) and PREFIX + name not in annotations:
+                return key, PREFIX + name
+    return None
+
+
 def explain(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, state: str) -> Explanation:
     """Explain the condition `steps.CONDITION`. `state` says what the missing metric means for the autoscaler."""
     message = failed.message
     own = label("hpa", autoscaler.name)
+    if failed.reason in (Step.NOT_SCRAPED, Step.NO_SUCH_NAME) and (renaming := _misnamed_query(autoscaler)):
+        text = "if the annotation {} is the metric's query, rename it to {}".format(*renaming)
+        return wrong(state, quoted("metric-not-found", message), Fix(text, own))
     if lacks_pods(autoscaler, failed):
         target = autoscaler.spec.scale_target_ref
         workload = label(target.kind, target.name)

@@ -30,7 +30,8 @@ from control.insight.why.explanation import (
     waiting,
     wrong,
 )
-from control.insight.why.fixes import advise, advise_check, fix_spec, scale_up
+from control.insight.why.fixes import Fix, advise, advise_check, fix_spec, scale_up
+from control.insight.why.observe.autoscaling.zero import waiting_autoscaler
 from control.insight.why.observe.network import connections, loadbalancers, selectors
 from control.insight.why.observe.nodes import podnetwork
 from control.insight.why.observe.objects import missing
@@ -320,6 +321,9 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
                 target = label(kind, name)
                 if workload["spec"].get("replicas") == 0:
                     fix = scale_up(target, service.namespace)
+                    if autoscaler := waiting_autoscaler(view, ref):
+                        advice = "wait, because its autoscaler starts it when there is load, or set minReplicas to 1"
+                        fix = Fix(advice, label("hpa", autoscaler), namespace=service.namespace)
                     parked = note(
                         UNREACHABLE,
                         Cause(

@@ -24,6 +24,7 @@ from control.insight.why.explanation import (
 )
 from control.insight.why.fixes import Fix, fix_spec, scale_up
 from control.insight.why.observe.access import refusals
+from control.insight.why.observe.autoscaling.zero import waiting_autoscaler
 from control.insight.why.observe.nodes import deadnodes, podnetwork
 from control.insight.why.observe.pods import exited, pods, prerequisites
 from control.insight.why.observe.scheduling import placement
@@ -42,8 +43,6 @@ from steersman.types import (
     ReplicationController,
     StatefulSet,
 )
-from steersman.types.autoscaling import HorizontalPodAutoscaler
-from steersman_common import scaledtozero
 from steersman_common.text.shell import shell_command
 
 Replicated = Deployment | ReplicaSet | ReplicationController | StatefulSet
@@ -75,7 +74,7 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
         field = Field("spec.replicas", workload.KIND, workload.name)
         cause = Cause("scaled-to-zero", "it is scaled to 0")
         idle = note("runs no pods", cause, scale_up(target, workload.namespace), field)
-        if autoscaler := _waiting_autoscaler(view, workload):
+        if autoscaler := waiting_autoscaler(view, Ref(workload.KIND, workload.namespace, workload.name)):
             cause = Cause(
                 "scaled-to-zero", "its autoscaler {name} has scaled it to 0 until there is load", name=autoscaler
             )
@@ -198,15 +197,6 @@ def refusal(view: View, pod_owner: Any, state: str) -> Explanation | None:
     explanation = refusals.of_controller(view, key, message, int(reporter.metadata.resource_version))
     verb = "can't" if explanation.grade is Grade.WRONG else "could not"
     return explanation.behind(state, Finding(text=f"{pod_owner.KIND} {pod_owner.name} {verb} create pods: {message}"))
-
-
-def _waiting_autoscaler(view: View, workload: KubeObject) -> str:
-    """Return the name of the autoscaler that has scaled a workload to zero, or an empty string."""
-    for autoscaler in view.list(HorizontalPodAutoscaler, workload.namespace):
-        target = autoscaler.spec.scale_target_ref
-        if (target.kind, target.name) == (workload.KIND, workload.name) and scaledtozero.is_at_zero(autoscaler):
-            return autoscaler.name
-    return ""
 
 
 def _pod_owners(view: View, workload: Replicated) -> Sequence[Any]:

@@ -6,7 +6,7 @@ import pytest
 
 from control.autoscale.steps import CONDITION, Step
 from steersman.clock import rfc3339
-from tests.unit.control.insight.why.situations import OWNED, WEB, deployed
+from tests.unit.control.insight.why.situations import OWNED, WEB, deployed, service
 from tests.unit.control.insight.why.world import START, Scene, pod
 
 CPU = {"type": "Resource", "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}}}
@@ -182,6 +182,24 @@ def test_at_zero_one_metric_is_enough():
         "its autoscaler web has scaled it to 0 until there is load",
         "",
     )
+
+
+def test_the_service_of_a_workload_at_zero_does_not_advise_scaling_by_hand():
+    world = at_zero(("ScalingActive", "True", "ValidMetricFound", "words"))
+    deployed(world, replicas=0)
+    world.put(service(WEB))
+    world.delete("Pod", "web-1-a")
+    answer = world.why("Service", "web")
+    assert answer.code == "scaled-to-zero"
+    assert "its autoscaler starts it" in answer.fix
+
+
+@pytest.mark.parametrize("key", ["query.steersman.com/orders", "steersman.io/query-orders"])
+def test_a_misnamed_annotation_is_named(key):
+    failed = ("ScalingActive", "False", "FailedGetPodsMetric", "words")
+    world = autoscaled(failed, (CONDITION, "False", Step.NO_SUCH_NAME.value, "words"), metrics=[ORDERS])
+    world.change("HorizontalPodAutoscaler", "web", metadata={"annotations": {key: "sum by (pod) (orders)"}})
+    assert ask(world).fix == f"if the annotation {key} is the metric's query, rename it to query.steersman.io/orders"
 
 
 def test_an_api_service_without_endpoints_leads_to_its_pods_and_to_the_built_in_api():
