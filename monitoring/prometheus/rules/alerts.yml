@@ -1065,7 +1065,8 @@ groups:
       - record: receiver:alertmanager_notifications_failed:increase2m
         expr: |
           sum by (receiver) (
-            (alertmanager_notifications_failed_total{job="steersman-alertmanager"} unless alertmanager_notifications_failed_total offset 2m)
+            alertmanager_notifications_failed_total{job="steersman-alertmanager"}
+            unless last_over_time(alertmanager_notifications_failed_total[1h] offset 2m)
             or increase(alertmanager_notifications_failed_total{job="steersman-alertmanager"}[2m])
           )
 
