@@ -41,7 +41,7 @@ class Endpoints:
         self._has_choice = False
 
     def has_session(self, key: str, now: float) -> bool:
-        """Whether a peer has been heard lately, or at all if the peers are no longer read."""
+        """Whether a peer has been heard lately, or had been when the peers were last read."""
         session_end = self._searches[key].session_end if key in self._searches else -math.inf
         return session_end > (now if self._has_choice else -math.inf)
 
@@ -75,6 +75,8 @@ class Endpoints:
             former, search.candidates = search.candidates, addresses
             if set(addresses) - set(former):  # the node may have moved, so its session counts only if it is heard again
                 search.session_end = min(search.session_end, now + KEEPALIVE_S)
+            if search.session_end <= now:
+                search.session_end = -math.inf
             self._due = min(self._due, search.session_end)
             # A host that has moved to a private network still answers at its public address.
             if contact.endpoint == former[0] and contact.endpoint not in addresses:

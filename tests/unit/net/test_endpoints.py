@@ -125,6 +125,16 @@ def test_a_node_that_returns_with_another_public_address_is_found_within_a_minut
     assert peer.contact.endpoint == ROAMED
 
 
+def test_an_ended_session_does_not_return_when_the_search_stops():
+    peer = Peer((INTERNAL,), {ROAMED})
+    peer.contact = Contact(ROAMED, 0)
+    peer.run(300)
+    assert peer.search.has_session("key", peer.now)
+    peer.answering = set()
+    peer.run(600)
+    assert not peer.search.has_session("key", peer.now)
+
+
 def test_peers_with_one_address_are_not_read_again():
     peer = Peer((INTERNAL,), {INTERNAL})
     peer.run(3600)
