@@ -242,8 +242,7 @@ def _warn_about_other_hosts(host: Host, move: Move) -> bool:
     """Return whether a host may still need the former address."""
     missing: list[str] = []
     if flags := _installed(host).get(MEMBER):
-        with member.connect(host, member.leader_first(host, flags)) as client:
-            missing = nodes.missing(host, client, host.timeout_s)
+        missing = nodes.missing(host, lambda: member.connect(host, member.leader_first(host, flags)), host.timeout_s)
     if missing:
         command = shell_command("steer cluster reconnect {}", move.target)
         host.warn(f"{_listed(missing)} did not connect, and may not know the new address: run `{command}` there")

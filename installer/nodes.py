@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import select
 import socket
-from collections.abc import Collection, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Sequence
+from contextlib import AbstractContextManager, suppress
 from typing import Final
 
 from installer import services
@@ -20,13 +20,17 @@ from steersman_common.network.ipfamilies import family_of
 PING_WAITS_S: Final = (0.2, 0.5, 1, 2)  # kernels answer pings, so a busy host is no slower
 
 
-def missing(host: Host, client: Client, timeout_s: float) -> list[str]:
-    """Return the nodes that have not connected to a restarted member. They are Ready until their leases expire."""
+def missing(host: Host, connect: Callable[[], AbstractContextManager[Client]], timeout_s: float) -> list[str]:
+    """Return the nodes that have not connected to a restarted member. They are Ready until their leases expire.
+
+    `connect` is called for each attempt, because the leader may change meanwhile.
+    """
     host.progress("waiting for the other nodes")
     names: list[str] = []
 
     def undecided() -> str:
-        unsearched, nodes = client.call(list_volumes).unsearched, client.list(Node).items
+        with connect() as client:
+            unsearched, nodes = client.call(list_volumes).unsearched, client.list(Node).items
         names[:] = sorted(node.name for node in nodes if node.name in unsearched)
         ready = [node.name for node in nodes if node.ready and node.name in names]
         return f"{ready[0]} is Ready, but does not respond ({unsearched[ready[0]]})" if ready else ""

@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 import shutil
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from ipaddress import ip_network
 from pathlib import Path
@@ -290,7 +290,7 @@ def _restore_data(
         Client(lambda: AsyncClient(GrpcTransport.from_config(config))) as client,
         ClusterRegistry.of(config) as registry,
     ):
-        missing = nodes.missing(host, client, timeout_s)
+        missing = nodes.missing(host, lambda: nullcontext(client), timeout_s)
         if delete_missing:
             missing = [name for name in missing if not _delete_if_off(host, client, name)]
         return client.call(
