@@ -34,7 +34,8 @@ def _misnamed_query(autoscaler: HorizontalPodAutoscaler) -> tuple[str, str] | No
     sources = (metric.pods or metric.object or metric.external for metric in autoscaler.spec.metrics)
     for name in (source.metric.name for source in sources if source):
         for key in annotations:
-            if "steersman" in key and key.endswith(name) and PREFIX + name not in annotations:
+            is_misnamed = "steersman" in key and key.endswith(name) and not key.startswith(PREFIX)
+            if is_misnamed and PREFIX + name not in annotations:
                 return key, PREFIX + name
     return None
 

@@ -31,11 +31,11 @@ from control.insight.why.explanation import (
     wrong,
 )
 from control.insight.why.fixes import Fix, advise, advise_check, fix_spec, scale_up
-from control.insight.why.observe.autoscaling.zero import waiting_autoscaler
 from control.insight.why.observe.network import connections, loadbalancers, selectors
 from control.insight.why.observe.nodes import podnetwork
 from control.insight.why.observe.objects import missing
 from control.insight.why.observe.pods import listeners, pods
+from control.insight.why.observe.pods.scaledtozero import waiting_autoscaler
 from control.insight.why.ranking import strongest, with_others
 from control.transport.questions import Unchecked
 from steersman.answers import Finding

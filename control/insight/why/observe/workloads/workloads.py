@@ -24,9 +24,9 @@ from control.insight.why.explanation import (
 )
 from control.insight.why.fixes import Fix, fix_spec, scale_up
 from control.insight.why.observe.access import refusals
-from control.insight.why.observe.autoscaling.zero import waiting_autoscaler
 from control.insight.why.observe.nodes import deadnodes, podnetwork
 from control.insight.why.observe.pods import exited, pods, prerequisites
+from control.insight.why.observe.pods.scaledtozero import waiting_autoscaler
 from control.insight.why.observe.scheduling import placement
 from control.insight.why.observe.workloads import decisions
 from control.insight.why.ranking import by_severity, with_others
