@@ -34,7 +34,7 @@ class Sites:
         self.world, self.pods = world, {}
         self.observed, self.external = {}, {}
 
-    def router(self, public: str, hosts: dict, *, forwards: bool = False) -> str:
+    def router(self, public: str, hosts: dict, *, forwards: bool = False, keeps_ports: bool = False) -> str:
         """`hosts` has each host's new address. With `forwards`, the router is 1:1 NAT for its only host."""
         ip, switch = self.world.ip, self.world.switch
         router, port = self.world.netns(f"{self.world.prefix}-r{len(self.world.made)}"), f"r{len(self.world.made)}"
@@ -56,9 +56,10 @@ class Sites:
             host.network = host.make_network()
             (self.external if forwards else self.observed)[host.name] = public
         inward = f"iifname wan dnat to {address};" if forwards else ""
+        ports = "" if forwards or keeps_ports else "random"
         rules = f"""table ip router {{
             chain arriving {{ type nat hook prerouting priority -100; {inward} }}
-            chain leaving {{ type nat hook postrouting priority 100; oifname wan masquerade{"" if forwards else " random"}; }}
+            chain leaving {{ type nat hook postrouting priority 100; oifname wan masquerade {ports}; }}
             chain own {{ type filter hook input priority 0; drop; }}
         }}"""
         script = "echo 1 >/proc/sys/net/ipv4/ip_forward; nft -f -"
@@ -154,3 +155,12 @@ async def test_homes_with_the_same_private_address_reach_a_server_at_its_externa
         await sites.step()
         client, target = sites.pods[server], sites.pods[first]
         assert await sites.delivers(client.netns, target.netns, target.address, PATIENCE_S)
+
+
+async def test_two_routers_that_keep_port_numbers_need_no_port_forward(sites):
+    """Each node's packets open its own router for those of the other."""
+    _, first, second = sites.world.hosts
+    sites.router("172.29.77.201", {first: "192.168.1.10"}, keeps_ports=True)
+    sites.router("172.29.77.202", {second: "192.168.1.11"}, keeps_ports=True)
+    async with sites.running():
+        await sites.connect((first, second), (second, first))

@@ -127,6 +127,10 @@ class Internet:
         network.shell(lan.router, "sysctl -q net.ipv4.ip_forward=1")
         return lan
 
+    def randomize_ports(self, lan: Lan) -> None:
+        """Make a router a symmetric NAT, as carriers have. Two routers that keep port numbers let WireGuard through."""
+        network.nft(lan.router, "insert rule ip router outbound oifname wan masquerade fully-random")
+
     def forward_udp(self, lan: Lan, ports: str, address: str) -> None:
         network.nft(lan.router, f"add rule ip router inbound iifname wan udp dport {ports} dnat to {address}")
 

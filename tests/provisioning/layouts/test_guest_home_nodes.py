@@ -55,6 +55,7 @@ def test_nodes_behind_different_routers_are_named_and_a_port_forward_helps(layou
     """Both homes use the same subnet, as most do. test_vpn.py has the other remedy."""
     vps, first, second = layout.hosts
     other_home = layout.internet.lan_behind_nat("192.168.1.1", "198.51.100.3")
+    layout.internet.randomize_ports(other_home)
     layout.internet.connect(second, other_home, "192.168.1.12")
     layout.await_diagnosis(vps, f"why node/{second.name}", "different NATs", "VPN", first.name)
     layout.await_diagnosis(vps, "doctor --only cluster", "different NATs", "VPN")
