@@ -59,7 +59,7 @@ def test_a_lab_is_waited_for_as_long_as_somebody_said_or_as_the_machine_needs(ca
     ("flags", "variables", "message"),
     [
         (("--notify", "https://hooks.test/T0KEN"), {}, "--notify needs --monitoring"),
-        (("--monitoring", "--notify", "ftp://hooks.test/T0KEN"), {}, "a receiver's URL starts with"),
+        (("--monitoring", "--notify", "ftp://hooks.test/T0KEN"), {}, "starts with https://, http:// or SERVICE"),
         (("--monitoring",), {"STEER_HEARTBEAT_URL": "ftp://hooks.test/T0KEN"}, "the heartbeat's URL must start"),
     ],
 )
