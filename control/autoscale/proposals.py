@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -60,6 +60,12 @@ def source_of(metric: MetricSpec) -> Any:
         "Object": metric.object,
         "External": metric.external,
     }.get(metric.type)
+
+
+def custom_metric_names(metrics: Sequence[MetricSpec]) -> list[str]:
+    """Return the names of the metrics of the types Pods, Object and External."""
+    sources = (metric.pods or metric.object or metric.external for metric in metrics)
+    return [source.metric.name for source in sources if source]
 
 
 def propose(

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Final
 
 from control.autoscale.prometheus import names as metric_names
+from control.autoscale.proposals import custom_metric_names
 from control.promql.annotations import queries_in
 from installer.upgradecheck import podfields, workloads
 from installer.upgradecheck.report import Finding, Report
@@ -128,8 +129,7 @@ async def _envoy_sandbox(client: AsyncClient, _settings: Namespace) -> AsyncIter
 async def _autoscaler_metrics(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
     for autoscaler in await client.list(HorizontalPodAutoscaler):
         queries = queries_in(autoscaler.metadata.annotations)
-        sources = (metric.pods or metric.object or metric.external for metric in autoscaler.spec.metrics)
-        for name in (source.metric.name for source in sources if source):
+        for name in custom_metric_names(autoscaler.spec.metrics):
             if name in queries or REQUESTS_METRIC in metric_names.relevant(name):
                 yield f"{label('hpa', autoscaler)} would lose its metric {name}, and not start its target from zero"
 

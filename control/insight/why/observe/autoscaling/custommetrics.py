@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
+from control.autoscale.proposals import custom_metric_names
 from control.autoscale.steps import SCRAPE, Step
 from control.controllers.workloads.podautoscaler import kind_of
 from control.insight.why.cause import Cause, quoted
@@ -31,8 +32,7 @@ def lacks_pods(autoscaler: HorizontalPodAutoscaler, failed: Condition) -> bool:
 def _misnamed_query(autoscaler: HorizontalPodAutoscaler) -> tuple[str, str] | None:
     """Return an annotation that is named after a metric without a query, and the name that would make it one."""
     annotations = autoscaler.metadata.annotations
-    sources = (metric.pods or metric.object or metric.external for metric in autoscaler.spec.metrics)
-    for name in (source.metric.name for source in sources if source):
+    for name in custom_metric_names(autoscaler.spec.metrics):
         for key in annotations:
             is_misnamed = "steersman" in key and key.endswith(name) and not key.startswith(PREFIX)
             if is_misnamed and PREFIX + name not in annotations:
