@@ -16,7 +16,7 @@ from monitoring import host as monitoring_host
 from monitoring import installation, standby, verification
 from monitoring.alertmanager import configuration, secrecy, versions
 from monitoring.alertmanager.configuration import Notifications
-from monitoring.alertmanager.receivers import NotificationError
+from monitoring.alertmanager.integration import NotificationError
 from monitoring.installation import Status
 from monitoring.options import choose_notifications
 from monitoring.settings import Settings, recorded

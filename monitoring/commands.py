@@ -12,7 +12,7 @@ from click.core import ParameterSource
 
 from monitoring import delivery, edits, images, installation, removal, verification
 from monitoring.alertmanager.configuration import Notifications
-from monitoring.alertmanager.receivers import NotificationError
+from monitoring.alertmanager.integration import NotificationError
 from monitoring.images import image_options
 from monitoring.options import NONE, choose_notifications, notification_options
 from monitoring.settings import INSTALLED_URL, Settings, recorded

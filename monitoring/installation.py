@@ -9,7 +9,7 @@ from typing import Final
 
 from monitoring import autoscaler, edits, manifests, removal, standby
 from monitoring.alertmanager import secrecy, versions
-from monitoring.alertmanager.receivers import NotificationError
+from monitoring.alertmanager.integration import NotificationError
 from monitoring.manifests import Key, documents
 from monitoring.settings import FIELD_MANAGER, INSTALLED_URL, NAMESPACE, Settings, installed_settings
 from monitoring.state import Part, Status, status, volume_nodes

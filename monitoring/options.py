@@ -10,7 +10,7 @@ import click
 
 from monitoring.alertmanager import configuration
 from monitoring.alertmanager.configuration import Notifications
-from monitoring.alertmanager.receivers import NotificationError
+from monitoring.alertmanager.integration import NotificationError
 from steersman_cli.framework.options import F
 
 NONE: Final = "none"

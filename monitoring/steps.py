@@ -20,7 +20,7 @@ import yaml
 
 from monitoring import host, installation, verification
 from monitoring.alertmanager import configuration, versions
-from monitoring.alertmanager.receivers import NotificationError
+from monitoring.alertmanager.integration import NotificationError
 from monitoring.options import NONE, choose_notifications
 from monitoring.settings import NAMESPACE, Settings
 from steersman import config

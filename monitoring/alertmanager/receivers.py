@@ -10,8 +10,6 @@ from monitoring.alertmanager import messages, services
 from monitoring.alertmanager.integration import Integration, NotificationError
 from steersman_common.network.ipfamilies import host_port
 
-__all__ = ["NotificationError", "heartbeat", "parse"]
-
 SUBMISSION_PORT: Final = 587
 IMPLICIT_TLS_PORT: Final = 465
 MAIL_FORM: Final = "smtp://USER:PASSWORD@HOST:PORT?from=ADDRESS&to=ADDRESS"

@@ -10,7 +10,7 @@ import yaml
 
 from monitoring import images, installation, removal
 from monitoring.alertmanager.configuration import Notifications
-from monitoring.alertmanager.receivers import NotificationError
+from monitoring.alertmanager.integration import NotificationError
 from monitoring.manifests import NAMESPACE, Settings
 from monitoring.settings import RECORD, RECORD_KEY
 from steersman.testing import simulated_cluster

@@ -4,7 +4,7 @@ import pytest
 
 from monitoring.alertmanager import configuration, receivers, secrecy, versions
 from monitoring.alertmanager.configuration import Notifications
-from monitoring.alertmanager.receivers import NotificationError
+from monitoring.alertmanager.integration import NotificationError
 from monitoring.options import choose_notifications
 
 INSTALLED = Notifications(("https://old.test/hook",), "https://beat.test/1")

@@ -4,7 +4,7 @@ import pytest
 import yaml
 
 from monitoring import host, installation, steps
-from monitoring.alertmanager.receivers import NotificationError
+from monitoring.alertmanager.integration import NotificationError
 from monitoring.settings import NAMESPACE, Settings
 from steersman.testing import simulated_cluster
 
