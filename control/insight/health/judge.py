@@ -58,7 +58,7 @@ def health_of(resource: Resource, document: Document, cluster: Cluster) -> Healt
     if view is not None:
         return _of_view(view.from_dict(document), cluster)
     if is_conventional(resource):
-        health = conventions.of_resource(document, cluster, expects_status=expects_status(resource))
+        health = conventions.of_resource(resource, document, cluster)
     elif resource.kind in WEBHOOK_KINDS:
         health = services.of_webhooks(document, cluster)
     else:
@@ -69,10 +69,6 @@ def health_of(resource: Resource, document: Document, cluster: Cluster) -> Healt
 def is_conventional(resource: Resource) -> bool:
     """Whether a kind is judged by the conventions of its status."""
     return resource.is_custom or resource.kind in CONVENTIONAL_KINDS
-
-
-def expects_status(resource: Resource) -> bool:
-    return resource.is_custom and "status" in resource.subresources
 
 
 def judged_kinds(resources: Iterable[Resource]) -> list[Resource]:

@@ -36,6 +36,7 @@ class Reason(StrEnum):
     # With the state unknown.
     FORBIDDEN = "Forbidden"
     NO_STATUS = "NoStatus"
+    NOT_UNDERSTOOD = "NotUnderstood"
     # With the state waiting.
     PROGRESSING = "Progressing"
     NO_CONSUMER = "NoConsumer"

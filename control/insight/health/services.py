@@ -143,7 +143,7 @@ def _of_operator(service: Service, message: str, cluster: Cluster) -> Health | N
     document = cluster.objects.get(f"{owner.api_version}/{owner.kind}", service.namespace, owner.name)
     if document is None or document["metadata"]["uid"] != owner.uid:
         return None
-    if conventions.of_resource(document, cluster, expects_status=False).state is not State.WAITING:
+    if not conventions.is_in_progress(document, cluster):
         return None
     origin = Ref.to(owner.api_version, owner.kind, document["metadata"].get("namespace", ""), owner.name)
     return Health(State.WAITING, Reason.NO_BACKENDS, message, origin)

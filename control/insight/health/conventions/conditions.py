@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from control.insight.health.cluster import Cluster
-from control.insight.health.conventions.signs import Sign, message_of
+from control.insight.health.conventions.signs import NOT_UNDERSTOOD, Sign, message_of
 from control.insight.health.conventions.words import Meaning, meaning_of, stops_whole, words_of
-from control.insight.health.result import Health, Reason, fine, waiting, wrong
+from control.insight.health.result import HEALTHY, Health, Reason, fine, waiting, wrong
 
 SETTLE_S: Final = 60  # a controller gets this long to make its resource ready,
 PROGRESS_S: Final = 600  # or this long, if it says that it is making progress
@@ -83,9 +83,11 @@ def _judge(name: str, condition: dict[str, Any], cluster: Cluster, *, is_working
     if name.startswith("Partial"):
         return wrong(Reason.NOT_READY, message) if status == "True" else None
     if status == "True":
-        return waiting(Reason.PROGRESSING, message) if name in WORK_CONDITIONS else None
+        if name in WORK_CONDITIONS:
+            return waiting(Reason.PROGRESSING, message)
+        return HEALTHY if Meaning.SUCCESS in (of_type, of_reason) else NOT_UNDERSTOOD
     if not is_wanted or words_of(name)[-1] in TASK_WORDS:
-        return None
+        return None if name in WORK_CONDITIONS else NOT_UNDERSTOOD
     has_completed = of_reason is Meaning.SUCCESS and "completed" in words_of(condition.get("reason"))
     if of_reason is Meaning.STOPPED or has_completed:
         return fine(Reason.STOPPED, message)

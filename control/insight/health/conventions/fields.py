@@ -8,9 +8,9 @@ from typing import Any, Final
 
 from control.insight.health.cluster import Cluster
 from control.insight.health.conventions import conditions
-from control.insight.health.conventions.signs import MAX_MESSAGE, Sign, message_of
+from control.insight.health.conventions.signs import MAX_MESSAGE, NOT_UNDERSTOOD, Sign, message_of
 from control.insight.health.conventions.words import Meaning, meaning_of, words_of
-from control.insight.health.result import Health, Reason, fine, unknown, waiting, wrong
+from control.insight.health.result import HEALTHY, Health, Reason, fine, unknown, waiting, wrong
 
 MAX_DEPTH: Final = 3
 MAX_PARTS: Final = 200  # of one status
@@ -48,17 +48,21 @@ def is_ready(status: dict[str, Any]) -> bool:
 def of_replicas(spec: Any, status: dict[str, Any], changed: object, cluster: Cluster) -> Sign | None:
     """Compare the number of ready replicas with the wanted number."""
     specified = _total(spec)
-    if specified == 0 or (specified is None and status.get("replicas") == 0):
-        # No replica means not Available. If it is not Ready, its controller may have failed to create them.
-        types = (condition.get("type") for condition in conditions.conditions_of(status))
-        is_in_doubt = specified is None and "Ready" in types
-        return Sign(fine(Reason.STOPPED, "it is scaled to 0"), "0 replicas", is_partial=is_in_doubt)
+    if specified == 0:
+        return Sign(fine(Reason.STOPPED, "it is scaled to 0"), "0 replicas")
     desired = specified or _count(status, DESIRED) or _total(status)
     ready = _count(status, READY)
-    if desired is None or ready is None or ready >= desired:
+    if not desired or ready is None:
         return None
     judge = wrong if cluster.has_passed(conditions.PROGRESS_S, changed) else waiting
-    return Sign(judge(Reason.NOT_READY, ""), f"{ready} of {desired} replicas ready", is_partial=True)
+    health = HEALTHY if ready >= desired else judge(Reason.NOT_READY, "")
+    return Sign(health, f"{ready} of {desired} replicas ready", is_partial=True)
+
+
+def may_be_stopped(spec: Any, status: dict[str, Any]) -> bool:
+    """Whether an object has no replicas, and neither its spec nor a Ready condition says whether it should have any."""
+    types = (condition.get("type") for condition in conditions.conditions_of(status))
+    return status.get("replicas") == 0 and _total(spec) is None and "Ready" not in types
 
 
 def _total(holder: Any) -> int | None:
@@ -98,9 +102,9 @@ def _of_field(
     if name.lower() in ERROR_FIELDS:
         text = _error_text(value)
         return wrong(Reason.FAILED, text) if text else None
-    if value is False and name in FLAGS and not path:
+    if isinstance(value, bool) and name in FLAGS and not path:
         judge = wrong if cluster.has_passed(conditions.PROGRESS_S, changed) else waiting
-        return judge(Reason.NOT_READY, message_of(holder, ""))
+        return HEALTHY if value else judge(Reason.NOT_READY, message_of(holder, ""))
     if not isinstance(value, str) or not _is_state(name):
         return None
     message = message_of(holder, "")
@@ -111,9 +115,13 @@ def _of_field(
         return wrong(Reason.FAILED, message)
     if meaning is Meaning.STOPPED and len(path) <= 1:
         return fine(Reason.STOPPED, message or f"its {name} is {value}")
-    if meaning is Meaning.PROGRESS and (is_health or not path):
+    if not value_words or (path and not is_health):
+        return None
+    if meaning is Meaning.PROGRESS:
         return waiting(Reason.PROGRESSING, message)
-    return unknown(Reason.NO_STATUS, message) if value_words == ["unknown"] and (is_health or not path) else None
+    if value_words == ["unknown"]:
+        return unknown(Reason.NO_STATUS, message)
+    return HEALTHY if meaning is Meaning.SUCCESS else NOT_UNDERSTOOD
 
 
 def _is_state(name: str) -> bool:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Any, Final, NamedTuple
 
-from control.insight.health.result import Health
+from control.insight.health.result import Health, Reason, unknown
 
 MAX_MESSAGE: Final = 2000  # characters. Some controllers put a stack trace into their status.
+NOT_UNDERSTOOD: Final = unknown(Reason.NOT_UNDERSTOOD, "")
 
 
 class Sign(NamedTuple):

@@ -6,25 +6,39 @@ from typing import Any
 
 from control.insight.health.cluster import Cluster
 from control.insight.health.conventions import conditions, fields, runs
-from control.insight.health.conventions.signs import Sign
+from control.insight.health.conventions.signs import NOT_UNDERSTOOD, Sign
 from control.insight.health.result import HEALTHY, Health, Reason, State, fine, unknown, waiting, worst
+from control.registry import Resource
 from steersman.document import Document
 
 
-def of_resource(document: Document, cluster: Cluster, *, expects_status: bool) -> Health:
+def of_resource(resource: Resource, document: Document, cluster: Cluster) -> Health:
     """Judge an object by its status."""
-    sign = decisive_sign(document, cluster, expects_status=expects_status)
+    sign = decisive_sign(resource, document, cluster)
     if sign is None:
         return HEALTHY
     return sign.health._replace(message=sign.health.message or f"it has {sign.source}")
 
 
-def decisive_sign(document: Document, cluster: Cluster, *, expects_status: bool) -> Sign | None:
+def decisive_sign(resource: Resource, document: Document, cluster: Cluster) -> Sign | None:
     """Return the sign that decides an object's health, or None if the object is healthy."""
-    sign = _own_sign(document, cluster, expects_status=expects_status)
-    if sign is not None and sign.health.reason is Reason.FAILED and _is_superseded(document, cluster):
+    sign = _own_sign(document, cluster, has_subresource=expects_status(resource))
+    if sign is None or sign.health == HEALTHY:
+        return None
+    if sign.health.reason is Reason.NOT_UNDERSTOOD and not resource.is_custom:
+        return None  # all failures of the built-in kinds follow the conventions
+    if sign.health.reason is Reason.FAILED and _is_superseded(document, cluster):
         return Sign(fine(Reason.COMPLETED, "it has failed, but a later run has succeeded"), sign.source)
     return sign
+
+
+def is_in_progress(document: Document, cluster: Cluster) -> bool:
+    sign = _own_sign(document, cluster, has_subresource=False)
+    return sign is not None and sign.health.state is State.WAITING
+
+
+def expects_status(resource: Resource) -> bool:
+    return resource.is_custom and "status" in resource.subresources
 
 
 def _is_superseded(document: Document, cluster: Cluster) -> bool:
@@ -42,38 +56,55 @@ def _last_successes(kind: str, namespace: str, cluster: Cluster) -> dict[str, st
     """Return when the last successful run of each task was created."""
     times: dict[str, str] = {}
     for document in cluster.objects.list(kind, namespace):
-        if runs.has_succeeded(document.get("status")) and _own_sign(document, cluster, expects_status=False) is None:
+        if not runs.has_succeeded(document.get("status")):
+            continue
+        sign = _own_sign(document, cluster, has_subresource=False)
+        if sign is not None and sign.health in (HEALTHY, NOT_UNDERSTOOD):
             task = runs.task_of(document)
             times[task] = max(times.get(task, ""), document["metadata"].get("creationTimestamp", ""))
     return times
 
 
-def _own_sign(document: Document, cluster: Cluster, *, expects_status: bool) -> Sign | None:
+def _own_sign(document: Document, cluster: Cluster, *, has_subresource: bool) -> Sign | None:
     """Weigh the signs of one object.
 
     A reported failure comes first. Then a stop that the user has asked for explains why the object is not ready.
+    Only a sign of success makes it healthy: the absence of a failure that we can read is no evidence.
     """
     status = document.get("status")
     spec = document.get("spec")
     if not isinstance(status, dict) or status in ({}, {"observedGeneration": -1}):  # the second is a schema's default
         no_status = unknown(Reason.NO_STATUS, "no controller has reported its status")
-        return Sign(no_status, "no status") if expects_status else None
+        return Sign(no_status, "no status") if has_subresource else None
     changed = _last_change(document)
     signs = [*conditions.signs_of(status, cluster), *fields.signs_of(status, changed, cluster)]
     signs += filter(None, [fields.of_replicas(spec, status, changed, cluster), _of_suspension(spec)])
-    is_ready = conditions.is_ready(status)
-    if is_ready or (is_ready is None and fields.is_ready(status)):
-        signs = [sign for sign in signs if not sign.is_partial]
-    elif any(sign.health.state is not State.FINE for sign in signs):  # a stopped part does not explain that
-        signs = [sign for sign in signs if not sign.is_partial or sign.health.state is not State.FINE]
+    signs = _counted(signs, status)
     for reason in (Reason.FAILED, Reason.STOPPED):
         matching = [sign for sign in signs if sign.health.reason is reason]
         if matching:
             return next((sign for sign in matching if sign.health.message), matching[0])
-    if expects_status:  # without a status subresource, each report is a new generation
-        signs += filter(None, [_of_generation(document, status, changed, cluster)])
+    if fields.may_be_stopped(spec, status):
+        return Sign(NOT_UNDERSTOOD, "0 replicas")
+    signs = signs or [Sign(NOT_UNDERSTOOD, "a status without a known condition, phase or count")]
+    if has_subresource:  # without a status subresource, each report is a new generation
+        signs = [*filter(None, [_of_generation(document, status, changed, cluster)]), *signs]
     health = worst(sign.health for sign in signs)
-    return next((sign for sign in signs if sign.health is health), None)
+    return next(sign for sign in signs if sign.health is health)
+
+
+def _counted(signs: list[Sign], status: dict[str, Any]) -> list[Sign]:
+    """Leave out the signs that the status outweighs by what it says about the whole object."""
+    signs = [sign for sign in signs if not (sign.is_partial and sign.health.reason is Reason.STOPPED)]
+    is_ready = conditions.is_ready(status)
+    if is_ready is False or not (is_ready or fields.is_ready(status)):
+        return signs
+    counted = [sign for sign in signs if not sign.is_partial or sign.health == HEALTHY]
+    if is_ready:
+        return [sign for sign in counted if sign.health != NOT_UNDERSTOOD]
+    # A phase such as Running does not say whether the failure of a part matters.
+    failed_parts = [sign for sign in signs if sign.is_partial and sign.health.state is State.WRONG]
+    return counted + [Sign(NOT_UNDERSTOOD, sign.source) for sign in failed_parts]
 
 
 def _of_suspension(spec: Any) -> Sign | None:

@@ -11,8 +11,8 @@ from typing import Final
 
 from control.ingress.gateway.definitions import GROUP
 from control.insight.health import State
+from control.insight.health.conventions.status import expects_status
 from control.insight.health.conventions.words import words_of
-from control.insight.health.judge import expects_status
 from control.insight.why.clues import graph
 from control.insight.why.clues.graph import Key
 from control.insight.why.cluster.view import View, per_view

@@ -9,9 +9,9 @@ from control.insight.health import Health, Reason, State
 from control.insight.health.conventions.conditions import conditions_of, is_ready
 from control.insight.health.conventions.signs import Sign
 from control.insight.health.conventions.status import decisive_sign
-from control.insight.health.judge import expects_status, is_conventional
+from control.insight.health.judge import is_conventional
 from control.insight.ref import Ref
-from control.insight.why.cause import quoted
+from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import graph, mentions
 from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Grade, as_clause, label, listed, note, waiting, warnings, wrong
@@ -34,10 +34,11 @@ def examine(view: View, resource: Resource, document: Document) -> Iterator[Expl
     findings = list(warnings(view, obj))
     sign = None
     if is_conventional(resource):
-        sign = decisive_sign(document, cluster_of(view), expects_status=expects_status(resource))
+        sign = decisive_sign(resource, document, cluster_of(view))
     if sign is not None:
         yield _reported(view, key, sign).behind(f"has {sign.source}", *findings)
-    elif findings and not is_ready(status) and view.events(obj.uid, obj.namespace)[-1].type == "Warning":
+    is_silent = sign is None or sign.health.reason is Reason.NOT_UNDERSTOOD
+    if is_silent and findings and not is_ready(status) and view.events(obj.uid, obj.namespace)[-1].type == "Warning":
         warning = note("", quoted("warning-event", findings[0].text), "read its events below")
         yield warning.behind("has warnings", *findings)
     if conditions := [f"{entry.get('type')}={entry.get('status', 'True')}" for entry in conditions_of(status)]:
@@ -56,6 +57,12 @@ def _reported(view: View, key: graph.Key, sign: Sign) -> Explanation:
     message = as_clause(health.message)
     if health.reason in (Reason.NO_STATUS, Reason.NOT_OBSERVED):
         return _unhandled(key, health)
+    if health.reason is Reason.NOT_UNDERSTOOD:
+        cause = Cause(
+            "status-not-understood", "it has {source}, which does not tell whether it works", source=sign.source
+        )
+        remedy = f"read what its status means in the documentation of {key.resource.qualified}"
+        return Explanation(grade=Grade.PAST, state="", cause=cause, remedy=remedy, undecided=True)
     if health.state is State.FINE:
         return note("", quoted("stopped", message))
     fields = mentions.quoted_in(view, key, message)

@@ -25,11 +25,12 @@ def conditions(*entries, **fields):
     return {"conditions": list(entries), **fields}
 
 
-def judge(status, spec=None, *, age_s=3600, generation=1, expects_status=True):
+def judge(status, spec=None, *, age_s=3600, generation=1, expects_status=True, is_custom=True):
     metadata = {"generation": generation, "creationTimestamp": ago(age_s)}
     document = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": metadata, "spec": spec, "status": status}
     objects = SimpleNamespace(list=lambda _kind, _namespace: [document])
-    return of_resource(document, Cluster(objects, NOW), expects_status=expects_status)
+    resource = SimpleNamespace(is_custom=is_custom, subresources=("status",) if expects_status else ())
+    return of_resource(resource, document, Cluster(objects, NOW))
 
 
 READY = condition("Ready", "True")
@@ -85,18 +86,44 @@ def test_a_reported_failure_is_wrong(status):
         conditions(READY, condition("BackupAvailable", "False", "BackupNotAvailable")),
         conditions(READY, condition("Fallback", "False", "NoFallbackFound"), condition("Paused", "Unknown")),
         conditions(READY, lastBackup={"phase": "Failed"}),
-        conditions(condition("Progressing", "False", "NewReplicaSetAvailable")),
-        conditions(condition("Failure", "True"), condition("Failure", "False")),
+        conditions(READY, condition("Licensed", "False"), phase="Active"),
+        {"parents": [conditions(condition("Accepted", "True"), condition("ResolvedRefs", "True"))]},
         {"phase": "Running", "error": ""},
-        {"history": [{"status": "failed"}], "desiredState": "Failed"},
-        {"state": "Exists", "errors": []},
+        {"readyToUse": True},
         conditions({"type": "OrphanedResourceWarning"}, health={"status": "Healthy"}),
         conditions(READY, condition("BackupReady", "False", "Disabled"), tlsStatus="Disabled"),
         {"replicas": 3, "readyReplicas": 3, "updatedReadyReplicas": 1},
     ],
 )
-def test_a_status_without_a_current_failure_is_fine(status):
+def test_a_reported_success_is_fine(status):
     assert judge(status)[:2] == ("fine", "Healthy")
+
+
+@pytest.mark.parametrize(
+    "status",
+    [
+        conditions(condition("Progressing", "False", "NewReplicaSetAvailable")),
+        conditions(condition("Failure", "True"), condition("Failure", "False")),
+        conditions(condition("Complete", "False", "Scheduled")),
+        conditions(condition("Synced", "True"), condition("InsufficientQuota", "True")),
+        conditions(condition("Synced", "True"), condition("Licensed", "False")),
+        conditions(condition("Available", "False"), replicas=0),
+        conditions(condition("StorageReady", "False"), phase="Running"),
+        conditions(),
+        {"history": [{"status": "failed"}], "desiredState": "Failed"},
+        {"state": "Exists", "errors": []},
+        {"phase": "Inconclusive", "replicas": 1, "readyReplicas": 1},
+        {"phase": "Running", "health": "amber"},
+        {"backup": {"state": "Suspended"}},
+        {"noMatchingInstances": True},
+    ],
+)
+def test_a_status_that_reports_neither_success_nor_failure_is_unknown(status):
+    assert judge(status)[:2] == ("unknown", "NotUnderstood")
+
+
+def test_a_built_in_kind_without_a_failure_is_fine():
+    assert judge(conditions(condition("Approved", "True")), is_custom=False).state == "fine"
 
 
 @pytest.mark.parametrize(
@@ -125,7 +152,6 @@ def test_progress_is_waiting(status):
         ({}, {"phase": "Suspended"}),
         ({}, conditions(condition("Ready", "False"), condition("example.com/hibernation", "True"))),
         ({}, conditions(condition("Ready", "False", "NoTraffic"))),
-        ({}, conditions(condition("Available", "False"), replicas=0)),
     ],
 )
 def test_stopped_on_purpose_is_fine(spec, status):

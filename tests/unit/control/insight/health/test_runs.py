@@ -12,6 +12,7 @@ from control.insight.health.snapshot import Snapshot
 from control.registry import Resource
 from tests.unit.control.insight.why.world import START
 
+BACKUPS = SimpleNamespace(is_custom=True, subresources=("status",))
 COMPLETED = {"phase": "Completed"}
 
 
@@ -25,7 +26,7 @@ def backup(day, status, database="shop", owner=""):
 
 def state_of(document, other):
     objects = SimpleNamespace(list=lambda _kind, _namespace: [document, other])
-    return of_resource(document, Cluster(objects, START), expects_status=True).state
+    return of_resource(BACKUPS, document, Cluster(objects, START)).state
 
 
 @pytest.mark.parametrize(
@@ -67,4 +68,4 @@ def test_a_run_is_judged_although_it_was_stored_in_an_earlier_version(later, sta
         for document in (failed, backup(3, later))
     ]
     cluster = Cluster(Snapshot([(resource, stored)]), START)
-    assert of_resource(failed, cluster, expects_status=True).state == state
+    assert of_resource(BACKUPS, failed, cluster).state == state
