@@ -44,6 +44,7 @@ from node.network.dataplane import DataPlane
 from node.network.networkhealth import NetworkHealth
 from node.network.networking import MakeNetwork
 from node.plugins.watcher import PluginWatcher
+from node.pods import misplaced
 from node.pods.checkpoint import Checkpoint
 from node.pods.credentialproviders import CredentialProvider
 from node.pods.credentials import docker_configs
@@ -392,6 +393,7 @@ class Parts:
             self.assignments,
             data_plane.envoy,
             Meter(self.host_stats, self.sampler, config.cgroup_parent, self.clock),
+            partial(misplaced.find, self.pod_host),
         )
         self.streams = StreamServer(
             self.runtime,

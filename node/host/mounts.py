@@ -148,12 +148,13 @@ def _innermost(directory: Path) -> list[str]:
     return max(reversed(covering), key=lambda fields: len(fields[4]))  # if mounts are stacked, the last is on top
 
 
-def table() -> list[list[str]]:
+def table(process: int | str = "self") -> list[list[str]]:
     """Return the fields of each mount in mountinfo. A path can have any bytes, and has no symbolic links.
 
     Field 2 is the device, and field 4 the mount point. Propagation tags start at field 6. The type follows "-".
     """
-    return [line.split(" ") for line in os.fsdecode(Path("/proc/self/mountinfo").read_bytes()).split("\n") if line]
+    text = os.fsdecode(Path(f"/proc/{process}/mountinfo").read_bytes())
+    return [line.split(" ") for line in text.split("\n") if line]
 
 
 def mounts_below(root: Path) -> list[Path]:

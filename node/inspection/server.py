@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import importlib
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from concurrent.futures import BrokenExecutor
 from pathlib import Path
 from typing import Final, TypeVar
@@ -29,6 +29,7 @@ from steersman_common.nodes.inspections import (
     ListSockets,
     MeasureNode,
     MeasurePod,
+    MisplacedData,
     Question,
     Resolve,
     SendRequest,
@@ -58,6 +59,7 @@ class InspectionServer:
         assignments: Assignments,
         envoy: EnvoyManager,
         meter: Meter,
+        find_misplaced: Callable[[Pod, PodLocal], Awaitable[tuple[MisplacedData, ...]]],
     ) -> None:
         self._lookup = lookup
         self._directory = directory
@@ -65,6 +67,7 @@ class InspectionServer:
         self._assignments = assignments
         self._envoy = envoy
         self._meter = meter
+        self._find_misplaced = find_misplaced
         self._slots = asyncio.Semaphore(MAX_CONCURRENT)
 
     async def answer(self, encoded: bytes) -> bytes:
@@ -102,7 +105,8 @@ class InspectionServer:
         pod, local = assigned
         if isinstance(question, MeasurePod):
             searches = await asyncio.to_thread(names.search_domains, self._directory(pod.uid))
-            return await asyncio.to_thread(self._meter.pod, pod, local, self._cluster.dns_ip, searches)
+            load = await asyncio.to_thread(self._meter.pod, pod, local, self._cluster.dns_ip, searches)
+            return msgspec.structs.replace(load, misplaced=await self._find_misplaced(pod, local))
         network = "" if pod.spec.host_network else local.netns
         if isinstance(question, Connect):
             return await _in_network(network, lambda: sockets.connect(question.targets))

@@ -1,11 +1,11 @@
-"""Tasks that run beside a pod's containers until its worker cancels them: deadline, storage limits, token renewal."""
+"""Tasks that run beside a pod's containers until its worker cancels them: deadline, storage, token renewal."""
 
 from __future__ import annotations
 
 import logging
 from typing import Protocol
 
-from node.pods import storage
+from node.pods import misplaced, storage
 from node.pods.context import PodContext
 from node.state.tokens import ServiceAccountTokens, TokenError
 from steersman._wallclock import Alarm, uptime
@@ -15,6 +15,7 @@ from steersman_common.kubelet.status import deadline_failure
 log = logging.getLogger(__name__)
 
 USAGE_PERIOD_S = 10.0  # the kubelet's interval for measuring disk usage; each measurement walks the pod's directories
+MAX_DATA_PERIOD_S = 600.0  # the longest pause between two searches for misplaced data
 EVICTION_GRACE_S = 1.0  # the grace period of a pod that exceeds its storage limit, as in the kubelet
 
 
@@ -48,6 +49,21 @@ async def enforce_storage_limits(context: MonitoredPod) -> None:
             log.warning("cannot measure the ephemeral storage usage of pod %s: %s", context.pod.key, error)
     context.host.events.pod(context.pod, "Evicted", excess, warning=True)
     context.end("Evicted", excess, EVICTION_GRACE_S)
+
+
+async def warn_of_misplaced_data(context: MonitoredPod) -> None:
+    """Warn for as long as a container writes past its claim. Most programs write at once, so the pauses grow."""
+    pause_s = USAGE_PERIOD_S
+    while True:
+        await context.host.sleep(pause_s)
+        pause_s = min(2 * pause_s, MAX_DATA_PERIOD_S)
+        for data in await misplaced.find(context.host, context.pod, context.local):
+            message = (
+                f"Container {data.container} writes to its image's VOLUME {', '.join(data.paths)}, which is deleted when "
+                f'the container stops. Its claim "{data.claim}" at {data.claim_path} is empty. '
+                "To keep these files, copy them to the claim, and then mount the claim at the VOLUME's path"
+            )
+            context.host.events.pod(context.pod, "DataOutsideClaim", message, warning=True)
 
 
 async def renew_tokens(context: MonitoredPod, tokens: ServiceAccountTokens) -> None:

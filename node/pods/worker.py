@@ -29,7 +29,18 @@ from typing import Any, TypeVar
 
 from msgspec import UNSET
 
-from node.pods import admission, monitors, plan, podlogs, readdressing, sandbox, sharing, storage, unsupported
+from node.pods import (
+    admission,
+    misplaced,
+    monitors,
+    plan,
+    podlogs,
+    readdressing,
+    sandbox,
+    sharing,
+    storage,
+    unsupported,
+)
 from node.pods.context import Stopping
 from node.pods.group import ContainerGroup
 from node.pods.host import NoAddressError, PodHost
@@ -265,6 +276,8 @@ class PodWorker:
                     monitor_tasks.append(self.spawn(self._follow_pod_range()))
                     if self.host.tokens is not None and projected_tokens(self.pod):
                         monitor_tasks.append(self.spawn(monitors.renew_tokens(self, self.host.tokens)))
+                    if misplaced.has_claim(self.pod):
+                        monitor_tasks.append(self.spawn(monitors.warn_of_misplaced_data(self)))
                     if valid_options_of(self.pod).joins:
                         monitor_tasks.append(self.spawn(sharing.follow_owners(self, self.renew)))
                     await self._containers.run()

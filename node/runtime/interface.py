@@ -550,6 +550,10 @@ class Runtime(Protocol):
         """Measure a container's writable layer. This is slow, because the runtime walks its files. Raises NotFound."""
         ...
 
+    async def written_volumes(self, container_id: str) -> list[str]:
+        """Return the image's VOLUME directories without a mount that a running container has written to. Raises NotFound."""
+        ...
+
 
 def log_directory(root: Path, key: ContainerKey) -> Path:
     """Where a container's logs belong, as Kubernetes lays them out: NAMESPACE_POD_UID/CONTAINER/ATTEMPT.log."""

@@ -20,12 +20,13 @@ import grpc
 import grpc.aio
 from google.protobuf import empty_pb2
 
+from node.host.isolation import in_thread
 from node.runtime.background import BackgroundTasks
 from node.runtime.client import CALL_S, Containerd, explained, failure
 from node.runtime.containerd import snapshots_pb2
-from node.runtime.containers import execs, pause
+from node.runtime.containers import execs, pause, volumewrites
 from node.runtime.containers.adoption import Reconciler
-from node.runtime.containers.creation import ContainerCreator
+from node.runtime.containers.creation import VOLUMES, ContainerCreator
 from node.runtime.containers.events import EventStream
 from node.runtime.containers.garbage import GarbageCollector
 from node.runtime.containers.sandboxes import Sandboxes
@@ -279,6 +280,10 @@ class ContainerdRuntime:
                 raise NotFound(f"container {container_id} has no layer: it was removed") from None
             raise failure(error, "InternalError", "measuring a layer") from error
         return Layer(response.size, response.inodes)
+
+    async def written_volumes(self, container_id: str) -> list[str]:
+        container = self._containers.get_running(container_id)
+        return await in_thread(volumewrites.written, self._containers.homes / container_id / VOLUMES, container.pid)
 
 
 if TYPE_CHECKING:

@@ -324,6 +324,10 @@ class FakeRuntime:
         self._container(container_id)
         return Layer(size_bytes=4096, inodes=3)
 
+    async def written_volumes(self, container_id: str) -> list[str]:
+        self._container(container_id)
+        return []
+
     # --- inside -----------------------------------------------------------------------------------------------------
 
     def _raise(self, verb: str) -> None:

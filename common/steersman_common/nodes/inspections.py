@@ -286,11 +286,21 @@ class NodeLoad(Struct, frozen=True):
     max_connections: int = 0
 
 
+class MisplacedData(Struct, frozen=True):
+    """A container has written to its image's VOLUME directories `paths`, while its claim at `claim_path` is empty."""
+
+    container: str
+    paths: tuple[str, ...]
+    claim: str
+    claim_path: str
+
+
 class PodLoad(Struct, frozen=True):
     containers: dict[str, ContainerLoad] = {}  # running containers, by name
     failed_lookups: dict[str, int] | None = None  # counts by host name; None: not known
     node: NodeLoad = NodeLoad()
     services: tuple[str, ...] = ()  # the host names of the Services that the pod has looked up
+    misplaced: tuple[MisplacedData, ...] = ()
 
 
 Question = ListSockets | Resolve | Connect | FindRoute | SendRequest | CountBackends | MeasurePod | MeasureNode

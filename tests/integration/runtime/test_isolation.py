@@ -127,7 +127,8 @@ async def test_an_images_volumes_are_apart_from_its_layer_and_hold_what_the_imag
     container = await bench.run(
         "sh",
         "-c",
-        "cat /data/link/note; stat -c %a /data/sub/note; touch /data/x /new/x /mounted/x && echo written; touch /y; sleep 100",
+        "cat /data/link/note; stat -c %a /data/sub/note; touch /data/x && "
+        "echo 1 | tee /new/x >/mounted/x && echo written; touch /y; sleep 100",
         image=await bench.image("volumes:1"),
         mounts=(Mount(str(bench.directory / "own"), "/mounted"),),
         security=Security(read_only_root=True),
@@ -136,6 +137,7 @@ async def test_an_images_volumes_are_apart_from_its_layer_and_hold_what_the_imag
     await bench.printed(container, "written")  # stdout and stderr are two pipes: either may reach the log first
     assert await bench.text(container, "stdout") == "kept\n640\nwritten\n"
     assert (bench.directory / "own" / "x").exists()
+    assert await bench.runtime.written_volumes(container.id) == ["/new"]  # the image's own files do not count
     home = bench.directory / "containers" / container.id
     assert sorted(path.name for path in (home / "volumes").iterdir()) == ["0", "1"]
     await bench.runtime.remove(container.id)

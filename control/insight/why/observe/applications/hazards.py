@@ -27,11 +27,18 @@ from steersman.answers import Finding
 from steersman.document import Document
 from steersman.types import Node, Pod, Service
 from steersman.types.core import Container
-from steersman_common.nodes.inspections import ContainerLoad, NodeLoad, PodLoad, Stall
+from steersman_common.nodes.inspections import ContainerLoad, MisplacedData, NodeLoad, PodLoad, Stall
 from steersman_common.pods.references import claim_name, claim_names
 
 IGNORE: Final = "steersman.io/why-ignore"  # an annotation with the names of hazards, separated by commas
-HARMFUL: Final = ("cpu-throttled", "memory-stall", "node-memory-stall", "conntrack-full", "flapping-readiness")
+HARMFUL: Final = (
+    "cpu-throttled",
+    "data-outside-claim",
+    "memory-stall",
+    "node-memory-stall",
+    "conntrack-full",
+    "flapping-readiness",
+)
 OF_BUSY_NODES: Final = ("cpu-stall", "disk-stall")  # too common to be evidence for a failure
 WRONG_VALUE: Final = "may have a wrong setting"
 THROTTLED_SHARE: Final = 0.25  # of the CPU periods, as in the common alert CPUThrottlingHigh
@@ -77,6 +84,7 @@ def of_pods(view: View, running: Sequence[Pod], *, failing: bool = False) -> Ite
         hazards = list(configuration.outdated(view, pod, workload)) if failing else []
         if lookups := dependencies.failed_lookups(view, pod, load):
             hazards.append(replace(lookups, rule="failed-lookups"))
+        hazards += (_of_misplaced(pod, data, workload) for data in load.misplaced)
         hazards += (_hazard(WRONG_VALUE, *trap) for trap in configuration.mistakes(view, pod))
         containers = (*pod.spec.containers, *pod.spec.init_containers)
         for container in containers:
@@ -99,6 +107,20 @@ def of_pods(view: View, running: Sequence[Pod], *, failing: bool = False) -> Ite
         yield from (replace(hazard, pod=pod) for hazard in hazards)
         for hazard in _of_node(pod.spec.node_name, load.node):
             yield replace(hazard, origin=Ref.node(pod.spec.node_name))
+
+
+def _of_misplaced(pod: Pod, data: MisplacedData, workload: str) -> Explanation:
+    cause = Cause(
+        "data-outside-claim",
+        "container {container} writes to its image's VOLUME {paths}, while its claim {claim} at {claim_path} is empty",
+        container=data.container,
+        paths=listed(data.paths),
+        claim=data.claim,
+        claim_path=data.claim_path,
+    )
+    # No patch, and no command: the edit replaces the pod, and so deletes the files.
+    remedy = f"copy these files out of pod {pod.name} before you change the claim's mountPath in {workload}, which deletes them"
+    return _hazard("will lose its data when it restarts", cause, remedy)
 
 
 def _of_variables(container: Container, workload: str) -> Iterator[Explanation]:

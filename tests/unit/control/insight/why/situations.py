@@ -88,7 +88,9 @@ def client_and_service(client: dict[str, Any] | None = None, **spec: Any) -> Sce
     return world
 
 
-def measured_application(*, container=(), service=(), data=(), neighbour=(), load=(), node=(), lookups=(), flaps=0):
+def measured_application(
+    *, container=(), service=(), data=(), neighbour=(), load=(), node=(), lookups=(), flaps=0, misplaced=()
+):
     """`neighbour` has the labels of a pod on the second node."""
     world = Scene()
     world.put(objects.node())
@@ -101,6 +103,7 @@ def measured_application(*, container=(), service=(), data=(), neighbour=(), loa
     spec = {"selector": {"app": "web"}, "ports": [{"port": 80}], **dict(service)}
     world.put({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web", "labels": LABELS}, "spec": spec})
     measured = {"containers": {"c": dict(load)}, "failed_lookups": dict(lookups), "node": dict(node)}
+    measured["misplaced"] = misplaced
     world.agents.replies = {MeasurePod: measured, MeasureNode: dict(node)}
     return world
 

@@ -7,6 +7,10 @@ cpu-throttled:
   given: {container: {resources: {limits: {cpu: 200m}}}, load: {periods: 600, throttled_periods: 300}}
   cause: throttled in 50% of its recent CPU periods
   unless: {load: {periods: 20, throttled_periods: 20}}
+data-outside-claim:
+  given: {misplaced: [{container: c, paths: [/srv/db], claim: db, claim_path: /var/data}]}
+  cause: /srv/db
+  unless: {misplaced: []}
 memory-stall:
   given: {load: {stalls: {memory: {last_10s: 40, last_60s: 30}}}}
   cause: 40% of the last 10 seconds waiting for memory

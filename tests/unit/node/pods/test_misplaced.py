@@ -1,0 +1,61 @@
+"""A container that writes to its image's VOLUME while its claim stays empty is reported."""
+
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pytest
+
+from node.host import filesearch
+from node.host.isolation import in_thread
+from node.pods import misplaced
+from steersman.types import Pod
+from steersman_common.nodes.inspections import MisplacedData
+
+
+@pytest.fixture
+def find(pod, tmp_path):
+    async def find(written, *, source=None, **mount):
+        container = {"name": "main", "volumeMounts": [{"name": "v", "mountPath": "/var/data", **mount}]}
+        volume = {"name": "v", **(source or {"persistentVolumeClaim": {"claimName": "db"}})}
+        host = SimpleNamespace(
+            runtime=SimpleNamespace(written_volumes=AsyncMock(return_value=written)),
+            volumes=SimpleNamespace(path=lambda _pod, _volume: tmp_path),
+            in_thread=in_thread,
+        )
+        local = SimpleNamespace(every=lambda: [SimpleNamespace(name="main", container_id="1")])
+        return await misplaced.find(host, Pod.from_dict(pod(containers=[container], volumes=[volume])), local)
+
+    return find
+
+
+async def test_a_claim_with_only_directories_and_empty_files_is_empty(find, tmp_path):
+    (tmp_path / "lost+found").mkdir()
+    (tmp_path / "data").mkdir()  # the mount point of a VOLUME below the claim's path
+    (tmp_path / ".keep").touch()
+    (tmp_path / "out").symlink_to("/etc")
+    assert await find(["/srv/db", "/tmp"]) == (MisplacedData("main", ("/srv/db",), "db", "/var/data"),)
+
+
+async def test_a_claim_that_is_used_is_not_reported(find, tmp_path):
+    (tmp_path / "deep").mkdir()
+    (tmp_path / "deep" / "rows").write_text("1")
+    assert await find(["/srv/db"]) == ()
+
+
+async def test_a_claim_that_is_too_large_to_search_is_not_called_empty(find, tmp_path, monkeypatch):
+    monkeypatch.setattr(filesearch, "MAX_SEARCHED", 1)
+    (tmp_path / "a" / "b").mkdir(parents=True)
+    assert await find(["/srv/db"]) == ()
+
+
+@pytest.mark.parametrize(
+    ("written", "options"),
+    [
+        ([], {}),
+        (["/tmp", "/var/cache/nginx"], {}),
+        (["/srv/db"], {"readOnly": True}),
+        (["/srv/db"], {"source": {"emptyDir": {}}}),
+    ],
+)
+async def test_nothing_is_reported_without_data_or_without_a_claim_for_it(find, written, options):
+    assert await find(written, **options) == ()
