@@ -19,8 +19,10 @@ from steersman.errors import ApiError
 from steersman.types import KubeObject, Namespace, Node, Pod, Service
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman.v1 import cluster_pb2 as pb
 from steersman_common import foreign, scaledtozero
 from steersman_common.annotations import OBSERVED_ADDRESS
+from steersman_common.backups.retention import Retention
 from steersman_common.checks.findings import Status
 from steersman_common.cluster import versions
 from steersman_common.foreign.values import TRAEFIK_CLASS
@@ -29,6 +31,7 @@ from steersman_common.network.ipfamilies import IPV6
 from steersman_common.network.podencryption import published_keys
 from steersman_common.network.proxymetrics import REQUESTS_METRIC
 from steersman_common.newdefaults import DEFAULTS, Default
+from steersman_common.notfound import ignoring
 from steersman_common.pods import exits
 from steersman_common.pods.agentfeatures import FEATURES, Feature, features_of
 from steersman_common.pods.containeroptions import RECENT_SINCE, valid_options_of
@@ -147,6 +150,13 @@ async def _nodes_behind_nat(client: AsyncClient, _settings: Namespace) -> AsyncI
             yield f"{label('node', node)} is behind NAT, so its pods may no longer reach those of other nodes"
 
 
+async def _backup_retention(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+    with ignoring("NotFound", "MethodNotAllowed"):  # there is no schedule, or the leader's version has none
+        status = await client.transport.unary("Cluster", "GetBackupSchedule", pb.BackupScheduleRequest())
+        if (retention := Retention.of(status.schedule)).has_periods:
+            yield f"the backup schedule keeps {retention} backups, and would keep all until its repository is full"
+
+
 async def _reopened(default: Default, _client: AsyncClient, settings: Namespace) -> AsyncIterator[str]:
     is_in_use = settings.metadata.annotations.get(default.annotation, "false") != "false"
     if is_in_use and (effect := default.loss or default.risk):
@@ -179,6 +189,13 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
     "autoscaler-metrics": (_autoscaler_metrics, "use other metrics, or set minReplicas high enough for the load"),
     "stopped-targets": (_stopped_targets, "set minReplicas to 1, which leaves a stopped target alone"),
     "nodes-behind-nat": (_nodes_behind_nat, "drain these nodes, or connect them with a VPN"),
+    "backup-retention": (
+        _backup_retention,
+        (
+            "it prunes again after the next upgrade. Until then, run `steer backup prune` of this version with the same "
+            "counts. A schedule or a prune with only --keep would delete the older daily, weekly and monthly backups"
+        ),
+    ),
     **{
         feature.check: (
             partial(_pods, partial(_agent_feature, feature)),
@@ -188,7 +205,9 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
     },
 }
 # A rollback is an emergency path, so findings that may be harmless do not stop it.
-WARNINGS: Final = frozenset(("nested-files", "exited-services", "envoy-sandbox", "stopped-targets", "nodes-behind-nat"))
+WARNINGS: Final = frozenset(
+    ("nested-files", "exited-services", "envoy-sandbox", "stopped-targets", "nodes-behind-nat", "backup-retention")
+)
 SINCE: Final = {
     **{name: default.since for name, default in DEFAULTS.items()},
     **{feature.check: feature.since for feature in FEATURES},
@@ -204,6 +223,7 @@ SINCE: Final = {
     "autoscaler-metrics": "0.8.0",
     "stopped-targets": "0.8.0",
     "nodes-behind-nat": "0.8.0",
+    "backup-retention": "0.8.0",
 }
 
 

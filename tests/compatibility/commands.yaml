@@ -206,8 +206,11 @@ steer backup list --restic-flag: {takes: text, repeatable: true}
 steer backup list -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup prune: {does: command}
 steer backup prune --dry-run: {takes: nothing}
-steer backup prune --keep: {takes: integer range, required: true}
+steer backup prune --keep: {takes: integer range}
+steer backup prune --keep-daily: {takes: integer range}
 steer backup prune --keep-deleted: {takes: duration, default: 720h}
+steer backup prune --keep-monthly: {takes: integer range}
+steer backup prune --keep-weekly: {takes: integer range}
 steer backup prune --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup prune --password-file: {takes: file}
 steer backup prune --repo: {takes: text}
@@ -238,7 +241,10 @@ steer backup schedule run --wait: {takes: nothing, default: true}
 steer backup schedule run -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup schedule set: {does: command}
 steer backup schedule set --cacert: {takes: file}
-steer backup schedule set --keep: {takes: integer range, required: true}
+steer backup schedule set --keep: {takes: integer range}
+steer backup schedule set --keep-daily: {takes: integer range}
+steer backup schedule set --keep-monthly: {takes: integer range}
+steer backup schedule set --keep-weekly: {takes: integer range}
 steer backup schedule set --max-duration: {takes: duration, default: 12h}
 steer backup schedule set --max-freeze: {takes: duration, default: 5m}
 steer backup schedule set --no-wait: {takes: nothing, default: true}

@@ -173,12 +173,18 @@ steersman.v1.BackupJobResult.error: 1 string
 steersman.v1.BackupJobResult.prune_error: 4 string
 steersman.v1.BackupJobResult.recovery: 6 steersman.v1.NodeRecoveryPlan
 steersman.v1.BackupJobResult.repository_id: 2 string
+steersman.v1.BackupJobResult.supports_retention: 7 bool
 steersman.v1.BackupJobResult.warnings: 5 repeated string
+steersman.v1.BackupRetention.daily: 2 uint32
+steersman.v1.BackupRetention.last: 1 uint32
+steersman.v1.BackupRetention.monthly: 4 uint32
+steersman.v1.BackupRetention.weekly: 3 uint32
 steersman.v1.BackupSchedule.cluster_name: 5 string
 steersman.v1.BackupSchedule.cron: 1 string
 steersman.v1.BackupSchedule.keep: 4 uint32
 steersman.v1.BackupSchedule.max_freeze_seconds: 6 uint32
 steersman.v1.BackupSchedule.repository: 3 string
+steersman.v1.BackupSchedule.retention: 8 steersman.v1.BackupRetention
 steersman.v1.BackupSchedule.time_zone: 2 string
 steersman.v1.BackupSchedule.timeout_seconds: 7 uint32
 steersman.v1.BackupScheduleStatus.cluster_id: 3 string

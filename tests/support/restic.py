@@ -46,12 +46,17 @@ def create_repository(path: Path, password: str) -> None:
 
 def write_lock(path: Path, password: str, lock: dict[str, object]) -> None:
     """Add a lock to a repository of `create_repository`, as a process on any host could have left it."""
+    write_file(path, password, "locks", lock)
+
+
+def write_file(path: Path, password: str, directory: str, document: dict[str, object]) -> None:
+    """Add a lock or a snapshot to a repository of `create_repository`."""
     key_file = json.loads(next((path / "keys").iterdir()).read_text())
     key = hashlib.scrypt(password.encode(), salt=base64.b64decode(key_file["salt"]), n=2, r=1, p=1)
     data = base64.b64decode(key_file["data"])
     keys = json.loads(Cipher(algorithms.AES(key[:32]), modes.CTR(data[:16])).decryptor().update(data[16:-16]))
-    content = _encrypt(b"".join(map(base64.b64decode, (keys["encrypt"], keys["mac"]["k"], keys["mac"]["r"]))), lock)
-    (path / "locks" / hashlib.sha256(content).hexdigest()).write_bytes(content)
+    content = _encrypt(b"".join(map(base64.b64decode, (keys["encrypt"], keys["mac"]["k"], keys["mac"]["r"]))), document)
+    (path / directory / hashlib.sha256(content).hexdigest()).write_bytes(content)
 
 
 @contextmanager

@@ -17,7 +17,8 @@ selection.py    decides which volumes are saved, and which of them together
 consistency.py  decides whether a volume's copy is consistent
 hooks.py        runs the pods' pre-backup and post-backup hooks
 images.py       saves and restores the cluster's own images
-pruning.py      decides which backups are old, and asks the gate about each
+expiry.py       decides which backups are too old
+pruning.py      asks the gate about each of them
 holders.py      the claims, volumes and trash that need backups
 deletedage.py   records for how long a backup has been kept only for deleted data
 erasure.py      deletes backups

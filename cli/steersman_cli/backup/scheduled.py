@@ -26,6 +26,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
+from zoneinfo import ZoneInfo
 
 import msgspec
 
@@ -45,6 +46,7 @@ from steersman_cli.volumes.recovery import VolumeError
 from steersman_cli.volumes.transfer import Progress
 from steersman_common.backups.job import STOP_S, WRITABLE_DIRECTORY, Report, Request, sftp_server
 from steersman_common.backups.results import OPT_OUT
+from steersman_common.backups.retention import Retention
 
 NICENESS: Final = 5
 OOM_SCORE: Final = 500  # the kernel kills a backup before a member
@@ -142,6 +144,7 @@ def _restic(job: pb.BackupJob, request: Request, reporter: Progress) -> Restic:
         del os.environ[name]
     os.environ.update(
         TMPDIR=str(directory),
+        TZ=job.status.schedule.time_zone,  # restic records it, so `steer backup prune` sees the same days
         RESTIC_CACHE_DIR=str(directory / "cache"),
         RESTIC_PASSWORD=credentials.password,
         AWS_ACCESS_KEY_ID=credentials.s3_access_key_id,
@@ -219,7 +222,13 @@ def _back_up(
     reporter.begin("pruning old backups")
     try:
         pruning.prune(
-            restic, status.schedule.keep, SystemClock().now(), dry_run=False, current={}, verified=manifest.id
+            restic,
+            Retention.of(status.schedule),
+            SystemClock().now(),
+            dry_run=False,
+            current={},
+            verified=manifest.id,
+            zone=ZoneInfo(status.schedule.time_zone),
         )
     except BackupError as error:
         result.prune_error = str(error)

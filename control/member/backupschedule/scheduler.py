@@ -35,6 +35,7 @@ from steersman.v1 import cluster_pb2 as pb
 from steersman.v1.cluster_pb2_grpc import ClusterStub
 from steersman_common.backups.job import Report
 from steersman_common.backups.results import SCHEDULE_USER, schedule_failure
+from steersman_common.backups.retention import KEEP_ALL, PERIOD_FLAGS
 from steersman_common.process.cancellation import cancel_all
 
 log = logging.getLogger("control.backups")
@@ -72,6 +73,8 @@ class BackupScheduler:
         except ValueError as error:
             raise bad_request(str(error)) from None
         job = pb.BackupJob(status=Status(schedule=request.schedule), credentials=request.credentials)
+        if request.schedule.HasField("retention"):
+            job.status.schedule.keep = KEEP_ALL
         opened = await self._jobs.run("init", job, CHECK_TIMEOUT_S)
         if opened.error:
             raise _refusal(self._config.name, opened.error)
@@ -106,7 +109,9 @@ class BackupScheduler:
         return status
 
     async def check_repository(self, job: pb.BackupJob) -> pb.BackupJobResult:
-        return await self._jobs.run("check", job, CHECK_TIMEOUT_S)
+        result = await self._jobs.run("check", job, CHECK_TIMEOUT_S)
+        result.supports_retention = True
+        return result
 
     async def advance(self) -> None:
         """Take the schedule's next step: record a change, wait, or run a backup."""
@@ -175,16 +180,25 @@ class BackupScheduler:
         await self._write(status, revision)
 
     async def _check_member(self, name: str, job: pb.BackupJob) -> str:
-        """Raises ApiError if a member cannot use the repository. Returns a warning if it does not respond."""
+        """Raises ApiError if a member cannot run the schedule. Returns a warning if it does not respond."""
+        has_periods = job.status.schedule.HasField("retention")
         try:
             async with self._link.new_channel(self._members.grpc_address(name)) as channel:
                 result = await ClusterStub(channel).CheckBackupRepository(job, timeout=1.5 * CHECK_TIMEOUT_S)
         except grpc.aio.AioRpcError as error:
             if error.code() == grpc.StatusCode.UNIMPLEMENTED:
                 raise _refusal(name, "its version has no scheduled backups: upgrade it") from None
+            had_periods = self._store.peek(KEY) and stored(self._store)[0].schedule.HasField("retention")
+            if has_periods and not had_periods:
+                raise bad_request(
+                    f"the schedule was not set, because {name} did not respond, and its version may lack "
+                    f"{PERIOD_FLAGS}. Repeat this command when it is back, or use only --keep"
+                ) from None
             return f"{name} did not respond, so it may be unable to make backups. Repeat this command when it is back"
         if result.error:
             raise _refusal(name, result.error)
+        if has_periods and not result.supports_retention:
+            raise _refusal(name, f"its version lacks {PERIOD_FLAGS}: upgrade it, or use only --keep")
         return ""
 
     def _tag(self) -> str:

@@ -15,6 +15,7 @@ from typing import Final
 from control import cron
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.job import WRITABLE_DIRECTORY, sftp_server
+from steersman_common.backups.retention import NO_COUNT, Retention
 
 S3_FORM: Final = r"s3:(https?://)?[\w.:\[\]-]+/[^/@][^@]*"
 TEMPORARY: Final = ("/tmp", "/var/tmp", "/dev", "/run")  # noqa: S108 - they are refused, not used
@@ -37,8 +38,8 @@ def validate(request: pb.SetBackupScheduleRequest, now: dt.datetime) -> None:
         raise ValueError("backups must be at least a minute apart")
     if problem := cron.zone_problem(schedule.time_zone):
         raise ValueError(f"{problem}: give --time-zone a name such as Europe/Berlin")
-    if not schedule.keep:
-        raise ValueError("--keep must be at least 1")
+    if not any(Retention.of(schedule)):
+        raise ValueError(NO_COUNT)
     if not 0 < schedule.timeout_seconds <= MAX_TIMEOUT_S:
         raise ValueError(f"--max-duration must be between 1s and {MAX_TIMEOUT_S // 3600}h")
     if not schedule.cluster_name:

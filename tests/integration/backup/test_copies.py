@@ -17,6 +17,7 @@ from steersman_cli.backup.claims import VolumeRestorer
 from steersman_cli.backup.history import History, lineage_tag
 from steersman_cli.backup.restic import BackupError, Restic
 from steersman_cli.backup.sources import Sources
+from steersman_common.backups.retention import Retention
 from steersman_common.backups.savedcopies import Holder
 from steersman_common.gate.pruning import Facts, Prune
 from steersman_common.volumes import local
@@ -51,7 +52,9 @@ def save(
 def prune(restic: Restic, days: float = 0) -> tuple[list[str], str]:
     warnings: list[str] = []
     now = NOW + dt.timedelta(days=days)
-    return pruning.prune(replace(restic, warn=warnings.append), 1, now, dry_run=False, current={}), "".join(warnings)
+    return pruning.prune(replace(restic, warn=warnings.append), Retention(1), now, dry_run=False, current={}), "".join(
+        warnings
+    )
 
 
 @pytest.mark.parametrize("max_tags", [catalog.MAX_LIVE_TAGS, -1], ids=["with tags", "as 0.6.0 made them"])

@@ -22,6 +22,7 @@ from steersman_cli.backup import catalog, pruning, restore
 from steersman_cli.backup import scheduled as job
 from steersman_cli.backup.holders import Storage
 from steersman_cli.backup.restic import PASSWORD_VARIABLES, BackupError, Restic
+from steersman_common.backups.retention import Retention
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
 from tests.interruptions import Scenario, interrupt_each_step, run
 
@@ -87,7 +88,7 @@ def test_backups_that_are_truncated_or_lack_an_archive_are_neither_the_default_n
     tags = (f"time={truncated.time}", "status=Complete", "volumes=0", "size=90000")
     with catalog.writing(restic, truncated, catalog.CLUSTER_FILE, PROGRESS, *tags) as writer:
         writer.write(bytes(65536))
-    assert pruning.prune(restic, 1, NOW, dry_run=True, current={}) == []
+    assert pruning.prune(restic, Retention(1), NOW, dry_run=True, current={}) == []
     assert catalog.open_backup(restic, "latest").manifest.id == good.id
     assert [backup.status for backup in catalog.inventory(restic)[1]] == ["Complete", "Damaged", "Damaged"]
 
@@ -99,7 +100,7 @@ def test_the_empty_replacement_of_a_lost_cluster_neither_prunes_nor_hides_its_ba
     lost.volumes, replacement.cluster_uid = [catalog.SavedVolume("pvc", "shop/data", "node-1", writer.part)], "second"
     for manifest in (lost, replacement):
         catalog.finish(restic, manifest, FILES, PROGRESS)
-    assert pruning.prune(restic, 1, NOW, dry_run=True, current={}) == []
+    assert pruning.prune(restic, Retention(1), NOW, dry_run=True, current={}) == []
     with pytest.raises(BackupError, match=lost.id):
         catalog.open_backup(restic, "latest")
 
@@ -118,11 +119,11 @@ def test_damage_stops_pruning(restic: Restic) -> None:
     with pack.open("r+b") as file:
         os.pwrite(file.fileno(), b"bit rot", 1000)
     with pytest.raises(BackupError, match="No backup was deleted"):
-        pruning.prune(restic, 1, NOW, dry_run=False, current={})
+        pruning.prune(restic, Retention(1), NOW, dry_run=False, current={})
     assert [backup.status for backup in catalog.inventory(restic)[1]] == ["Complete", "Damaged"]
     pack.unlink()
     with pytest.raises(BackupError, match="missing"):
-        pruning.prune(restic, 1, NOW, dry_run=False, current={})
+        pruning.prune(restic, Retention(1), NOW, dry_run=False, current={})
     assert is_readable(restic, old.id)
 
 
@@ -138,7 +139,7 @@ def test_a_full_repository_can_be_read_and_pruned(restic: Restic, tmp_path: Path
         (disk / "filler").unlink()
         with pytest.raises(BackupError, match=r"no space left.*steer backup prune"):
             save(restic, 3, 1 << 20)
-        assert pruning.prune(restic, 1, NOW, dry_run=False, current={}) == [old.id]
+        assert pruning.prune(restic, Retention(1), NOW, dry_run=False, current={}) == [old.id]
         assert is_readable(restic, save(restic, 3, 1 << 20).id)
     finally:
         subprocess.run(["umount", disk], check=True)
@@ -168,10 +169,10 @@ def test_a_prune_says_when_a_full_repository_keeps_unused_data(restic: Restic, t
         manifest.images = writer.part
         catalog.finish(restic, manifest, FILES, PROGRESS)
         with pytest.raises(BackupError, match=f"were deleted: {old.id}. But .* too full to free"):
-            pruning.prune(restic, 1, NOW, dry_run=False, current={})
+            pruning.prune(restic, Retention(1), NOW, dry_run=False, current={})
         subprocess.run(["mount", "-o", "remount,size=20m", disk], check=True)
         used_bytes = shutil.disk_usage(disk).used
-        pruning.prune(restic, 1, NOW, dry_run=False, current={})
+        pruning.prune(restic, Retention(1), NOW, dry_run=False, current={})
         freed_mb = float(re.match(r"freed ([\d.]+) MB", restic.inform.call_args.args[0])[1])
         assert freed_mb == pytest.approx((used_bytes - shutil.disk_usage(disk).used) / 1e6, abs=0.6)
         assert is_readable(restic, save(restic, 3, 10 << 20).id)
@@ -274,7 +275,7 @@ def check_as_the_member(repository: str) -> None:
 def test_backups_with_wrong_dates_keep_their_order(restic: Restic) -> None:
     ahead, right, behind = (save(restic, hours).id for hours in (50_000, 1, -50_000))
     assert [backup.id for backup in catalog.inventory(restic)[1]] == [ahead, right, behind]
-    assert pruning.prune(restic, 2, NOW, dry_run=True, current={}) == [ahead]
+    assert pruning.prune(restic, Retention(2), NOW, dry_run=True, current={}) == [ahead]
 
 
 @pytest.mark.parametrize("first_volume", ["pvc", "before-the-claim-was-recreated"])
@@ -292,7 +293,7 @@ def test_the_last_copy_of_a_claim_is_read_before_an_older_one_is_pruned(restic: 
     with largest_pack(restic).open("r+b") as file:
         os.pwrite(file.fileno(), b"bit rot", 1000)
     with pytest.raises(BackupError, match="No backup was deleted"):
-        pruning.prune(restic, 1, NOW, dry_run=False, current={"first": Storage([claim])}, deleted_period_s=0)
+        pruning.prune(restic, Retention(1), NOW, dry_run=False, current={"first": Storage([claim])}, deleted_period_s=0)
 
 
 def test_an_ssh_failure_without_a_message_says_what_to_check(monkeypatch: pytest.MonkeyPatch) -> None:

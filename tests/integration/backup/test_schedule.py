@@ -16,16 +16,19 @@ import pytest
 from control.member.backupschedule import settings
 from control.member.member import Member
 from control.store import recovery
+from installer.upgradecheck import downgrade
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.v1 import cluster_pb2 as pb
+from steersman.version import VERSION
 from steersman_cli.backup import catalog
 from steersman_cli.backup import restic as restic_module
 from steersman_cli.backup.restic import LockedError, Restic
 from steersman_cli.doctor.cluster import _backup_schedule as doctor
+from steersman_common.backups.retention import KEEP_ALL
 from tests.integration.served import CLOCK, InProcessCluster
 from tests.support.patience import PATIENCE_S
 from tests.support.restic import create_repository
@@ -56,7 +59,7 @@ class Scheduled:
             request = request or pb.BackupScheduleRequest()
             return await client.transport.unary("Cluster", f"{verb}BackupSchedule", request, timeout=PATIENCE_S)
 
-    async def set(self, user: str = "admin", password: str = PASSWORD, timeout_s: int = 3600) -> None:
+    async def set(self, user: str = "admin", password: str = PASSWORD, timeout_s: int = 3600, **changes) -> None:
         schedule = pb.BackupSchedule(
             cron="@every 24h",
             time_zone="UTC",
@@ -65,6 +68,7 @@ class Scheduled:
             cluster_name="c",
             timeout_seconds=timeout_s,
         )
+        schedule.MergeFrom(pb.BackupSchedule(**changes))
         await self.call("Set", user, pb.SetBackupScheduleRequest(schedule=schedule, credentials={"password": password}))
 
     async def until(self, condition) -> pb.BackupScheduleStatus:
@@ -145,6 +149,25 @@ async def test_a_recovered_cluster_keeps_pruning_and_a_restored_copy_spares_the_
     await scheduled.until(lambda status: "missing" in status.last_result.error)
     await scheduled.assert_reported("the repository is missing")
     assert not scheduled.repository.exists()
+
+
+async def test_a_retention_is_applied_hidden_from_older_members_and_named_by_a_rollback(scheduled: Scheduled) -> None:
+    async def rollback_findings() -> list[str]:
+        async with scheduled.client() as client:
+            report = await downgrade.examine(client, downgrade.lost_features(VERSION, "0.7.0"), [])
+        assert not report.not_checked
+        return [finding.check for finding in report.findings]
+
+    assert "backup-retention" not in await rollback_findings()
+    await scheduled.set(retention={"monthly": 12}, time_zone="Asia/Kolkata")
+    first = await scheduled.until(lambda status: status.runs == 1)
+    assert first.schedule.keep == KEEP_ALL
+    assert "backup-retention" in await rollback_findings()
+    await scheduled.call("Run")
+    second = await scheduled.until(lambda status: status.runs == 2)
+    snapshots = Restic(str(scheduled.repository), flags=["--no-cache"]).snapshots(catalog.TAG)
+    assert [backup.id for backup in catalog.summaries(snapshots)] == [first.last_backup, second.last_backup]
+    assert {snapshot["time"][-6:] for snapshot in snapshots} == {"+05:30"}
 
 
 async def test_a_backup_that_hangs_is_stopped_and_reported(scheduled: Scheduled) -> None:

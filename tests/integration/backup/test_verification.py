@@ -18,6 +18,7 @@ from steersman_cli.backup.catalog import DamagedError
 from steersman_cli.backup.history import History
 from steersman_cli.backup.restic import BackupError, Restic
 from steersman_cli.commands.admin.backup import backup as backup_command
+from steersman_common.backups.retention import Retention
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
 
 SIZES = {"orders": 300_000, "users": 100_000}
@@ -158,7 +159,7 @@ def test_pruning_works_again_after_the_archives_with_lost_data_are_deleted(resti
     assert read(restic, first, "users") == rows("users")
     with pytest.raises(DamagedError):
         read(restic, first, "orders")
-    assert pruning.prune(restic, 1, NOW, dry_run=False, current={}, deleted_period_s=0) == [first]
+    assert pruning.prune(restic, Retention(1), NOW, dry_run=False, current={}, deleted_period_s=0) == [first]
     assert read(restic, second, "orders") == rows("orders", 1)
 
 

@@ -28,6 +28,7 @@ from steersman_cli.backup.history import History
 from steersman_cli.backup.holders import Storage
 from steersman_cli.backup.restic import BackupError, Restic
 from steersman_cli.backup.selection import label
+from steersman_cli.commands.admin.backupretention import retention_of, retention_options
 from steersman_cli.commands.admin.backupschedule import schedule
 from steersman_cli.framework.options import dry_run_flag, option_group
 from steersman_cli.framework.output import (
@@ -394,7 +395,7 @@ def restore(
 
 
 @backup.command()
-@click.option("--keep", type=click.IntRange(1), required=True, help="Number of complete backups to keep per cluster.")
+@retention_options
 @duration_option(
     "--keep-deleted",
     default=f"{DELETED_PERIOD_S // 3600}h",
@@ -404,8 +405,22 @@ def restore(
 @repository_options
 @click.pass_obj
 @on_interrupt("Every backup that is still listed can be restored. Run the command again to continue.")
-def prune(session: Session, /, keep: int, keep_deleted: float, dry_run: bool, output: str, **repository: Any) -> None:
+def prune(
+    session: Session,
+    /,
+    keep: int | None,
+    keep_daily: int | None,
+    keep_weekly: int | None,
+    keep_monthly: int | None,
+    keep_deleted: float,
+    dry_run: bool,
+    output: str,
+    **repository: Any,
+) -> None:
     """Delete old backups and free their space. This needs no cluster.
+
+    A backup stays if --keep, --keep-daily, --keep-weekly or --keep-monthly keeps it. As in restic, only days, weeks and
+    months that have a backup count, in the time zone in which it was made.
 
     The newest copy and the newest consistent copy of a claim's data are kept while a volume or the trash has that data,
     even on a dead node. After that, they are kept for --keep-deleted. So is a copy from which no later intact copy
@@ -414,14 +429,16 @@ def prune(session: Session, /, keep: int, keep_deleted: float, dry_run: bool, ou
     \b
     Examples:
       steer backup prune --keep 14
+      steer backup prune --keep-daily 7 --keep-weekly 4 --keep-monthly 12 --dry-run
     """
+    retention = retention_of(keep, keep_daily, keep_weekly, keep_monthly)
     notes: list[str] = []
     with open_repository(**repository) as (unguarded, progress):
         restic = replace(_guarded(session, unguarded), inform=notes.append)
         progress.begin(f"pruning {restic.display_name}")
         current = _current_storage(session, progress)
         deleted = pruning.prune(
-            restic, keep, SystemClock().now(), dry_run=dry_run, current=current, deleted_period_s=keep_deleted
+            restic, retention, SystemClock().now(), dry_run=dry_run, current=current, deleted_period_s=keep_deleted
         )
     for note in notes:
         print_line(note, err=True)

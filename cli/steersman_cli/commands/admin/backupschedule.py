@@ -16,8 +16,10 @@ from google.protobuf.message import Message
 from steersman import config as configuration
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
+from steersman.errors import ApiError
 from steersman.texts import read_text
 from steersman.v1 import cluster_pb2 as pb
+from steersman_cli.commands.admin.backupretention import retention_of, retention_options
 from steersman_cli.framework.output import (
     DATA_FORMATS,
     format_option,
@@ -30,10 +32,12 @@ from steersman_cli.framework.progress import on_interrupt
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
 from steersman_common.backups.results import schedule_problem
+from steersman_common.backups.retention import PERIOD_FLAGS, Retention
 
 CALL_TIMEOUT_S: Final = 180.0  # long enough for the leader, and then the other members, to open the repository
 POLL_S: Final = 0.5
 MAX_NUMBER: Final = 2**32 - 1
+OLD_REFUSAL: Final = "--keep must be at least 1"  # how version 0.7.0 answers a request with a retention
 FILE: Final = click.Path(path_type=Path, exists=True, dir_okay=False)
 
 _wait_option = click.option("--wait/--no-wait", default=True, show_default=True, help="Wait for the backup to finish.")
@@ -54,7 +58,7 @@ def schedule() -> None:
 
 @schedule.command("set")
 @click.argument("cron")
-@click.option("--keep", type=click.IntRange(1), required=True, help="Number of complete scheduled backups to keep.")
+@retention_options
 @click.option(
     "--repo",
     envvar="RESTIC_REPOSITORY",
@@ -67,7 +71,12 @@ def schedule() -> None:
     envvar="RESTIC_PASSWORD_FILE",
     help="File with the repository's password.  [env: RESTIC_PASSWORD_FILE]",
 )
-@click.option("--time-zone", default="UTC", show_default=True, help="Time zone of CRON, such as Europe/Berlin.")
+@click.option(
+    "--time-zone",
+    default="UTC",
+    show_default=True,
+    help="Time zone of CRON and of the days to keep, such as Europe/Berlin.",
+)
 @click.option("--ssh-key", type=FILE, help="For SFTP: a private key without a passphrase.")
 @click.option("--ssh-known-hosts", type=FILE, help="For SFTP: a known_hosts file with the server's key.")
 @click.option("--cacert", type=FILE, help="For S3: the CA certificate of the server, if it is not a public CA.")
@@ -85,7 +94,10 @@ def set_(
     /,
     *,
     cron: str,
-    keep: int,
+    keep: int | None,
+    keep_daily: int | None,
+    keep_weekly: int | None,
+    keep_monthly: int | None,
     repo: str,
     password_file: Path | None,
     time_zone: str,
@@ -108,10 +120,12 @@ def set_(
     Examples:
       steer backup schedule set "17 3 * * *" --keep 14 --repo s3:https://s3.example.com/backups
       steer backup schedule set @hourly --keep 48 --repo /mnt/backups --password-file ~/backup-password
+      steer backup schedule set @daily --keep-daily 7 --keep-weekly 4 --keep-monthly 12 --repo /mnt/backups
     """
     if session.explicit_namespace:
         raise click.UsageError("a backup always covers the whole cluster: leave out --namespace")
-    if not all(0 <= number <= MAX_NUMBER for number in (keep, max_freeze, max_duration)):
+    retention = retention_of(keep, keep_daily, keep_weekly, keep_monthly)
+    if not all(0 <= number <= MAX_NUMBER for number in (retention.last, max_freeze, max_duration)):
         raise click.UsageError("--keep, --max-freeze or --max-duration is negative or too large")
     credentials = pb.BackupCredentials(
         password=_read(password_file).strip() if password_file else os.environ.get("RESTIC_PASSWORD", ""),
@@ -129,15 +143,18 @@ def set_(
         cron=cron,
         time_zone=time_zone,
         repository=repo,
-        keep=keep,
         cluster_name=configuration.load(session.config, session.cluster).name,
         max_freeze_seconds=math.ceil(max_freeze),
         timeout_seconds=math.ceil(max_duration),
     )
+    if retention.has_periods:
+        settings.retention.CopyFrom(pb.BackupRetention(**retention._asdict()))
+    else:
+        settings.keep = retention.last
     session.timeout = max(session.timeout, CALL_TIMEOUT_S)
     click.echo("checking the repository from every member", err=True)
     request = pb.SetBackupScheduleRequest(schedule=settings, credentials=credentials)
-    started = session.run(lambda client: _call(client, "SetBackupSchedule", request))
+    started = session.run(lambda client: _set(client, request))
     print_warnings(started.warnings)
     click.echo("the schedule is set, and its first backup is starting", err=True)
     _follow(session, started, output, wait=wait)
@@ -166,7 +183,7 @@ def status_(session: Session, /, output: str) -> None:
 @format_option
 @click.pass_obj
 def run(session: Session, /, wait: bool, output: str) -> None:
-    """Make a scheduled backup now, unless one is running. It counts towards the schedule's --keep.
+    """Make a scheduled backup now, unless one is running. It counts towards the backups to keep.
 
     \b
     Examples:
@@ -207,6 +224,18 @@ async def _call(client: AsyncClient, method: str, request: Message | None = None
     return status
 
 
+async def _set(client: AsyncClient, request: pb.SetBackupScheduleRequest) -> pb.BackupScheduleStatus:
+    try:
+        return await _call(client, "SetBackupSchedule", request)
+    except ApiError as error:
+        if error.message != OLD_REFUSAL:
+            raise
+        raise click.ClickException(
+            f"the schedule was not set, because the leader's version lacks {PERIOD_FLAGS}: upgrade all members, or use "
+            "only --keep"
+        ) from None
+
+
 @on_interrupt("The backup continues in the cluster. `steer backup schedule status` shows its result.")
 def _follow(session: Session, started: pb.BackupScheduleStatus, output: str, *, wait: bool) -> None:
     async def until_finished(client: AsyncClient) -> pb.BackupScheduleStatus:
@@ -239,7 +268,7 @@ def _print(status: pb.BackupScheduleStatus, output: str) -> None:
         [
             ("Schedule:", f"{status.schedule.cron} ({status.schedule.time_zone})"),
             ("Repository:", status.schedule.repository),
-            ("Keep:", str(status.schedule.keep)),
+            ("Keep:", str(Retention.of(status.schedule))),
             (
                 "Last backup:",
                 f"{status.last_backup}, verified at {status.last_success}" if status.last_backup else "none",

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from steersman_cli.backup import catalog, pruning
+from steersman_cli.backup import catalog, expiry
 from steersman_cli.backup.restic import BackupError
 
 NOW = dt.datetime(2026, 1, 20, tzinfo=dt.UTC)
@@ -34,7 +34,7 @@ def backup(
 
 def expired(keep: int, *backups: list[dict[str, Any]]) -> set[str]:
     stored = [snapshot for snapshots in backups for snapshot in snapshots]
-    doomed = pruning.expired(stored, catalog.summaries(stored), keep, NOW)
+    doomed = expiry.expired(stored, catalog.summaries(stored), keep, NOW)
     return {snapshot for snapshots in doomed.values() for snapshot in snapshots}
 
 
@@ -76,7 +76,7 @@ def test_a_claim_that_always_fails_does_not_fill_the_repository() -> None:
     partial = [backup(day, "Partial", "prod", saved, catalog.LACKS_ONLY_VOLUMES) for day, saved in enumerate("abbb", 2)]
     stored = [snapshot for snapshots in (backup(1), *partial) for snapshot in snapshots]
     for existing, days in (("ab", "3"), ("b", "32")):
-        doomed = pruning.superseded(stored, catalog.summaries(stored), 2, existing)
+        doomed = expiry.superseded(stored, catalog.summaries(stored), 2, existing)
         assert list(doomed) == [f"2026010{day}-000000-prod" for day in days]
 
 

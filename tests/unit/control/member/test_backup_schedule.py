@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import datetime as dt
+from unittest.mock import AsyncMock, MagicMock, Mock
 
+import grpc.aio
 import pytest
 
-from control.member.backupschedule import settings, timing
+from control.member.backupschedule import scheduler, settings, timing
 from steersman.clock import parse_time, rfc3339
+from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.results import schedule_problem
 
@@ -37,6 +40,7 @@ def succeeded(duration_s: float = 0, **changes) -> pb.BackupScheduleStatus:
         ({"cron": "@every 5s"}, "a minute apart"),
         ({"time_zone": "Mars/Base"}, "unknown time zone"),
         ({"keep": 0}, "--keep"),
+        ({"retention": {}}, "--keep-daily"),
         ({"timeout_seconds": 0}, "--max-duration"),
         ({"repository": "backups"}, "absolute path"),
         ({"repository": "//mnt/../tmp/backups"}, "is temporary"),
@@ -95,3 +99,18 @@ def test_pruning_is_a_problem_only_if_it_keeps_failing():
         timing.record(status, pb.BackupJobResult(prune_error=error), NOW + day * DAY, 0)
         reported.append(schedule_problem(status, NOW + day * DAY) is not None)
     assert reported == [False, True, False, False]
+
+
+UNAVAILABLE = grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, grpc.aio.Metadata(), grpc.aio.Metadata())
+
+
+@pytest.mark.parametrize(
+    ("answer", "refusal"), [(pb.BackupJobResult(), "its version lacks --keep-daily"), (UNAVAILABLE, "did not respond")]
+)
+async def test_periods_are_refused_unless_every_member_supports_them(monkeypatch, answer, refusal):
+    monkeypatch.setattr(scheduler, "ClusterStub", lambda _: Mock(CheckBackupRepository=AsyncMock(side_effect=[answer])))
+    context = Mock(store=Mock(peek=lambda _key: None))
+    leader = scheduler.BackupScheduler(Mock(), context, Mock(), Mock(), MagicMock())
+    await leader._check_member("control-2", pb.BackupJob(status={"schedule": VALID}))
+    with pytest.raises(ApiError, match=f"control-2 .*{refusal}"):
+        await leader._check_member("control-2", pb.BackupJob(status={"schedule": VALID | {"retention": {"daily": 7}}}))
