@@ -13,7 +13,7 @@ from copy import copy
 from typing import Final
 
 from control.insight.ref import Ref
-from control.insight.why.wording import MAX_CAUSE_LENGTH, message_of, shortened, summarize
+from control.insight.why.wording import MAX_CAUSE_LENGTH, abridged, summarize
 
 MIN_QUOTE_LENGTH: Final = 40  # characters
 _API_NAME: Final = re.compile(r"\b[a-z]{0,30}[A-Z]\w{0,60}")  # a kind or a field, such as Secret or subPath
@@ -148,7 +148,9 @@ def quoted(code: str, message: str) -> Cause:
     return Cause(code, "{message}", message=message)
 
 
-def with_quote(cause: Cause, line: str) -> Cause:
-    """End a cause with a quotation, which is shortened to the room that the cause leaves."""
-    room = MAX_CAUSE_LENGTH - len(f'{cause} ""')
-    return cause.wrapped('{cause} "{line}"', line=shortened(message_of(line), max(room, MIN_QUOTE_LENGTH)))
+def with_quote(cause: Cause, text: str, prefix: str = "") -> Cause:
+    """End a cause with a quotation that fits into the sentence, which will start with `prefix`."""
+    room = max(MAX_CAUSE_LENGTH - len(f'{prefix}{cause} ""'), MIN_QUOTE_LENGTH)
+    whole = " ".join(text.split())
+    line = whole if len(whole) <= room else abridged(text.strip().partition("\n")[0], room)
+    return cause.wrapped('{cause} "{line}"', line=line)

@@ -1,14 +1,35 @@
-"""Keeps a cause to one short sentence. What does not fit is shown below it, as a detail."""
+"""Keeps a cause to one short sentence, and a quoted error to its reason. What does not fit is shown as a detail."""
 
 from __future__ import annotations
 
-import json
 import re
 from typing import Final
 
 MAX_CAUSE_LENGTH: Final = 160  # characters
 MAX_EXAMINED_LENGTH: Final = 4096  # characters; a message from a program or a controller can have any length
-MESSAGE_FIELDS: Final = ("msg", "message", "error", "err", "error.message", "exception")  # of a JSON log line
+NOT_KNOWN: Final = "not known, but "
+# The words with which programs report an error. Search them in the `prose` of a line.
+TROUBLE: Final = re.compile(
+    r"error|exception|fatal|panic|emerg|fail|denied|refused|forbidden|invalid|unable|cannot|can't|could ?n[o']t|"
+    r"not (?:found|set|permitted|exist|supported|allowed|writ|a |in |defined|specified|known|empty|be )|n't exist|"
+    r"no (?:such|space|route|module)|missing|required|unknown|unrecognized|undefined|timed? ?out|read.only|in use|"
+    r"bad (?:address|directive)|ENOTFOUND|too many|unauthorized|unsupported|unreachable|illegal|locked|expired|must be|"
+    r"incompatible|corrupt|unbound|out of (?:memory|range)|already running|(?<!as )expected|mismatch|abort|rejected|"
+    r"is empty|exceed|\ba directory|^terminated$|^killed$",
+    re.IGNORECASE,
+)
+# What says nothing although it may have such words: names, empty fields, counts of zero, and the names of fields.
+_NO_PROSE: Final = re.compile(
+    r"""(?<![\w/])/[\w./@+-]{1,255}|\b\w{1,20}://[^\s'"]{1,500}|(?<!\w)['"<][\w.-]{1,253}['">](?!: ?["\d])|"""
+    r"(?<![\w-])(?!read-only)\w{1,63}(?:-\w{1,63}){1,9}|"
+    r"""\b[\w.-]{1,60}(?:=|": ?)(?:0|null|<?nil>?|none|false|""|\[\])(?![\w.:])|"""
+    r"\b(?:errors|failures|failed): 0(?![\w.:])|(?<![\w.:-])(?:0|no|without) (?:errors|failures)\b|"
+    r"(?:^|[,;:] )0 (?:failed|rejected|missing)\b|"
+    r"""(?<![\w.-])(?![\w.-]{0,60}(?:error|exception|fail|panic))(?:[\w.-]{1,60}=|(?<=")[\w.-]{1,60}":(?! [a-z]))""",
+    re.IGNORECASE,
+)
+_PACKAGE: Final = re.compile(r"(?<![\w.'\"/-])(?:[a-z_][a-z0-9_]{0,40}\.){1,9}(?=[A-Z]\w{1,80}[:(])")
+_CLAUSE_END: Final = re.compile(r"[,;.] |$")
 _QUOTATION: Final = re.compile(r'"[^"]{0,500}"|`[^`]{0,500}`')
 _SENTENCE_END: Final = re.compile(r"[.?!] (?=[A-Z])")
 _ASIDE: Final = re.compile(r" \([^()]{1,500}\)")
@@ -35,28 +56,42 @@ def summarize(cause: str, prefix: str = "") -> tuple[str, str]:
             first = first[: aside.start()] + first[aside.end() :]
     if len(first) > MAX_CAUSE_LENGTH:
         first = first[: len(_without_quotations(first).partition("; ")[0])]
-    return shortened(first, MAX_CAUSE_LENGTH), text
+    shorten = abridged if first.endswith('"') else shortened
+    return shorten(first, MAX_CAUSE_LENGTH), text
 
 
 def _without_quotations(text: str) -> str:
     """Blank out quoted text, whose punctuation is not ours. Positions stay the same."""
-    return _QUOTATION.sub(lambda match: "_" * len(match[0]), text)
+    own, opening, quote = text.partition(' "') if text.endswith('"') else (text, "", "")  # it may contain quotes itself
+    return _QUOTATION.sub(lambda match: "_" * len(match[0]), own) + "_" * len(opening + quote)
 
 
-def message_of(line: str) -> str:
-    """The message and the error of a JSON log line. Any other line is returned as it is.
+def prose(line: str) -> str:
+    """Blank out the paths, names and empty fields of a log line, so that they decide nothing. Positions stay the same.
 
-    >>> message_of('{"level": "error", "msg": "cannot restore", "error": "no backup"}')
-    'cannot restore: no backup'
+    >>> prose("GET /errors failed=0 for error-pages: denied").split()
+    ['GET', 'for', ':', 'denied']
     """
-    try:
-        record = json.loads(line) if line.startswith("{") else {}
-    except (ValueError, RecursionError):
-        return line
-    values = (record.get(name) for name in MESSAGE_FIELDS)
-    texts = (value.get("message") if isinstance(value, dict) else value for value in values)
-    message = ": ".join(dict.fromkeys(" ".join(text.split()) for text in texts if text and isinstance(text, str)))
-    return message if message and message.isprintable() else line
+    return _NO_PROSE.sub(lambda match: " " * len(match[0]), line)
+
+
+def abridged(error: str, limit: int) -> str:
+    """Shorten an error, and keep its last reason, which programs put after what they were doing.
+
+    >>> abridged("connection to the server at db.example.test, port 5432 failed: password rejected, try again", 50)
+    'connection… port 5432 failed: password rejected…'
+    """
+    error = error if len(error) <= limit else _PACKAGE.sub("", error)
+    reasons = list(TROUBLE.finditer(prose(error)))
+    if len(error) <= limit or not reasons or reasons[-1].end() < limit * 2 // 3:
+        return shortened(error, limit)
+    clause = _CLAUSE_END.search(error, reasons[-1].end())
+    end = min(clause.start() if clause else len(error), reasons[-1].end() + limit // 3)
+    if end < limit:
+        return f"{error[:end]}…"
+    head = shortened(error, limit // 4)
+    tail = error[end - (limit - len(head) - 2) : end]
+    return f"{head} {tail.partition(' ')[2] or tail}{'…' if end < len(error) else ''}"
 
 
 def shortened(text: str, limit: int) -> str:

@@ -35,6 +35,7 @@ class Fault:
 
     Attributes:
         cause: a regular expression for the true cause.
+        code: its code, if the expression does not determine that.
         ask: the object that the user asks about.
         then: objects that are applied once a pod is ready.
         is_repaired: `steer why --fix` repairs it.
@@ -44,6 +45,7 @@ class Fault:
     name: str
     objects: Document
     cause: str
+    code: str = ""
     ask: str = "deploy/web"
     then: Document | None = None
     delete: str = ""
@@ -60,7 +62,8 @@ class Fault:
 
     def is_explained_by(self, answer: Answer) -> bool:
         """Whether an answer states the true cause plainly, and has a fix."""
-        return bool(not answer.undecided and re.search(self.cause, answer.cause, re.IGNORECASE) and answer.fix)
+        is_stated = not answer.undecided and self.code in ("", answer.code)
+        return bool(is_stated and re.search(self.cause, answer.cause, re.IGNORECASE) and answer.fix)
 
 
 def load(name: str) -> list[Fault]:

@@ -18,6 +18,7 @@ from control.insight.why.explanation import Explanation, Grade, context, label
 from control.insight.why.fixes import Advice, Fix, Purpose, Remedy, advise_check
 from control.insight.why.observe.objects import configuration
 from control.insight.why.observe.pods.pods import workload_of
+from control.insight.why.wording import NOT_KNOWN
 from control.registry import Resource, strategic
 from steersman.answers import Answer, Patch
 from steersman.document import Document
@@ -31,7 +32,6 @@ from steersman_common.pods.references import pod_references
 from steersman_common.text.shell import shell_command, shell_join
 
 SEVERITIES: Final = {Grade.WRONG: "critical", Grade.DEGRADED: "warning", Grade.WAITING: "info", Grade.NOTE: "info"}
-NOT_KNOWN: Final = "not known, but "
 IMMUTABLE_PODS: Final = ("pod", "job")  # most changes to their pod spec need a new object
 
 

@@ -1,55 +1,56 @@
-"""Finds the last errors in a container's log."""
+"""Finds the decisive error in a container's log, and says what kind of error it is.
+
+A program that gives up prints a burst of errors, and then at most that it shuts down. The decisive error is the first
+of the most severe ones in that burst. A line that only sums up, such as "Aborting", comes last. Errors that a healthy
+replica logs too explain nothing.
+"""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
-from itertools import islice
-from typing import Final
+from collections import Counter
+from collections.abc import Sequence
+from typing import Final, NamedTuple
 
 from control.insight.why.clues import graph
-from control.insight.why.wording import message_of, shortened
+from control.insight.why.clues.entries import Entry, Level, entries
+from control.insight.why.wording import TROUBLE, abridged, prose
 
-MAX_QUOTE_LENGTH: Final = 300  # characters
-MAX_LINE_LENGTH: Final = 2048  # characters of a line that are examined
-RECENT_LINES: Final = 8  # only the last lines are searched, because the program survived any earlier error
-FINAL_LINES: Final = 4  # a program that gives up prints little after the reason
-_ERROR: Final = re.compile(
-    r"error|exception|fatal|panic|emerg|fail|denied|refused|forbidden|invalid|unable|cannot|can't|could ?n[o']t|"
-    r"not (?:found|set|permitted|exist|supported|allowed|writ|a valid|defined|specified)|no such|missing|required|unknown|"
-    r"unrecognized|timed? ?out|read-only|in use|bad address|no space|not known|ENOTFOUND|too many|"
-    r"unauthorized|unsupported|unreachable|no route|illegal|locked|expired|must be|incompatible|corrupt|unbound|"
-    r"out of memory|already running|(?<!as )expected|mismatch|abort|rejected|is empty|exceed|"
-    r"\ba directory|^terminated$|^killed$|^usage:",
+MAX_QUOTE_LENGTH: Final = 600  # characters
+MAX_ERRORS: Final = 3  # shown below a cause
+RECENT_ENTRIES: Final = 8  # a program that has logged this much since an error has survived it
+FINAL_ENTRIES: Final = 4  # a program that gives up prints little after the reason
+_SUMMARY: Final = re.compile(
+    r"(?:failed to (?:boot|start|load)|startup failed|aborting|aborted|exiting(?: now)?|will exit|"
+    r"contains errors|(?:exit(?:ed)?|returned)(?: with)? (?:code|status) \d{1,3})[\W\d]{0,9}$|"
+    r"\berror\S{1,3} found|^\W{0,9}(?:\w{1,20}\W{1,9})?(?:error|failed)\W{0,9}$|^bad request",
     re.IGNORECASE,
 )
-_TOLERATED: Final = re.compile(
-    r"^.{0,36}warn|using (?:the )?default|ignor(?:ed|ing)|skipping|falling back|"
-    r"^(?:[\w.-]{1,40}: )?(?:hint|tip):|"  # advice that follows the error
-    r"/(?:favicon\.ico|robots\.txt|apple-touch-icon)",  # clients ask every server for these
-    re.IGNORECASE,
-)
-# Words of errors that report none: an empty field, a count of zero, and the name of a field that holds no error.
-_HARMLESS: Final = re.compile(
-    r"""\b[\w.-]{1,60}(?:=|": ?)(?:0|null|<?nil>?|none|false|""|\[\])(?![\w.:])|"""
-    r"\b(?:errors|failures|failed): 0(?![\w.:])|(?<![\w.:-])(?:0|no|without) (?:errors|failures)\b|"
-    r"(?:^|[,;:] )0 (?:failed|rejected|missing)\b|"
-    r"""(?<![\w.-])(?![\w.-]{0,60}(?:error|exception|fail|panic))(?:[\w.-]{1,60}=|(?<=")[\w.-]{1,60}":(?! [a-z]))""",
+# What a program logs after an error without having got over it.
+_AFTERMATH: Final = re.compile(
+    r"\b(?:stop(?:ping|ped)|clos(?:ing|ed)|shut(?:ting)? ?down|exit(?:ing|ed)|terminat(?:ing|ed)|retrying|again)\b",
     re.IGNORECASE,
 )
 _CONNECTION: Final = re.compile(
-    r"connect|refused|timed? ?out|reach|no route|reset by peer|broken pipe|\b50[234]\b|HTTP/\S{1,3} 5\d\d|^terminated$|"
-    r"bad address|resol[uv]|no such host|not known",
+    r"connect|refused|timed? ?out|reach|no route|reset by peer|broken pipe|\b50[234]\b|^terminated$|"
+    r"bad address|resol[uv]|no such host|not known|UnknownHost|host not found|ENOTFOUND",
     re.IGNORECASE,
 )
-# Errors with the words of `_CONNECTION` that are about something else.
+# Errors with the words of `_CONNECTION` that are about something else, or in which the server has answered.
 _NO_CONNECTION: Final = re.compile(
-    r"resolve (?:placeholder|dependenc|module|import)|limit.{0,40}reached|reached.{0,20}limit|too many (?:conn|client)",
+    r"resolve (?:placeholder|dependenc|module|import)|limit.{0,40}reached|reached.{0,20}limit|too many (?:conn|client)|"
+    r": FATAL: |unrecognized|worker timeout",
     re.IGNORECASE,
 )
 _LOGIN: Final = re.compile(
     r"\b40[13]\b|authenticat|unauthorized|password|wrongpass|login|credential|access denied|token|api.?key",
     re.IGNORECASE,
+)
+# How clients pass on a server's answer: in the exception of a driver, with a status, or with the server's own level.
+_RELAYED: Final = re.compile(
+    r"(?i:psycopg|asyncpg|sql|mongo|redis\.|grpc|rpc error|remote|\bpq:|response|reply|from (?:the )?server|"
+    r"server (?:error|returned|said))|Operational|Database|\bPG::|(?i:status|code|http\S{0,4})\W{1,3}[45]\d\d\b|"
+    r"\b[45]\d\d [A-Z]|: (?:ERROR|FATAL): |^ERROR \d{4} "
 )
 # A quoted name, but no value of a structured log line; an address; a port; and a path.
 _SUBJECTS: Final = (
@@ -61,7 +62,7 @@ _SUBJECTS: Final = (
 )
 # How resolvers and wait loops name a host that they cannot find.
 _UNRESOLVED: Final = re.compile(
-    r"(?:bad address|server can't find|nslookup: can't resolve|could not (?:resolve host:?|translate host name)|"
+    r"(?:bad address|server can't find|nslookup: can't resolve|could not (?:resolve (?:host:?|address)|translate host name)|"
     r"tcp: lookup|lookup for host|ENOTFOUND|EAI_AGAIN|UnknownHostException:|host not found in upstream|unknown host:?|"
     r"failed to resolve|unable to resolve host(?: address)?|unknown (?:mysql )?server host) "
     r"['\"‘]?(?![a-z0-9+.-]{1,40}://)"  # a URL's scheme is not a host
@@ -69,83 +70,110 @@ _UNRESOLVED: Final = re.compile(
     re.IGNORECASE,
 )
 _ADDRESS: Final = re.compile(r"\d\.\d{1,3}\.\d|[a-z]:\d\d|://")
-_STACK_FRAME: Final = re.compile(r"\s+(?:at |File |from |/)|\s*(?:goroutine |Traceback )")
-_ANNOUNCEMENT: Final = re.compile(r"(?::|\b(?:checks failed|errors (?:occurred|found))\.?)$", re.IGNORECASE)
-_SHUTDOWN: Final = re.compile(r"\b(?:stopping|stopped|closing|closed|shutting down|exiting)[ .]{0,4}$", re.IGNORECASE)
-_COLOUR: Final = re.compile(r"\x1b\[[0-9;]*m")
 _WORD: Final = re.compile(r"\w[\w.-]*")
-_DIGITS: Final = re.compile(r"\d+")
-_PREFIX: Final = re.compile(r"^\[?\d{4}[-/]\d\d[-/]\d\d[T ][\d:.,]{5,20}Z?\]? ")  # the time
+_NUMBER: Final = re.compile(r"[0-9a-f-]{8,64}|\d{1,64}")
 
 
-def recent_lines(lines: Sequence[str], count: int = RECENT_LINES) -> list[str]:
-    """The last lines that are neither empty nor stack frames, the newest first. A long line keeps both ends."""
-    half = MAX_LINE_LENGTH // 2
-    short = (line if len(line) <= 2 * half else f"{line[:half]} … {line[-half:]}" for line in reversed(lines))
-    plain = (_PREFIX.sub("", _COLOUR.sub("", line)) for line in short)
-    texts = (line.strip() for line in plain if line.strip() and not _STACK_FRAME.match(line))
-    return list(islice(_with_first_items(texts), count))
+class Reading(NamedTuple):
+    """What a log says about a failure.
+
+    Attributes:
+        errors: its last errors, the decisive one first.
+        is_telling: the decisive error can explain a failure, because the program did not get over it.
+        is_repeated: the log has the decisive error more than once, apart from its numbers.
+        last_words: the last message that is neither routine nor about a shutdown. It stands in for an error.
+    """
+
+    errors: Sequence[str] = ()
+    is_telling: bool = False
+    is_repeated: bool = False
+    last_words: str = ""
 
 
-def _with_first_items(newest_first: Iterable[str]) -> Iterator[str]:
-    """Join an error that only announces a list with the next line, unless that is an error or a JSON record itself."""
-    later = ""
-    for line in newest_first:
-        if later and _ANNOUNCEMENT.search(line) and _is_error(line) and not (later.startswith("{") or _is_error(later)):
-            joined = f"{line.rstrip(':.')}: {later}"
-            if _is_error(joined):
-                later = joined
-                continue
-        if later:
-            yield later
-        later = line
-    if later:
-        yield later
+def read(lines: Sequence[str], *, has_exited: bool, healthy: Sequence[str] = ()) -> Reading:
+    """Find the decisive error. `healthy` is the log of a replica that works.
+
+    >>> read(["no such file: cache", "rebuilding it", "fatal: bad licence", "fatal: aborting"], has_exited=True).errors[0]
+    'fatal: bad licence'
+    """
+    log = entries(lines)
+    routine = {_shape(entry) for entry in entries(healthy)}
+    for entry in log[:-1] if has_exited else log:
+        if _shape(entry) in routine:
+            entry.level = Level.NORMAL
+    new = [entry for entry in log if _shape(entry) not in routine]
+    last_words = _last_words(new or log)
+    burst, afterwards = _last_burst(log, has_exited=has_exited)
+    if not burst:
+        return Reading(last_words=last_words)
+    ranked = sorted(burst, key=_weight, reverse=True)  # stable, so the first of equals wins
+    decisive = ranked[0]
+    is_repeated = Counter(map(_shape, log))[_shape(decisive)] > 1
+    is_telling = is_repeated or burst[-1] is log[-1]
+    if has_exited:
+        is_telling = afterwards < FINAL_ENTRIES or decisive.message.lower().startswith(("panic", "fatal"))
+    distinct: dict[str, str] = {}
+    for entry in ranked:
+        if entry is decisive or not _SUMMARY.search(entry.headline):
+            distinct.setdefault(_shape(entry), entry.message)
+    return Reading(list(distinct.values())[:MAX_ERRORS], is_telling, is_repeated, last_words)
 
 
 def last_errors(lines: Sequence[str]) -> list[str]:
-    """The last two lines that report an error, the newest first.
+    """The last errors of a program that has exited, the decisive one first.
 
     >>> last_errors(["Error: no such table", "    at Object.fail (db.js:1)", "WARN: cannot send metrics"])
     ['Error: no such table']
     """
-    return [line for line in dict.fromkeys(recent_lines(lines)) if _is_error(line)][:2]
+    return list(read(lines, has_exited=True).errors)
 
 
-def _is_error(line: str) -> bool:
-    return bool(_ERROR.search(line) and _ERROR.search(_HARMLESS.sub(" ", line))) and not _TOLERATED.search(line)
+def _last_burst(log: Sequence[Entry], *, has_exited: bool) -> tuple[list[Entry], int]:
+    """Return the last errors that belong together, the oldest first, and how much the program has logged since."""
+    burst: list[Entry] = []
+    afterwards = 0
+    gap = 0
+    for entry in reversed(log):
+        if entry.level >= Level.WORDED:
+            burst.append(entry)
+            gap = 0
+        elif not (has_exited and _AFTERMATH.search(entry.headline)):
+            has_reason = any(not _SUMMARY.search(error.headline) for error in burst)
+            gap += 1
+            afterwards += not burst
+            if gap >= RECENT_ENTRIES or (has_reason and (entry.level is Level.NORMAL or gap > 1)):
+                break
+    return burst[::-1], afterwards
 
 
-def telling(lines: Sequence[str], *, has_exited: bool) -> list[str]:
-    """The last errors that can explain why a program fails, because it did not carry on after them.
-
-    >>> telling(["no such file: cache", "rebuilding the cache", "fatal: bad licence"], has_exited=True)
-    ['fatal: bad licence']
-    """
-    recent = recent_lines(lines)
-    errors = last_errors(lines)
-    if not has_exited:
-        return [error for error in errors if error == recent[0] or is_repeated(error, lines)]
-    positions = [recent.index(error) for error in errors]
-    afterwards = [line for line in recent[: min(positions, default=0)] if not _SHUTDOWN.search(message_of(line))]
-    if len(afterwards) >= FINAL_LINES and not errors[0].lower().startswith(("panic", "fatal")):
-        return []
-    return errors if positions[1:] == [position + 1 for position in positions[:1]] else errors[:1]
+def _weight(entry: Entry) -> tuple[bool, bool, Level]:
+    return not _SUMMARY.search(entry.headline), not entry.is_wrapper, entry.level
 
 
-def is_repeated(error: str, lines: Sequence[str]) -> bool:
-    """Whether a log has an error more than once, apart from its numbers."""
-    shape = _DIGITS.sub("", error)
-    return sum(_DIGITS.sub("", line) == shape for line in recent_lines(lines, len(lines))) > 1
+def _last_words(log: Sequence[Entry]) -> str:
+    """Some programs log their failure as a warning, so the words of an error count here at any level."""
+    last = [entry.message for entry in log[-RECENT_ENTRIES:] if not _AFTERMATH.search(entry.headline)][-FINAL_ENTRIES:]
+    troubled = [text for text in last if TROUBLE.search(prose(text)) and not _SUMMARY.search(text)]
+    return next(reversed(troubled or last or [entry.message for entry in log[-1:]]), "")
+
+
+def _shape(entry: Entry) -> str:
+    return _NUMBER.sub("", entry.headline)
 
 
 def is_about_connection(error: str) -> bool:
     """Whether an error is probably the echo of a fault at the other end of a connection, or on the way."""
-    return bool(_CONNECTION.search(_HARMLESS.sub(" ", error))) and not _NO_CONNECTION.search(error)
+    words = prose(error)
+    return bool(_CONNECTION.search(words)) and not _NO_CONNECTION.search(words)
 
 
 def is_about_login(error: str) -> bool:
-    return bool(_LOGIN.search(error))
+    return bool(_LOGIN.search(prose(error)))
+
+
+def is_relayed(error: str) -> bool:
+    """Whether an error may be a server's answer, whose files and limits are not those of the program that logs it."""
+    return bool(_RELAYED.search(prose(error)))
 
 
 def subjects(error: str) -> set[str]:
@@ -168,9 +196,9 @@ def unresolved_host(error: str) -> str:
     return match["host"] if match else ""
 
 
-def clipped(line: str) -> str:
-    """A log line, short enough to be shown below a cause."""
-    return shortened(line, MAX_QUOTE_LENGTH)
+def clipped(error: str) -> str:
+    """An error in one line, short enough to be shown below a cause."""
+    return abridged(" ".join(error.split()), MAX_QUOTE_LENGTH)
 
 
 def words(text: object) -> set[str]:

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any, Final
 
-from control.insight.why.clues import errors, graph, places, spelling
+from control.insight.why.clues import entries, errors, graph, places, spelling
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Field
 from steersman.types import Pod
@@ -82,7 +82,7 @@ def name_of(path: str) -> str:
 
 def mentioned(view: View, pod: Pod, error: str, container: str = "", least: int = 1) -> list[Field]:
     """Return the settings that best match an error, the best first. Each has at least `least` points."""
-    error = error[: errors.MAX_LINE_LENGTH]
+    error = error[: entries.MAX_LINE_LENGTH]
     settings = {
         field: str(value)
         for field, value in graph.limited(inputs(view, pod, container))

@@ -27,6 +27,7 @@ from control.insight.why.observe.nodes import outages
 from control.insight.why.observe.objects.deletion import restore_in_git
 from control.insight.why.observe.pods import pods
 from control.insight.why.observe.workloads import workloads
+from control.insight.why.wording import NOT_KNOWN
 from steersman.answers import Detail, Finding
 from steersman.types import Pod, Service
 from steersman_common.pods.references import claim_names
@@ -75,7 +76,7 @@ def investigate(view: View, subject: Key, problem: Explanation, depth: int = 0) 
         caused = _caused_by(problem, follow(tried), report)
         return replace(caused, grade=problem.grade) if pod.ready else caused
     stated = reasoning.stale_setting(view, report, problem) or reasoning.own_error(report, problem)
-    problem = _with_report(stated or _slowed(problem, hints), report)
+    problem = reasoning.with_source(view, report, _with_report(stated or _slowed(problem, hints), report))
     harmless = (context(hint.cause) for hint in hints[:2] if hint.cause != problem.cause)
     problem = replace(problem, details=(*problem.details, *harmless))
     if not (report.lacks_connection or (report.is_failing and problem.exit_code is None)):
@@ -125,16 +126,16 @@ def _caused_by(problem: Explanation, fault: Explanation, report: Report) -> Expl
 def _with_report(problem: Explanation, report: Report) -> Explanation:
     """Add what the container has said. For a symptom without an error, that is its last output."""
     problem = replace(problem, pod=report.pod)
-    if report.output is None and not report.errors:
+    if report.reading is None:
         return problem.behind(problem.state, Finding(text="its log could not be read"))
     said = list(report.errors)
     details = report.details
-    if not said and report.last_line and problem.log:
-        details = (Detail(kind="log", text=errors.clipped(report.last_line)),)
-        said = [] if problem.error or _is_specific(problem.fields) else [report.last_line]
+    if not said and report.last_words and problem.log:
+        details = (Detail(kind="log", text=errors.clipped(report.last_words)),)
+        said = [] if problem.error or _is_specific(problem.fields) else [report.last_words]
     cause = problem.cause
     if problem.is_symptom and said and problem.exit_code not in (None, NOT_STARTED) and not problem.may_be_cause:
-        cause = with_quote(cause.wrapped("{cause} after logging"), said[0])
+        cause = with_quote(cause.wrapped("{cause} after logging"), said[0], NOT_KNOWN)
     return replace(problem, cause=cause, error="\n".join((*said, problem.error)), details=(*details, *problem.details))
 
 
@@ -173,7 +174,8 @@ def _with_evidence(view: View, subject: Key, problem: Explanation, faults: Seque
         if problem.is_symptom and not suspects.likely:
             clues.append(_Clue("context", difference))
     remedy = _remedy(view, problem, suspects.likely, faults if problem.is_symptom else (), replica and replica.pod)
-    if problem.is_symptom and clues:
+    has_last_error = problem.exit_code is not None and any(detail.kind == "log" for detail in problem.details)
+    if problem.is_symptom and clues and (faults or not has_last_error):  # a quotation says more than a suspicion
         details.insert(0, context(problem.cause))
         if pod and replica and not faults and _is_restoring(remedy) and replicas.proves_template(view, pod, replica):
             problem = replace(problem, cause=_new_template(replica), is_symptom=False)
@@ -209,6 +211,8 @@ def _fields(view: View, problem: Explanation, container: str) -> list[Field]:
     pod = problem.pod
     given = list(problem.fields)
     own = mentions.mentioned(view, pod, problem.error, container) if pod and problem.error else []
+    if errors.is_relayed(problem.error):
+        own = [field for field in own if field.kind or graph.is_program_input(field.path)]  # the files are the server's
     if pod is None or not (problem.is_symptom or (problem.error and not given)):
         return [*given[:1], *own[:2], *given[1:]]
     traced = [*own[:2], *dependencies.other_end(view, pod, problem.error), *own[2:]]

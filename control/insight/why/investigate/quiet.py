@@ -20,10 +20,11 @@ from control.insight.why.investigate import evidence, reasoning
 from control.insight.why.observe.applications import dependencies, stale
 from control.insight.why.observe.pods import pods
 from control.insight.why.ranking import by_severity
+from control.insight.why.wording import NOT_KNOWN
 from steersman.answers import LogReference
 from steersman.types import Pod
 
-RECENT_LINES: Final = 5  # a program that has logged this much since an error has got over it
+RECENT_LINES: Final = 100  # enough for two stack traces; the list of all problems reads many logs
 
 
 def logs(view: View, subject: Key) -> set[tuple[str, LogReference]]:
@@ -59,17 +60,18 @@ def _of_pod(view: View, pod: Pod, state: str) -> Iterator[Explanation]:
     is_cut_off = any(dependencies.suspected(view, pod))
     for log in _logs(pod):
         output = view.read_log(pod.namespace, log) or ()
-        logged = errors.last_errors(output[-RECENT_LINES:])
+        reading = errors.read(output[-RECENT_LINES:], has_exited=False)
+        logged = reading.errors
         if not logged:
             continue
         remedy = advise_log("read its log", log, pod.namespace)
         cause = Cause("logs-errors", "container {container} logs", container=log.container)
-        doubt = symptom(f"{state}, but a pod logs errors", with_quote(cause, logged[0]), remedy)
+        doubt = symptom(f"{state}, but a pod logs errors", with_quote(cause, logged[0], NOT_KNOWN), remedy)
         doubt = replace(doubt, pod=pod, log=log, origin=pods.workload_ref(view, pod), is_logged=True)
         is_harm = is_cut_off or any(any(dependencies.confirmed(view, pod, line)) for line in logged)
         is_harm = is_harm or stale.in_errors(view, pod, log, logged) is not None
         if not is_harm:
-            if not errors.is_repeated(logged[0], output):
+            if not reading.is_repeated:
                 continue
             report = reasoning.report_of(view, pod, doubt)
             fault = reasoning.by_settings(view, report) or stale.by_class(view, pod, log, report.telling)

@@ -2,7 +2,8 @@
 
 1. The program's error names a value that has been replaced since the program started (`stale.py`).
 2. The error names a fault that the cluster confirms, such as a Service without pods (`dependencies.py`).
-3. The container's settings explain the error, such as a mount that hides a file (`programs/`).
+3. The container's settings confirm the error, such as a mount that hides a file (`programs/`). If a server that the
+   program uses logs the same error, the server's settings are checked instead.
 4. The program keeps trying a Service that is broken, and reports nothing else.
 5. A login or a connection fails, and the program runs with a credential or an address that has changed since.
 6. The program says itself why it gives up, or keeps repeating an error.
@@ -21,16 +22,15 @@ from typing import Final
 from control.insight.why.cause import Cause, with_quote
 from control.insight.why.clues import errors
 from control.insight.why.cluster.view import View
-from control.insight.why.explanation import NOT_STARTED, Explanation, Grade
+from control.insight.why.explanation import NOT_STARTED, Explanation, Grade, context
 from control.insight.why.fixes import advise_log, in_namespace
-from control.insight.why.investigate import programs
+from control.insight.why.investigate import programs, replicas
 from control.insight.why.observe.applications import dependencies, hazards, stale
-from control.insight.why.observe.pods import pods
 from steersman.answers import Detail, LogReference
 from steersman.types import Pod
 from steersman.types.core import Container
 
-MIN_ERROR_WORDS: Final = 3  # a shorter error, such as "Error: failed", explains nothing
+MIN_ERROR_WORDS: Final = 2  # a shorter error, such as "Terminated", explains nothing
 
 
 @dataclass(frozen=True)
@@ -38,37 +38,40 @@ class Report:
     """What a failing container has said.
 
     Attributes:
-        output: the end of its log, or None if that could not be read.
-        errors: its last errors, the newest first.
-        telling: those that can explain the symptom.
+        reading: its last errors, or None if its log could not be read and it has left no message.
+        telling: the decisive error, if it can explain the symptom, or "".
     """
 
     pod: Pod
     container: Container
     log: LogReference
-    output: Sequence[str] | None
-    errors: Sequence[str]
-    telling: Sequence[str]
+    reading: errors.Reading | None
+    telling: str
 
     @property
-    def last_line(self) -> str:
-        return next(iter(errors.recent_lines(self.output or ())), "")
+    def errors(self) -> Sequence[str]:
+        return self.reading.errors if self.reading else ()
+
+    @property
+    def last_words(self) -> str:
+        return self.reading.last_words if self.reading else ""
+
+    @property
+    def is_repeated(self) -> bool:
+        return self.reading is not None and self.reading.is_repeated
 
     @property
     def details(self) -> tuple[Detail, ...]:
-        return tuple(Detail(kind="log", text=errors.clipped(line)) for line in reversed(self.errors))
+        return tuple(Detail(kind="log", text=errors.clipped(error)) for error in self.errors)
 
     @property
     def lacks_connection(self) -> bool:
-        return any(map(errors.is_about_connection, self.telling))
+        return errors.is_about_connection(self.telling)
 
     @property
     def is_failing(self) -> bool:
         """Whether the program reports a trouble of its own. The last words of a killed run may be about the kill."""
-        lasting = (
-            line for line in self.telling if not self.log.previous or errors.is_repeated(line, self.output or ())
-        )
-        return self.lacks_connection or any(lasting)
+        return self.lacks_connection or bool(self.telling and (self.is_repeated or not self.log.previous))
 
 
 def report_of(view: View, pod: Pod, problem: Explanation) -> Report:
@@ -76,17 +79,29 @@ def report_of(view: View, pod: Pod, problem: Explanation) -> Report:
     containers = (*pod.spec.containers, *pod.spec.init_containers)
     container = next((entry for entry in containers if entry.name == log.container), containers[0])
     output = view.read_log(pod.namespace, log)
-    logged = errors.last_errors(output or ())
     has_exited = problem.exit_code is not None
-    telling = errors.telling(output or (), has_exited=has_exited)
+    reading = None
+    if output is not None:
+        reading = errors.read(output, has_exited=has_exited, healthy=_healthy_log(view, pod, container))
     if has_exited and problem.error:  # from the runtime, or the program's termination message
-        own = errors.last_errors(problem.error.splitlines()) or errors.recent_lines(problem.error.splitlines())[:1]
-        logged = list(dict.fromkeys((*own, *logged)))[:2]
-        telling = list(dict.fromkeys((*own, *telling)))
+        own = errors.read(problem.error.splitlines(), has_exited=True)
+        logged = reading.errors if reading else ()
+        said = dict.fromkeys(filter(None, (*(own.errors or [own.last_words]), *logged)))
+        reading = errors.Reading(list(said)[: errors.MAX_ERRORS], is_telling=bool(said))
+    telling = reading.errors[0] if reading and reading.is_telling else ""
+    report = Report(pod, container, log, reading, telling)
     if problem.cause.code == "probe-wrong-request":
-        lasting = (line for line in telling if not log.previous or errors.is_repeated(line, output or ()))
-        telling = [line for line in lasting if not _is_about_probe(line, container)]
-    return Report(pod, container, log, output, logged, telling)
+        is_lasting = report.is_repeated or not log.previous
+        return report if is_lasting and not _is_about_probe(telling, container) else replace(report, telling="")
+    return report
+
+
+def _healthy_log(view: View, pod: Pod, container: Container) -> Sequence[str]:
+    """The log of the same container in a replica that works, such as one of the previous revision."""
+    replica = replicas.working(view, pod)
+    if replica is None or replica.pod.spec.node_name in view.nodes.silent:
+        return ()
+    return view.read_log(pod.namespace, LogReference(pod=replica.pod.name, container=container.name)) or ()
 
 
 def _is_about_probe(line: str, container: Container) -> bool:
@@ -99,24 +114,40 @@ def _is_about_probe(line: str, container: Container) -> bool:
 
 def named_faults(view: View, report: Report, problem: Explanation) -> Iterator[Explanation]:
     """Yield the faults that the program's or the probe's error names, and that the cluster confirms."""
-    lines = report.telling if problem.error else report.errors  # beside a probe's error, others may be a coincidence
+    lines = report.errors if report.telling or not problem.error else ()  # they may be a coincidence beside a probe's
     if outdated := stale.in_errors(view, report.pod, report.log, lines):
         yield outdated
     for line in dict.fromkeys((*lines, *problem.error.splitlines()[:1])):
         yield from dependencies.confirmed(view, report.pod, line)
-    if "waiting" in report.last_line.lower():
-        yield from dependencies.confirmed(view, report.pod, report.last_line)
+    if "waiting" in report.last_words.lower() or (not lines and errors.is_about_connection(report.last_words)):
+        yield from dependencies.confirmed(view, report.pod, report.last_words)
 
 
 def by_settings(view: View, report: Report, exit_code: int | None = None) -> Explanation | None:
-    """Explain a telling error from the container's settings."""
+    """Explain a telling error from the settings of the container in which it arose."""
     pod = report.pod
-    workload = pods.workload_of(view, report.pod)
-    waits = [report.last_line] if "waiting for /" in report.last_line.lower() else []
-    for line in (*report.telling, *waits):
-        if fault := programs.explain(programs.Failure(view, pod, report.container, workload, line, exit_code)):
-            return replace(fault, remedy=in_namespace(fault.remedy, pod.namespace))
-    return None
+    if not report.telling:
+        return None
+    source = dependencies.source_of(view, pod, report.telling)
+    failure = programs.Failure(view, pod, report.container, report.telling, exit_code)
+    fault = programs.explain(failure, is_own=source is None and not errors.is_relayed(report.telling))
+    if fault is None and source is not None:
+        of_server = programs.explain_files(programs.Failure(view, source.pod, source.container, source.error))
+        if of_server is not None:
+            cause = of_server.cause.wrapped("its server, pod {pod}, fails: {cause}", pod=source.pod.name)
+            fault = replace(of_server, cause=cause, fields=())
+    return fault and replace(fault, remedy=in_namespace(fault.remedy, pod.namespace))
+
+
+def with_source(view: View, report: Report, problem: Explanation) -> Explanation:
+    """Point to the server that logs the same error as its client."""
+    source = dependencies.source_of(view, report.pod, report.telling) if report.telling else None
+    if source is None:
+        return problem
+    log = LogReference(pod=source.pod.name, container=source.container.name)
+    remedy = advise_log("read the log of the server, where the error arises", log, report.pod.namespace)
+    detail = context(f"the error comes from pod {log.pod} behind Service {source.service}, which logs it too")
+    return replace(problem, remedy=remedy, details=(*problem.details, detail))
 
 
 def leads(view: View, report: Report) -> tuple[list[Explanation], list[Explanation]]:
@@ -131,7 +162,7 @@ def tried_fault(view: View, report: Report, problem: Explanation, faults: Sequen
     """Return the broken dependency that the program is seen to need. A setting alone does not show that."""
     if not faults or (report.telling and not report.lacks_connection):
         return None
-    if report.lacks_connection and not any(map(errors.names_address, report.telling)):
+    if report.lacks_connection and not errors.names_address(report.telling):
         return faults[0]
     if report.pod.ready and not report.telling and not faults[0].rule:
         return faults[0]  # the pod itself shows nothing else
@@ -150,22 +181,24 @@ def stale_setting(view: View, report: Report, problem: Explanation) -> Explanati
 
 
 def own_error(report: Report, problem: Explanation) -> Explanation | None:
-    """State the program's own error as the cause, unless it is only the echo of a fault elsewhere."""
+    """Quote the program's error as the cause, unless it is only the echo of a fault elsewhere."""
     if not report.telling or report.lacks_connection or problem.grade > Grade.WAITING:
         return None
-    line = report.telling[0]
+    line = report.telling
     is_start_error = problem.exit_code == NOT_STARTED and bool(problem.error)
     if is_start_error or len(line.split()) < MIN_ERROR_WORDS:
         return None
     title = f"{'' if report.container in report.pod.spec.containers else 'init '}container {report.log.container}"
     if problem.exit_code is not None:
         cause = Cause("program-error", "{container} exits with the error", container=title)
-    elif problem.may_be_cause or not errors.is_repeated(line, report.output or ()):
+    elif problem.may_be_cause or not report.is_repeated:
         return None  # a running program may have got over a line that it printed once
     else:
         cause = Cause("program-error", "{container} keeps reporting the error", container=title)
-        if not problem.is_logged:  # the error explains the measurement, and does not replace it
+        if problem.cause.code == "probe-fails":  # that says less than the error, which needs the room
+            problem = replace(problem, details=(*problem.details, context(problem.cause)))
+        elif not problem.is_logged:  # the error explains the measurement, and does not replace it
             cause = cause.wrapped("{measured}, and {cause}", measured=problem.cause)
-    text = "correct the program or its configuration, after reading the whole log"
+    text = "read the whole log, and correct what the error names"
     remedy = advise_log(text, report.log, report.pod.namespace)
     return replace(problem, cause=with_quote(cause, line), remedy=remedy, fields=(), is_symptom=False)

@@ -8,7 +8,7 @@ import msgspec
 
 from control.insight.why.clues import graph
 from control.insight.why.cluster.view import View
-from control.insight.why.investigate.programs import sharing
+from control.insight.why.investigate.programs import files
 from control.insight.why.observe.objects import configuration
 from control.insight.why.observe.pods import pods
 from steersman.document import Document
@@ -46,7 +46,7 @@ def proves_template(view: View, pod: Pod, replica: Replica) -> bool:
     statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
     if not any(status.state.running or status.state.terminated or status.restart_count for status in statuses):
         return False
-    competes = pod.spec.host_network or any(any(sharing.co_users(view, pod, each)) for each in pod.spec.containers)
+    competes = pod.spec.host_network or any(any(files.co_users(view, pod, each)) for each in pod.spec.containers)
     is_outdated = any(configuration.outdated(view, replica.pod, ""))
     return any(change.path.startswith("spec.") for change in replica.differences) and not (competes or is_outdated)
 

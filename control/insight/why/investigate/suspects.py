@@ -32,6 +32,7 @@ class Suspects:
         self._now = view.now
         self._problem = problem
         self._places = places
+        self._is_open = problem.is_symptom or problem.cause.code == "program-error"  # any change may be behind an error
         self._onset = timeline.onset(view, failing)
         self._said = errors.words(" ".join((*problem.cause.terms(), problem.error)))
         self._workload, _ = graph.template_of(view, failing)
@@ -97,7 +98,7 @@ class Suspects:
                 return False
         is_concerned = kind in self._said and kind not in graph.WORKLOADS and edit.verb == "deleted"
         if edit.key != self._workload:
-            return problem.is_symptom or is_concerned
+            return self._is_open or is_concerned
         # One setting decides these causes, and the edit has not touched it.
         is_elsewhere = bool(self._places) and problem.cause.code in CODES_OF_ONE_SETTING
-        return problem.is_symptom or (self._onset is not None and not is_elsewhere)
+        return self._is_open or (self._onset is not None and not is_elsewhere)

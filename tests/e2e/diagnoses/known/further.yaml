@@ -15,7 +15,8 @@ path-replaced:
   cause: PATH
   deploy/web: {env: [{name: PATH, value: '/opt/bin:$PATH'}]}
 tool-not-in-image:
-  cause: no program psql
+  code: program-not-found
+  cause: psql
   deploy/web: {sh: 'psql -c select'}
 named-user:
   cause: runAsNonRoot.*www-data|www-data.*runAsNonRoot
@@ -48,13 +49,16 @@ read-only-root:
   cause: readOnlyRootFilesystem
   deploy/web: {sh: 'echo 1 > /tmp/pid && exec sleep 9999', securityContext: {readOnlyRootFilesystem: true}}
 image-directory-of-root:
-  cause: user 1000.*/var/log
+  code: program-error
+  cause: /var/log.*Permission denied
   deploy/web: {sh: 'mkdir /var/log && exec sleep 9999', securityContext: {runAsUser: 1000}}
 dropped-capability:
-  cause: CHOWN
+  code: program-error
+  cause: chown.*not permitted
   deploy/web: {sh: 'touch /tmp/a; chown 33 /tmp/a && exec sleep 9999', securityContext: {capabilities: {drop: [ALL]}}}
 shared-memory:
-  cause: /dev/shm.*64
+  code: program-error
+  cause: /dev/shm.*No space left
   deploy/web: {sh: 'dd if=/dev/zero of=/dev/shm/buffer bs=1M count=70 && exec sleep 9999'}
 default-memory-limit:
   cause: LimitRange

@@ -1,44 +1,24 @@
-"""Explains a program's own error from the settings of its container.
+"""Checks a program's error against its container.
 
-Programs pass on the errors of the system, such as "No such file or directory". Each module takes one class of these
-errors, and works out from the pod what made the system refuse. It states only what the error and the pod together prove,
-and otherwise returns None.
+An error only says where to look. A rule states a cause if a fact about the thing that it blames confirms the error: a
+field of the pod, the keys of a ConfigMap, a socket or a lookup that the node has seen, or the runtime's own refusal.
+Without such a fact there is no rule, and the answer quotes the program.
 """
 
 from __future__ import annotations
 
 from control.insight.why.explanation import Explanation
-from control.insight.why.investigate.programs import (
-    access,
-    contents,
-    execution,
-    files,
-    logins,
-    network,
-    sharing,
-    variables,
-)
+from control.insight.why.investigate.programs import execution, files, network, variables
 from control.insight.why.investigate.programs.failure import Failure
+from control.insight.why.investigate.programs.files import explain as explain_files
 
-__all__ = ("Failure", "explain")
-
-# The more specific classes come first. For example, a program that is not found is also a missing file.
-CLASSES = (
-    variables.service_link,
-    variables.unexpanded,
-    execution.explain,
-    access.explain,
-    sharing.explain,
-    network.explain,
-    logins.explain,
-    variables.unset,
-    files.explain,
-    contents.explain,
-    variables.rejected,
-    variables.invalid_port,
-)
+__all__ = ("Failure", "explain", "explain_files")
 
 
-def explain(failure: Failure) -> Explanation | None:
-    """Return the cause of an error. Its grade is NOTE if healthy programs log such errors too."""
-    return next(filter(None, (explain_class(failure) for explain_class in CLASSES)), None)
+def explain(failure: Failure, *, is_own: bool) -> Explanation | None:
+    """Return the cause of an error. Its grade is NOTE if healthy programs log such errors too.
+
+    Without `is_own`, the error may be a server's answer, which says nothing about this container's files.
+    """
+    fault = variables.explain(failure) or execution.explain(failure) or network.explain(failure)
+    return fault or (files.explain(failure) if is_own else None)

@@ -1,4 +1,4 @@
-"""Explains why the runtime, the kernel or a shell cannot run a program."""
+"""Explains why a program cannot be run. The runtime has refused it, or the exit code confirms what a shell says."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import re
 from typing import Final
 
 from control.insight.why.cause import Cause
-from control.insight.why.explanation import Explanation, Field
+from control.insight.why.explanation import NOT_STARTED, Explanation, Field
 from control.insight.why.fixes import fix_container
 from control.insight.why.investigate.programs import files
 from control.insight.why.investigate.programs.failure import Failure
@@ -15,84 +15,53 @@ from steersman.types import Node
 # The words of runc and crun before they run a program, of the two after the kernel refused it, and of shells.
 _LOOKUP: Final = re.compile(r'exec: "(?P<runc>.{1,999}?)": |executable file `(?P<crun>[^`]{1,999})`')
 _KERNEL: Final = re.compile(r"exec (?:/\S{1,255}: |user process caused|container process)")
-_SHELL: Final = re.compile(r": (?P<program>[\w./+-]{1,255}): (?:command )?(?:not found$|cannot execute: required file)")
-_LIBRARY: Final = re.compile(r"loading shared librar(?:y|ies:) (?P<library>[\w.+-]{1,255})")
-PROGRAM_DIRECTORIES: Final = ("/bin", "/usr/bin", "/usr/local/bin")
+_SHELL: Final = re.compile(r": (?P<program>[\w./+-]{1,255}): (?:command )?not found$")
+NOT_EXECUTABLE: Final = 126  # a shell's exit code
+NOT_FOUND: Final = 127  # a shell's exit code
 COMMAND: Final = ("command", "args", "image")
 
 
 def explain(failure: Failure) -> Explanation | None:
+    code = failure.exit_code
+    is_from_kernel = bool(code and _KERNEL.search(failure.line))  # the runtime logs these errors
+    if not (is_from_kernel or code in (NOT_STARTED, NOT_EXECUTABLE, NOT_FOUND)):
+        return None
+    lookup = _LOOKUP.search(failure.line)
+    program = (lookup["runc"] or lookup["crun"]) if lookup else failure.path or "its program"
     if failure.says("exec format error"):
-        return _wrong_format(failure)
-    if failure.says("runasnonroot", "breaks non-root policy"):
+        return _wrong_format(failure, program)
+    if failure.says("bad interpreter", "required file") or (is_from_kernel and failure.says("no such file")):
+        cause = Cause(
+            "missing-interpreter",
+            "{program} needs an interpreter or loader that the image lacks, or is a script with Windows line endings",
+            program=program,
+        )
+        text = "convert a script's line endings to LF, install its interpreter, or link the program statically"
+        return failure.because(cause, text, *COMMAND)
+    if failure.says("permission denied") and (lookup or is_from_kernel or code == NOT_EXECUTABLE):
+        return _not_executable(failure, program)
+    if lookup and not failure.says("a directory"):
+        return _not_found(failure, program)
+    if code == NOT_FOUND and (shell := _SHELL.search(failure.line)):
+        return _not_found(failure, shell["program"], by_shell=True)
+    if code == NOT_STARTED and failure.says("runasnonroot", "runasuser breaks"):
         return _root_user(failure)
-    if failure.says("no command specified"):
+    if code == NOT_STARTED and failure.says("no command specified"):
         cause = Cause("no-command", "neither {container} nor its image has a command", container=failure)
         return failure.because(cause, "set the container's command", "image")
-    if library := _LIBRARY.search(failure.line):
-        cause = Cause(
-            "missing-library",
-            "the program of {container} needs the library {library}, which its image lacks",
-            container=failure,
-            library=library["library"],
-        )
-        return failure.because(cause, "install the library in the image, or link the program statically", "image")
-    if failure.says("bad interpreter", "required file") or (
-        _KERNEL.search(failure.line) and failure.says("no such file")
-    ):
-        return _no_interpreter(failure)
-    if lookup := _LOOKUP.search(failure.line):
-        program = lookup["runc"] or lookup["crun"]
-        if failure.says("permission denied"):
-            return _not_executable(failure, program)
-        return None if failure.says("a directory") else _not_found(failure, program)
-    if shell := _SHELL.search(failure.line):
-        is_shell = failure.line.partition(":")[0].endswith("sh") or failure.says("command not found")
-        return _not_found(failure, shell["program"], by_shell=True) if is_shell or failure.exit_code == 127 else None
-    if failure.says("permission denied") and (failure.exit_code == 126 or failure.says("open executable")):
-        return _not_executable(failure, failure.path or next(iter(failure.container.command), "its program"))
     return None
 
 
-def _wrong_format(failure: Failure) -> Explanation:
-    program = failure.path or "its program"
-    if ((mount := failure.mount_at(failure.path)) and mount.source) or program.endswith((".sh", ".py")):
-        cause = Cause(
-            "exec-format-error",
-            "the script {program} has no valid #! line at its start, or its interpreter is for another architecture",
-            program=program,
-        )
-        return failure.because(
-            cause, "start the script with a line such as #!/bin/sh, with nothing before it", *COMMAND
-        )
+def _wrong_format(failure: Failure, program: str) -> Explanation:
     node = failure.view.get(Node, "", failure.pod.spec.node_name)
     architecture = node.metadata.labels.get("kubernetes.io/arch") if node else None
-    target = architecture or "the node's architecture"
     cause = Cause(
         "exec-format-error",
         "{program} is built for another architecture than {architecture}, or is a script without #!",
         program=program,
         architecture=architecture or "that of its node",
     )
-    return failure.because(cause, f"build the image for {target}, or start the script with #!/bin/sh", *COMMAND)
-
-
-def _no_interpreter(failure: Failure) -> Explanation:
-    """The program exists, so the file that is missing is the one that runs it."""
-    program = failure.path or "its program"
-    cause = Cause(
-        "missing-interpreter",
-        "the script {program} has Windows line endings (CRLF), or its #! line names an interpreter that the image lacks",
-        program=program,
-    )
-    text = "convert the script's line endings to LF, or install its interpreter in the image"
-    if not program.endswith((".sh", ".py")):
-        cause = Cause(
-            "missing-interpreter",
-            "{program} needs a loader or interpreter that the image lacks, or is a script with Windows line endings",
-            program=program,
-        )
-        text = "link the program statically or for the image's C library, or convert a script's line endings to LF"
+    text = f"build the image for {architecture or 'the node'}, or start the script with #!/bin/sh"
     return failure.because(cause, text, *COMMAND)
 
 
@@ -117,7 +86,7 @@ def _root_user(failure: Failure) -> Explanation:
     return failure.because(cause, "set securityContext.runAsUser to the number of a user other than root", *fields)
 
 
-def _not_found(failure: Failure, program: str, *, by_shell: bool = False) -> Explanation:
+def _not_found(failure: Failure, program: str, *, by_shell: bool = False) -> Explanation | None:
     container = failure.container
     if " " in program:
         cause = Cause(
@@ -138,29 +107,23 @@ def _not_found(failure: Failure, program: str, *, by_shell: bool = False) -> Exp
             program=program,
         )
         return failure.because(cause, "put the program first in args, or set command", *COMMAND[1:])
-    if "/" in program and (absent := files.absent_in_volumes(failure, program)):
-        return absent
-    if "/" not in program:
-        if path := next((variable for variable in container.env if variable.name == "PATH"), None):
-            cause = Cause(
-                "path-overridden",
-                "variable PATH replaces the image's search path, and {program} is not in {path}",
-                program=program,
-                path=path.value or "it",
-            )
-            return failure.because(
-                cause, "list every directory in PATH, because $PATH is not expanded", "env[PATH].value"
-            )
-        if mount := next(filter(None, map(failure.mount_at, PROGRAM_DIRECTORIES)), None):
-            cause = Cause(
-                "mount-hides-program",
-                "{program} is not found, and {mount} at {path} hides the image's programs there",
-                program=program,
-                mount=mount,
-                path=mount.path,
-            )
-            return failure.because(cause, "mount the volume at another path", *failure.fields_of(mount))
-    cause = Cause("program-not-found", "image {image} has no program {program}", image=container.image, program=program)
+    if failure.mount_at(program):
+        return files.absent(failure, program)
+    if "/" not in program and (path := next((variable for variable in container.env if variable.name == "PATH"), None)):
+        cause = Cause(
+            "path-overridden",
+            "variable PATH replaces the image's search path, and {program} is not in {path}",
+            program=program,
+            path=path.value or "it",
+        )
+        return failure.because(cause, "list every directory in PATH, because $PATH is not expanded", "env[PATH].value")
+    cause = Cause(
+        "program-not-found",
+        "{container} finds no program {program} in image {image}",
+        container=failure,
+        program=program,
+        image=container.image,
+    )
     if by_shell and "/" in program:
         cause = cause.wrapped("{cause}, or no interpreter for it")
     return failure.because(cause, "correct the command, or use an image that has this program", *COMMAND)
@@ -184,7 +147,8 @@ def _flag_as_program(failure: Failure, flag: str) -> Explanation:
 
 def _not_executable(failure: Failure, program: str) -> Explanation:
     mount = failure.mount_at(program)
-    if mount is not None and mount.is_generated:
+    mode = mount.mode_of(program) if mount else None
+    if mount is not None and mode is not None and not mode & 0o111:
         cause = Cause(
             "not-executable",
             "{program} is not executable, because the volume of {mount} has a defaultMode without that permission",
@@ -192,17 +156,6 @@ def _not_executable(failure: Failure, program: str) -> Explanation:
             mount=mount,
         )
         return failure.because(cause, "set the volume's defaultMode to 0755", *failure.fields_of(mount))
-    if mount is not None:
-        cause = Cause(
-            "not-executable",
-            "{program} in {mount} is not executable for {user}",
-            program=program,
-            mount=mount,
-            user=failure.user,
-        )
-        return failure.because(cause, "run chmod +x on the file where it is created", *failure.fields_of(mount))
-    cause = Cause("not-executable", "{program} in the image is not executable", program=program)
-    if failure.uid is not None:
-        cause = cause.wrapped("{cause} for {user}", user=failure.user)
-    text = "run chmod a+rx on the file when the image is built, or start it through its interpreter"
+    cause = Cause("not-executable", "{program} is not executable for the container's user", program=program)
+    text = "run chmod a+rx on the file where it is created, or start it through its interpreter"
     return failure.because(cause, text, "command", "image", *failure.user_fields)

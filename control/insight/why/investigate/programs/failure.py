@@ -15,12 +15,13 @@ from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field, wrong
 from control.insight.why.fixes import Fix, Remedy
 from control.insight.why.observe.objects import configuration
+from control.insight.why.observe.pods import pods
+from control.insight.why.wording import prose
 from steersman.types import Pod
 from steersman.types.core import Container, Volume, VolumeMount
 from steersman_common.pods.references import claim_name
 
-_ABSOLUTE_PATH: Final = re.compile(r"(?<![\w:/.~-])/[\w.@+-][\w./@+-]{0,255}")
-_RELATIVE_PATH: Final = re.compile(r"""(?:['"`]|open |: )((?:\./)?\w[\w./-]{0,255})(?:['"`]|: [Nn]o such)""")
+_PATH: Final = re.compile(r"(?<![\w:/.~-])/[\w.@+-][\w./@+-]{0,255}")
 _SPEAKER: Final = re.compile(
     r"/[\w./-]{1,255}(?::\d{1,6})?: (?:line \d{1,6}: )?"
 )  # a program that starts its message with its own path
@@ -55,6 +56,14 @@ class Mount(NamedTuple):
     def covers(self, path: str) -> bool:
         return f"{path}/".startswith(f"{self.path.rstrip('/')}/")
 
+    def mode_of(self, path: str) -> int | None:
+        """The permissions of a file from a ConfigMap or Secret. None for other volumes."""
+        source = self.volume.config_map or self.volume.secret
+        if source is None:
+            return None
+        name = self.spec.sub_path or posixpath.relpath(path, self.path)
+        return next((item.mode for item in source.items if item.path == name and item.mode), source.default_mode)
+
     def __str__(self) -> str:
         if self.source:
             return " ".join(self.source)
@@ -87,17 +96,21 @@ class Setting(NamedTuple):
 
 @dataclass(frozen=True)
 class Failure:
-    """One error `line` of a container. `workload` is the object to edit, such as "deployment/web"."""
+    """One error `line` of a container. `exit_code` is None while the program runs."""
 
     view: View
     pod: Pod
     container: Container
-    workload: str
     line: str
     exit_code: int | None = None
 
     def __str__(self) -> str:
         return f"{'' if self.container in self.pod.spec.containers else 'init '}container {self.container.name}"
+
+    @property
+    def workload(self) -> str:
+        """The object to edit, such as "deployment/web"."""
+        return pods.workload_of(self.view, self.pod)
 
     def because(self, cause: Cause, remedy: Remedy, *fields: Field | str) -> Explanation:
         """State a cause. A text as the remedy is a change to the workload, and a text as a field is the container's."""
@@ -105,14 +118,9 @@ class Failure:
         return wrong("", cause, Fix(remedy, self.workload) if isinstance(remedy, str) else remedy, *own)
 
     def says(self, *phrases: str) -> bool:
-        """Whether the error contains any of these lower-case phrases."""
-        return any(phrase in self.line.lower() for phrase in phrases)
-
-    @property
-    def others(self) -> list[Container]:
-        return [
-            other for other in (*self.pod.spec.init_containers, *self.pod.spec.containers) if other != self.container
-        ]
+        """Whether the error has any of these lower-case phrases, outside its paths and names."""
+        words = prose(self.line).lower()
+        return any(phrase in words for phrase in phrases)
 
     # --- its user ---
 
@@ -126,25 +134,22 @@ class Failure:
         return shared.run_as_user if shared else None
 
     @property
-    def user(self) -> str:
-        return "the image's user" if self.uid is None else f"user {self.uid}"
-
-    @property
     def user_fields(self) -> list[Field]:
         return [Field.of(self.pod, self.container, "securityContext.runAsUser"), Field("securityContext.runAsUser")]
 
     # --- its files ---
 
     @cached_property
-    def path(self) -> str:
-        """The file that the error is about, or "". It is relative if the working directory is the image's."""
+    def paths(self) -> list[str]:
+        """The absolute paths in the error, without that of the program that speaks."""
         speaker = _SPEAKER.match(self.line)
-        for text in (self.line[speaker.end() :], self.line) if speaker else (self.line,):
-            if paths := _ABSOLUTE_PATH.findall(text.replace("'//", "'/")):  # from a HOME of "/"
-                return posixpath.normpath(str(paths[-1]).rstrip("."))
-            if match := _RELATIVE_PATH.search(text):
-                return posixpath.normpath(posixpath.join(self.container.working_dir, match[1]))
-        return ""
+        paths = _PATH.findall(self.line[speaker.end() :] if speaker else "") or _PATH.findall(self.line)
+        return [posixpath.normpath(path.rstrip(".")) for path in paths]
+
+    @property
+    def path(self) -> str:
+        """The file that the error is about, or ""."""
+        return self.paths[-1] if self.paths else ""
 
     @cached_property
     def mounts(self) -> list[Mount]:

@@ -1,4 +1,4 @@
-"""Explains a connection that fails because of the address that a pod uses. `dependencies.py` checks the other end."""
+"""Checks a failed connection against the address, port or password that a pod uses. `dependencies.py` checks the server."""
 
 from __future__ import annotations
 
@@ -13,28 +13,37 @@ from control.insight.why.clues import errors, graph
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field
 from control.insight.why.fixes import Fix
-from control.insight.why.investigate.programs.failure import Failure
+from control.insight.why.investigate.programs.failure import Failure, Setting, settings_of
+from control.insight.why.observe.applications import dependencies
 from control.insight.why.observe.network import connections, hostnames
+from control.insight.why.observe.pods import listeners
 from steersman.types import Node, Pod, Service
-from steersman_common.nodes.inspections import Sockets
+from steersman_common.nodes.inspections import PodLoad, Sockets
 
 _ADDRESS: Final = re.compile(
-    r"(?<![\w.])(\d{1,3}(?:\.\d{1,3}){3}|localhost|::1)(?![\w.])(?:\]?:|\D{1,12}port )?(\d{1,5})?"
+    r"(?<![\w.])(\d{1,3}(?:\.\d{1,3}){3}|localhost|::1)(?!\w|\.\w)(?:\]?:|\D{1,12}port )?(\d{1,5})?"
 )
+_OF_REQUEST: Final = re.compile(r"\b(?:client|server|host): \S{1,300}")  # the request that a proxy failed to pass on
 _PORT: Final = re.compile(r"(?:localhost|127\.0\.0\.1)[: ](\d{1,5})")
+_NUMBER: Final = re.compile(r"(?<![\w.])\d{2,5}(?![\w.])")
+_PASSWORD: Final = re.compile(r"passw|(?<![a-z])(?:pass|pwd)(?![a-z])", re.IGNORECASE)
+_OF_ADMINISTRATOR: Final = re.compile("root|admin", re.IGNORECASE)
 FAILED: Final = ("refused", "timed out", "timeout", "no route", "unreachable", "can't connect", "cannot connect")
+REJECTIONS: Final = ("authentication failed", "access denied for", "wrongpass", "unauthorized", "invalid password")
 LOOPBACK_NAMES: Final = ("localhost", "127.0.0.1")
 
 
 def explain(failure: Failure) -> Explanation | None:
     if host := errors.unresolved_host(failure.line):
         return _unresolved(failure, host)
-    if failure.says("assign requested address", "eaddrnotavail") and failure.says("bind", "listen"):
-        return _not_own(failure)
-    matches = _ADDRESS.findall(failure.line)
-    if not (matches and failure.says(*FAILED, "could not connect", "failed to connect")):
+    if listeners.BIND_ERROR.search(failure.line):
+        return _taken_port(failure)
+    if failure.says(*REJECTIONS):
+        return _wrong_password(failure)
+    addresses = _ADDRESS.findall(_OF_REQUEST.sub("", failure.line))
+    if not (addresses and failure.says(*FAILED)):
         return None
-    host, port = matches[-1]  # Go gives the local address first
+    host, port = next((address for address in reversed(addresses) if address[1]), addresses[-1])  # Go has two
     for alias in failure.pod.spec.host_aliases:
         if alias.ip == host and alias.hostnames:
             cause = Cause(
@@ -47,7 +56,7 @@ def explain(failure: Failure) -> Explanation | None:
             return failure.because(cause, "correct or remove that entry of hostAliases", Field("hostAliases"))
     for proxy in failure.settings:
         name = proxy.name.lower()
-        if "_proxy" in name and "no_proxy" not in name and host in proxy.value:
+        if "_proxy" in name and "no_proxy" not in name and f"{host}:{port}" in proxy.value:
             cause = Cause(
                 "proxy-unreachable",
                 "{setting} sends the requests of {container} to a proxy at {host}, which does not answer",
@@ -63,27 +72,25 @@ def explain(failure: Failure) -> Explanation | None:
     return None
 
 
-def _not_own(failure: Failure) -> Explanation | None:
-    """Explain a program that listens on an address that its pod does not have."""
-    own = ("0.0.0.0", failure.pod.status.pod_ip, "::1", *LOOPBACK_NAMES)
-    values = " ".join(setting.value for setting in failure.settings if not setting.is_secret)
-    for text in (failure.line, values):
-        addresses = {address for address, _ in _ADDRESS.findall(text)}.difference(own)
-        if len(addresses) == 1 and (setting := failure.setting_with(address := addresses.pop())):
-            cause = Cause(
-                "wrong-listen-address",
-                "{container} cannot listen on {address}, which {setting} sets, because it is not the pod's address",
-                container=failure,
-                address=address,
-                setting=setting.title,
-            )
-            return failure.because(cause, "listen on 0.0.0.0 instead", setting.field)
-    return None
+def _taken_port(failure: Failure) -> Explanation | None:
+    """Find a port that the container does not declare. Not every program names it, so its settings may have to."""
+    values = " ".join(entry.value for entry in failure.settings if not entry.is_secret)
+    numbers = _NUMBER.findall(failure.line) or _NUMBER.findall(values)
+    ports = [port for port in dict.fromkeys(map(int, numbers)) if 0 < port < 65536 and port != listeners.DNS_PORT]
+    taken = listeners.taken_port(failure.view, failure.pod, failure.container, ports) if ports else None
+    if taken is None:
+        return None
+    cause = taken.cause.wrapped("{container} cannot listen: {cause}", container=failure)
+    return failure.because(cause, taken.remedy, "ports", "command", "args")
 
 
 def _unresolved(failure: Failure, host: str) -> Explanation | None:
-    """Explain a name that is not the cluster's. `hostnames.py` has the reasons for those that are."""
-    if hostnames.place_of(failure.view, host, failure.pod.namespace):
+    """Explain a name outside the cluster whose lookups the node saw fail. `hostnames.py` has the cluster's names."""
+    view = failure.view
+    if hostnames.place_of(view, host, failure.pod.namespace) or not view.nodes.may_exec(failure.pod):
+        return None
+    (load,) = view.nodes.pod_loads([failure.pod])
+    if not (isinstance(load, PodLoad) and host.lower() in (load.failed_lookups or ())):
         return None
     setting = failure.setting_with(host)
     cause = Cause(
@@ -94,6 +101,41 @@ def _unresolved(failure: Failure, host: str) -> Explanation | None:
     )
     text = "correct the name, or check that the nodes' DNS servers know it"
     return failure.because(cause, text, *([setting.field] if setting else []))
+
+
+def _wrong_password(failure: Failure) -> Explanation | None:
+    """Compare the passwords of a client and its only server. The cause contains neither."""
+    servers = list(dependencies.servers(failure.view, failure.pod))
+    own = _passwords(failure.settings)
+    if len(servers) != 1 or len(own) != 1:
+        return None
+    ((service, server),) = servers
+    named = {subject.partition(".")[0] for subject in errors.subjects(failure.line)}
+    if "://" in failure.line and service.name not in named:
+        return None  # another server has answered
+    expected = _passwords(list(settings_of(failure.view, server, server.spec.containers[0])))
+    if "root" not in named:  # another user has a password that the server's settings may not show
+        expected = [setting for setting in expected if not _OF_ADMINISTRATOR.search(setting.name)]
+    if not expected or any(setting.value == own[0].value for setting in expected):
+        return None
+    if any("$(" in setting.value or "file" in setting.name.lower() for setting in (*own, *expected)):
+        return None  # it only refers to the password
+    cause = Cause(
+        "wrong-password",
+        "the password in {setting} differs from that of Service {service}'s pods, in {server_setting}",
+        setting=own[0].title,
+        service=service.name,
+        server_setting=expected[0].title,
+    )
+    field = expected[0].field
+    of_server = field if field.kind else Field(f"spec.{field.path}", "Pod", server.name)
+    text = "give the client the password that the server has, and restart its pods"
+    return failure.because(cause, text, own[0].field, of_server)
+
+
+def _passwords(settings: list[Setting]) -> list[Setting]:
+    values = (setting for setting in settings if setting.field.kind or setting.field.path.endswith(".value"))
+    return [setting for setting in values if _PASSWORD.search(setting.name)]
 
 
 def _loopback(failure: Failure, port: str) -> Explanation | None:
@@ -107,8 +149,8 @@ def _loopback(failure: Failure, port: str) -> Explanation | None:
     if not port and setting and not setting.is_secret:
         port = next(iter(_PORT.findall(setting.value)), "")
     (sockets,) = view.nodes.sockets([pod], lambda _pod: [])
-    if isinstance(sockets, Sockets) and any(str(socket.port) == port for socket in sockets.listening):
-        return None  # it has come up since
+    if not isinstance(sockets, Sockets) or any(port in ("", str(socket.port)) for socket in sockets.listening):
+        return None
     fields = [setting.field] if setting else []
     address = f"localhost{port and ':'}{port}"
     if is_init and any(str(entry.container_port) == port for other in pod.spec.containers for entry in other.ports):
@@ -159,9 +201,7 @@ def _foreign_address(failure: Failure, address: str, port: str) -> Explanation |
         )
         remedy = Fix("add a rule with an ipBlock for that server to spec.egress", f"networkpolicy/{policy}")
         return failure.because(cause, remedy, Field("spec.egress", "NetworkPolicy", policy, if_unset=True))
-    if setting is None or owners:
-        return None
-    if _is_cluster_address(view, address):
+    if setting is not None and not owners and _is_cluster_address(view, address):
         cause = Cause(
             "stale-address",
             "{container} connects to {address}, which {setting} sets, but no Service or pod has that address",
@@ -170,17 +210,7 @@ def _foreign_address(failure: Failure, address: str, port: str) -> Explanation |
             setting=setting.title,
         )
         return failure.because(cause, "use a Service's name instead", setting.field)
-    failing = "refuses" if failure.says("refused") else "does not answer"
-    cause = Cause(
-        "external-server-unreachable",
-        "the server at {address}, which {setting} sets, {failing} the connections of {container}",
-        address=address,
-        setting=setting.title,
-        failing=failing,
-        container=failure,
-    )
-    text = f"check that this server runs and that its firewall admits the nodes, or correct {setting.title}"
-    return failure.because(cause, text, setting.field)
+    return None
 
 
 def _is_cluster_address(view: View, address: str) -> bool:

@@ -5,12 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from control.insight.health.pods import selects
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.clues import errors, graph, mentions
+from control.insight.why.clues.entries import Level, entries
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field, Grade, context, listed, note, wrong
 from control.insight.why.fixes import in_namespace
@@ -20,6 +21,8 @@ from control.insight.why.observe.network import connections, hostnames, ports, s
 from control.insight.why.observe.objects import configuration
 from control.insight.why.observe.pods import pods
 from control.insight.why.observe.pods.listeners import target_port
+from control.insight.why.wording import prose
+from steersman.answers import LogReference
 from steersman.types import Pod, Service
 from steersman.types.core import Container
 from steersman_common.nodes.inspections import PodLoad
@@ -29,6 +32,17 @@ MIN_FAILURES: Final = 3  # many programs try an optional name once or twice
 _CONNECTION: Final = re.compile(r"connect|refused|timed? ?out|reach|waiting for|^terminated$", re.IGNORECASE)
 _AWAITED: Final = re.compile(r"[Ww]aiting for (?P<host>[a-z][a-z0-9-]{0,62}\.[a-z0-9.-]{0,200}[a-z0-9])")
 _REPLY: Final = re.compile(r"\b[45]0\d\b|auth|password|login", re.IGNORECASE)  # a server has refused a request
+_NUMBER: Final = re.compile(r"\d{1,64}")
+ECHO_LENGTH: Final = 32  # characters at the end of a server's error; fewer could be the same by chance
+
+
+class Source(NamedTuple):
+    """The container behind a Service in which an error has arisen, and its own wording of it."""
+
+    service: str
+    pod: Pod
+    container: Container
+    error: str
 
 
 def confirmed(view: View, pod: Pod, error: str) -> Iterator[Explanation]:
@@ -39,7 +53,7 @@ def confirmed(view: View, pod: Pod, error: str) -> Iterator[Explanation]:
         yield fault
     # Of the Services that exist, only a headless one loses its name together with its pods.
     headless = {entry.name for entry in view.list(Service, pod.namespace) if entry.headless}
-    if not headless.isdisjoint(host.split(".")) if host else _CONNECTION.search(error):
+    if not headless.isdisjoint(host.split(".")) if host else _CONNECTION.search(prose(error)):
         said = errors.words(error)
         by_address = (entry.name for entry in view.list(Service, pod.namespace) if entry.spec.cluster_ip in said)
         named = dict(graph.services_in(view, pod.namespace, " ".join((*by_address, error))))
@@ -82,6 +96,19 @@ def servers(view: View, pod: Pod) -> Iterator[tuple[Service, Pod]]:
         service = view.get(Service, namespace, name)
         if service is not None and namespace == pod.namespace and service.spec.selector and not selects(service, pod):
             yield from ((service, server) for server in services.endpoints(view, service)[:1])
+
+
+def source_of(view: View, pod: Pod, error: str) -> Source | None:
+    """Find the server whose own log has an error that a pod repeats."""
+    repeated = _NUMBER.sub("", error)
+    for service, server in servers(view, pod):
+        for container in server.spec.containers if server.spec.node_name not in view.nodes.silent else ():
+            output = view.read_log(server.namespace, LogReference(pod=server.name, container=container.name))
+            for entry in reversed(entries(output or ())):
+                ending = _NUMBER.sub("", entry.headline)[-ECHO_LENGTH:]
+                if entry.level >= Level.WORDED and len(ending) == ECHO_LENGTH and ending in repeated:
+                    return Source(service.name, server, container, entry.message)
+    return None
 
 
 def other_end(view: View, pod: Pod, error: str) -> list[Field]:

@@ -42,16 +42,15 @@ def in_lookup(view: View, pod: Pod, host: str) -> Explanation | None:
     return next(filter(None, (in_errors(view, pod, log, [f"lookup '{host}'"]) for log in logs)), None)
 
 
-def by_class(view: View, pod: Pod, log: LogReference, lines: Sequence[str]) -> Explanation | None:
+def by_class(view: View, pod: Pod, log: LogReference, error: str) -> Explanation | None:
     """Explain a rejected login by a changed credential, and a failed connection by a changed address."""
     for outdated in _outdated(view, pod, log):
         others = (value for name, value in _settings(view, pod, log).items() if name not in outdated.values)
-        is_about_others = bool(_names(others) & _subjects(view, pod, lines))
+        is_about_others = bool(_names(others) & _subjects(view, pod, [error]))
         is_credential = outdated.kind == "Secret" or any(map(_CREDENTIAL.search, outdated.values))
         is_address = any(map(_ADDRESS.search, outdated.values)) and not is_about_others
-        for line in lines:
-            if (is_credential and errors.is_about_login(line)) or (is_address and errors.is_about_connection(line)):
-                return _as_cause(outdated, log)
+        if (is_credential and errors.is_about_login(error)) or (is_address and errors.is_about_connection(error)):
+            return _as_cause(outdated, log)
     return None
 
 

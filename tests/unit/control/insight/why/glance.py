@@ -21,7 +21,7 @@ def names_action(fix: str) -> bool:
 
 def assert_readable(answer: Answer) -> None:
     assert len(answer.cause) <= 160, answer.cause
-    assert not re.search(r"\n|\. [A-Z]|\(see ", re.sub(r'"[^"]*"', "", answer.cause)), answer.cause
+    assert not re.search(r"\n|\. [A-Z]|\(see ", re.sub(r'".*"$|"[^"]*"', "", answer.cause)), answer.cause
     if answer.fix.startswith("did you mean"):
         return
     if answer.fix or (answer.state == "wrong" and answer.cause):

@@ -7,7 +7,7 @@ from steersman_common.nodes.inspections import ListSockets, Sockets
 from tests.unit.control.insight.why.situations import OWNED, WEB, deployed, running, service, site
 from tests.unit.control.insight.why.world import START, above_evidence, crashed, pod
 
-FAVICON = '[error] 29#29: *1 open() "/usr/share/nginx/html/favicon.ico" failed (2: No such file or directory)'
+FAVICON = '[error] open() "/html/icon.png" failed (2: No such file or directory), request: "GET /icon.png HTTP/1.1"'
 
 
 def behind_closed_port(log):

@@ -38,10 +38,11 @@ def test_an_error_leads_to_its_setting_even_if_that_is_absent(line, suspect, inn
 
 
 @pytest.mark.parametrize("mounts", [[], MOUNTS])
-def test_a_mistyped_mount_comes_before_the_read_only_root(mounts):
+def test_a_read_only_root_is_shown_with_the_mounts_that_miss_the_path(mounts):
     container = {"volumeMounts": mounts, "securityContext": {"readOnlyRootFilesystem": True}}
     answer = failing("/var/data/x: Read-only file system", container, volumes=VOLUMES).why("Pod", "web")
-    assert ("is mounted at /var/dtaa" in answer.cause) == bool(mounts)
+    assert answer.code == "read-only-root"
+    assert any("/var/dtaa" in detail.text for detail in answer.details) == bool(mounts)
 
 
 @pytest.mark.parametrize("forbidden", [set(), {"pods/exec"}, {"services"}])

@@ -39,7 +39,7 @@ def test_a_complete_error_is_quoted_without_the_next_line() -> None:
         ({"msg": "Restore failed", "error": "no backup"}, "Restore failed: no backup"),
         ({"message": "Restore failed", "err": {"message": "no backup"}}, "Restore failed: no backup"),
         ({"msg": "the restore failed", "error": None}, "the restore failed"),
-        ({"text": "it failed"}, '{"level": "error", "text": "it failed"}'),
+        ({"text": "it failed"}, "text=it failed"),
     ],
 )
 def test_a_json_line_is_quoted_by_its_message_and_error(fields: dict[str, object], quote: str) -> None:

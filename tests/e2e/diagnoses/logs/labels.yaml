@@ -1,0 +1,68 @@
+# The complete logs in this directory were recorded from real programs, each with one fault or none.
+# The labels are model-labelled. tests/unit/control/insight/why/investigate/test_real_logs.py describes them.
+
+nginx-directive: {error: unknown directive "proxy_pas", exit_code: 1}
+nginx-certificate: {error: cannot load certificate "/etc/tls/tls.crt".*No such file, exit_code: 1}
+nginx-port-taken: {error: Address already in use, exit_code: 1}
+nginx-resolver: {error: could not be resolved|while resolving}
+postgres-setting: {error: unrecognized configuration parameter "max_conections", exit_code: 1}
+postgres-version: {error: initialized by PostgreSQL version 13, exit_code: 1, container: {volumeMounts: [{name: data, mountPath: /data}]}}
+postgres-not-empty: {error: exists but is not empty, exit_code: 1, container: {volumeMounts: [{name: data, mountPath: /data}]}}
+postgres-hba: {error: invalid authentication method "md6", exit_code: 1}
+psql-relation: {error: relation "orders" does not exist, exit_code: 1}
+pg-dump-database: {error: database "shops" does not exist, exit_code: 1}
+psycopg-server-file: {error: could not open file "/data/import.csv", exit_code: 1, container: {volumeMounts: [{name: scratch, mountPath: /data}]}}
+psycopg-server-shm: {error: could not resize shared memory segment, exit_code: 1}
+psycopg-refused: {error: Connection refused, exit_code: 1, code: connects-to-localhost, container: {env: [{name: DB_HOST, value: localhost}]}}
+redis-directive: {error: Bad directive or wrong number of arguments, exit_code: 1}
+redis-py-auth: {error: Authentication required, exit_code: 1}
+gunicorn-variable: {error: 'KeyError: ''DATABASE_URL''', exit_code: 3}
+gunicorn-attribute: {error: Failed to find attribute 'application', exit_code: 4}
+gunicorn-syntax: {error: SyntaxError, exit_code: 3}
+django-host: {error: Invalid HTTP_HOST header}
+django-secret-key: {error: SECRET_KEY setting must not be empty, exit_code: 1}
+django-check: {error: STATICFILES_DIRS setting is not a tuple, exit_code: 1}
+celery-broker: {error: Connection refused, code: connects-to-localhost, container: {env: [{name: BROKER, value: 'redis://localhost:6379'}]}}
+python-requests: {error: name resolution|not known|api.example.test.* not resolve, exit_code: 1, container: {env: [{name: API, value: 'https://api.example.test/v1'}]}}
+python-argparse: {error: 'required: --queue', exit_code: 2}
+prometheus-field: {error: field scrape_intervall not found, exit_code: 2}
+prometheus-permission: {error: permission denied, exit_code: 2, container: {volumeMounts: [{name: data, mountPath: /data}], securityContext: {runAsUser: 65534}}}
+etcd-flag: {error: 'flag provided but not defined: -data-directory', exit_code: 2, container: {args: [--data-directory, /data]}}
+etcd-cluster: {error: couldn't find local name, exit_code: 1}
+haproxy-keyword: {error: unknown keyword 'balanse', exit_code: 1}
+haproxy-server: {error: could not resolve address 'api.example.test', exit_code: 1}
+mariadb-empty: {error: Table 'mysql.db' doesn't exist, exit_code: 1, container: {volumeMounts: [{name: data, mountPath: /data}]}}
+caddy-directive: {error: 'unrecognized directive: reverse_prxy', exit_code: 1}
+apache-module: {error: Invalid command 'RewriteEngine', exit_code: 1}
+registry-storage: {error: no storage configuration provided, exit_code: 1}
+node-module: {error: Cannot find module 'pg', exit_code: 1}
+node-type: {error: Cannot read properties of undefined, exit_code: 1}
+node-npm: {error: Cannot find module '/app/dist/main.js', exit_code: 1}
+node-npm-script: {error: 'Missing script: "start"', exit_code: 1}
+node-fetch: {error: ECONNREFUSED, exit_code: 1, code: connects-to-localhost, container: {env: [{name: SEARCH, value: 'http://127.0.0.1:9200'}]}}
+node-heap: {error: heap out of memory, exit_code: 134}
+node-enoent: {error: 'no such file or directory, open ''/etc/app/app.yaml''', exit_code: 1, code: wrong-file-name, container: {volumeMounts: [{name: files, mountPath: /etc/app}]}}
+java-caused-by: {error: 'For input string: "ten"', exit_code: 1, container: {env: [{name: POOL, value: ten}]}}
+java-jdbc-host: {error: 'UnknownHostException: db.example.test', exit_code: 1, code: host-not-found}
+java-null: {error: 'NullPointerException: Cannot invoke', exit_code: 1}
+java-class: {error: 'ClassNotFoundException: com.mysql', exit_code: 1}
+java-option: {error: Unrecognized VM option 'UseConcMarkSweepGC', exit_code: 1}
+java-jar: {error: Unable to access jarfile app.jar, exit_code: 1}
+go-nil: {error: nil pointer dereference, exit_code: 2}
+go-goroutines: {error: assignment to entry in nil map, exit_code: 2}
+go-json: {error: '/etc/shop/rates.json: no such file', exit_code: 1}
+go-logfmt: {error: 'parsing .{1,2}many.{1,2}: invalid syntax', exit_code: 2, container: {env: [{name: POOL_SIZE, value: many}]}}
+go-plain: {error: plan gold has no price, exit_code: 1}
+go-flag: {error: invalid value "four" for flag -workers, exit_code: 2, container: {args: [-workers, four]}}
+go-dial: {error: connection refused, exit_code: 1, code: connects-to-localhost}
+go-handler: {error: index out of range}
+ruby-nil: {error: undefined method .upcase, exit_code: 1}
+php-class: {error: Class "Redis" not found, exit_code: 255}
+perl-module: {error: Can't locate Mojolicious.pm, exit_code: 2}
+rust-unwrap: {error: NotPresent, exit_code: 101}
+shell-tar: {error: not in gzip format, exit_code: 2}
+healthy-redis: {container: {volumeMounts: [{name: data, mountPath: /data}]}}
+healthy-gunicorn: {}
+healthy-prometheus: {container: {volumeMounts: [{name: data, mountPath: /data}]}}
+healthy-mosquitto: {}
+healthy-registry: {}

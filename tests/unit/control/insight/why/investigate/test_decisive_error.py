@@ -1,0 +1,89 @@
+"""The decisive error is found in any form of log, is quoted with its reason, and comes with what changed."""
+
+import json
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from control.insight.why.clues import errors
+from control.insight.why.wording import abridged
+from tests.unit.control.insight.why.situations import OWNED, SECRET, failing, running
+from tests.unit.control.insight.why.world import crashed, pod
+
+TRACEBACK = 'Traceback (most recent call last):\n  File "a.py", line 1\n    load()\nplans.Gone: no plan gold'
+PARTS = [
+    "error: ",
+    "FATAL ",
+    "\n",
+    "    at a",
+    "{",
+    '{"msg":',
+    '"',
+    "}",
+    "a=",
+    "^",
+    "Caused by: ",
+    "12:30:45 ",
+    "Usage:",
+    " ",
+]
+
+
+@pytest.mark.parametrize(
+    "log",
+    [
+        TRACEBACK,
+        f"WARNING cannot send metrics\n{TRACEBACK.replace('plan', 'peer')}\nfatal: no plan gold",
+        json.dumps({"levelname": "ERROR", "message": "crashed", "exc_info": TRACEBACK}),
+        json.dumps({"level": 60, "msg": "crashed", "err": {"message": "no plan gold"}}),
+        "F0101 12:00:00.123456       1 main.go:45] no plan gold",
+        "\x1b[31mERROR\x1b[0m no plan gold\nINFO stopping\nINFO closed the pool\nERROR exited with code 1",
+        "Unhandled exception. System.AggregateException: One failed.\n ---> Shop.Gone: no plan gold\n   at Shop.Main()",
+        "12:00:00 FATAL cannot reach the collector\n12:00:01 INFO loading plans\n12:00:02 ERROR no plan gold",
+    ],
+)
+def test_the_decisive_error_is_the_cause(log):
+    answer = failing(log).why("Pod", "web")
+    assert (answer.code, "no plan gold" in answer.cause) == ("program-error", True), answer.cause
+
+
+@pytest.mark.parametrize("words", range(0, 200, 7))
+def test_a_long_error_keeps_its_reason(words):
+    answer = failing(f"error: {'while loading ' * words}/etc/plans: permission denied").why("Pod", "web")
+    assert answer.cause.endswith('permission denied"')
+
+
+def rollout(healthy, failed):
+    world = running()
+    world.later(60)
+    world.put(SECRET % "Yg==")
+    world.later(5)
+    world.put(pod("web-1-b", crashed(1), container={"envFrom": [{"secretRef": {"name": "db"}}]}, **OWNED))
+    world.logs = {"web-1-a": healthy, "web-1-b": failed}
+    return world.why("Pod", "web-1-b")
+
+
+@pytest.mark.parametrize("last", ["plan gold has no price", "error: plan gold has no price"])
+def test_an_error_that_a_healthy_replica_logs_too_is_passed_over(last):
+    answer = rollout(["FATAL: collector 1 is gone", "serving"], ["FATAL: collector 2 is gone", last])
+    assert last in answer.cause
+
+
+@pytest.mark.parametrize("last", ["plan gold has no price", "error: plan gold has no price"])
+def test_the_error_is_shown_with_the_change_before_it(last):
+    answer = rollout([], [last])
+    assert last in answer.cause
+    assert any(detail.kind == "change" and "Secret db" in detail.text for detail in answer.details)
+
+
+@pytest.mark.parametrize("name", ["/errors", "/v1/failed/jobs", "error-pages", "'unknown'", "http://fail.test/denied"])
+def test_a_name_makes_no_error(name):
+    assert errors.last_errors([f"serving {name} now"]) == []
+
+
+@settings(derandomize=True, max_examples=300)
+@given(st.lists(st.sampled_from([*PARTS, TRACEBACK]), max_size=30).map("".join), st.booleans(), st.integers(40, 160))
+def test_any_log_can_be_read_and_quoted_within_the_limit(log, has_exited, limit):
+    reading = errors.read(log.splitlines(), has_exited=has_exited)
+    assert all(0 < len(abridged(error, limit)) <= limit for error in reading.errors)
