@@ -45,18 +45,21 @@ from node.runtime.images.sources import PullSettings
 from node.runtime.oci.handlers import find_program
 from node.runtime.runtime import ContainerdRuntime
 from node.runtime.stdio import standby
-from node.settings.agent import MAX_PODS, METRICS_INTERVAL_S, AgentConfig
+from node.settings.agent import KEPT_LOGS_BYTES, MAX_PODS, METRICS_INTERVAL_S, AgentConfig
 from node.volumes.csi import manager as csi
+from steersman import quantity
 from steersman.clock import SystemClock, SystemEntropy
 from steersman_common.cluster.relocation import Location
 from steersman_common.network.ipfamilies import IPV4, IPV6, canonical, family_of
 from steersman_common.pods import sysctls
+from steersman_common.pods.keptlogs import KEPT_DAYS
 from steersman_common.process import logs, memory
 from steersman_common.process.logqueue import logging_in_thread
 
 log = logging.getLogger("node")
 
 SHORTEST_INTERVAL_S, LONGEST_INTERVAL_S = 0.1, 600.0  # the limits of --metrics-interval
+LEAST_KEPT_LOGS, MOST_KEPT_LOGS = "1Mi", "4Gi"  # the limits of --kept-logs-size; the index of the logs is in memory
 
 
 def _token(token: str, token_file: Path | None) -> str:
@@ -102,6 +105,14 @@ def _runtime_program(_context: click.Context, _parameter: click.Parameter, handl
     if handler and not program:
         raise click.BadParameter(f"the runtime {handler} is not installed, or is not on the PATH")
     return program
+
+
+def _kept_logs_bytes(_context: click.Context, _parameter: click.Parameter, text: str) -> int:
+    with suppress(ValueError):
+        size = quantity.units(text)
+        if size == 0 or quantity.units(LEAST_KEPT_LOGS) <= size <= quantity.units(MOST_KEPT_LOGS):
+            return size
+    raise click.BadParameter(f"{text!r} is neither 0 nor a size between {LEAST_KEPT_LOGS} and {MOST_KEPT_LOGS}")
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
@@ -210,6 +221,15 @@ def main() -> None:
     help="Maximum number of pods on this node. The node's pod CIDR has addresses for 253.",
 )
 @click.option(
+    "--kept-logs-size",
+    metavar="SIZE",
+    default=f"{KEPT_LOGS_BYTES >> 20}Mi",
+    show_default=True,
+    callback=_kept_logs_bytes,
+    help=f"Disk space for the logs of deleted pods, which are kept for {KEPT_DAYS} days. 0 keeps none, and erases "
+    "those that exist.",
+)
+@click.option(
     "--allowed-unsafe-sysctls",
     multiple=True,
     metavar="NAMES",
@@ -239,6 +259,7 @@ def run(
     manage_firewall: bool,
     resolv_conf: str,
     max_pods: int,
+    kept_logs_size: int,
     allowed_unsafe_sysctls: tuple[str, ...],
     loopback_balancer_cidr: str,
     log_level: str,
@@ -294,6 +315,7 @@ def run(
         allowed_unsafe_sysctls=allowed_unsafe_sysctls,
         loopback_balancer_cidr=loopback_balancer_cidr,
         proxy_mode=usable(proxy_mode),
+        kept_logs_bytes=kept_logs_size,
     )
     # Containers run as any user, and must be able to read the files created for them. Private files get an explicit
     # mode.

@@ -135,6 +135,15 @@ class Handlers:
         """Return the effects of a change."""
         return await guarded((await self._reasons()).trace(request, caller))
 
+    async def kept_logs(self, request: pb.KeptLogsRequest, caller: Caller) -> pb.KeptLogsResponse:
+        """Find the deleted pods whose logs the nodes keep."""
+        pods = await guarded((await self._reasons()).kept_logs.find(request, caller))
+        return pb.KeptLogsResponse(json=msgspec.json.encode(pods))
+
+    async def read_kept_log(self, request: pb.ReadKeptLogRequest, caller: Caller) -> pb.ReadKeptLogResponse:
+        """Read a log of a deleted pod."""
+        return pb.ReadKeptLogResponse(data=await guarded((await self._reasons()).kept_logs.read(request, caller)))
+
     async def health(self, namespace: str, at: str, caller: Caller) -> dict[str, Any]:
         """Judge the objects that the caller may list, for the dashboard."""
         return await guarded((await self._reasons()).health(namespace, at, caller))

@@ -40,6 +40,8 @@ class LocalTransport:
             "Moment": handlers.moment,
             "Why": handlers.why,
             "Changes": handlers.changes,
+            "KeptLogs": handlers.kept_logs,
+            "ReadKeptLog": handlers.read_kept_log,
             "Trace": handlers.trace,
             "Undo": handlers.undo,
         }

@@ -58,6 +58,7 @@ from control.sessions.networkpolicies import KINDS as OF_POLICIES
 from control.sessions.networkpolicies import PolicyScope
 from control.sessions.published import PodPeerDocument, ProxyHostDocument, ProxyPortsDocument, Published
 from control.sessions.shared import Mark, Part, SharedState, deleted, watch_event
+from control.sessions.workloads import workload_of
 from control.store.barrier import Barrier
 from control.store.encryption import DecryptionError
 from control.store.interface import Store
@@ -244,6 +245,9 @@ class Feeds:
             return None if node is None else NodeLabelsDocument.of(node)
         namespace, slash, name = key.rpartition("/")
         return self._caches[kind].get(namespace if slash else "", name)
+
+    def workload_of(self, pod_json: bytes) -> node_pb2.Workload | None:
+        return workload_of(self._store, pod_json)
 
     def is_newest(self, cached: PodDocument | NodeDocument) -> bool:
         """Return whether a cached object is the latest version in the store."""
@@ -547,6 +551,7 @@ class Feed:
                 break
             del self._marks[mark]
             try:
+                sent_uid, _ = self._sent.get(mark, ("", 0))
                 event = self._event(mark)
             except Exception:
                 log.exception("cannot send to node %s: %s %s", self.node, *mark)
@@ -554,6 +559,9 @@ class Feed:
             if event is not None:
                 changes.events.append(event)
                 size += len(event.object.json) + 64
+                is_new_pod = mark[0] == "Pod" and event.object.uid != sent_uid
+                if is_new_pod and (workload := self._feeds.workload_of(event.object.json)):
+                    changes.workloads[mark[1]].CopyFrom(workload)
         if self._marks:
             self.pending.set()
         elif not self._synced:

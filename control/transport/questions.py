@@ -30,6 +30,7 @@ class Unchecked:
     reason: str
 
     is_timeout: bool = False
+    is_too_old: bool = False  # the agent does not know the question
 
     def finding(self, step: str) -> Finding:
         return Finding(text=f"{step}: not checked, because {self.reason}")
@@ -57,7 +58,8 @@ async def _reply(duplex: Duplex, node: str) -> bytes | Unchecked:
         if frame.HasField("exit"):
             return reply
         if frame.HasField("refused"):
-            is_old = frame.refused.reason == "BadRequest"  # the agent does not know this type of stream
-            return Unchecked(f"the agent of node {node} is too old for this check" if is_old else frame.refused.message)
+            if frame.refused.reason == "BadRequest":  # the agent does not know this type of stream
+                return Unchecked(f"the agent of node {node} is too old for this check", is_too_old=True)
+            return Unchecked(frame.refused.message, is_too_old=frame.refused.message == inspections.TOO_OLD)
         reply += frame.stdout
     return Unchecked(f"the connection to node {node} was lost")

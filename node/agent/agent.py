@@ -152,6 +152,7 @@ class Agent:
             "disk floors": parts.status.report_disk_floors,
             "runtime outages": parts.status.report_runtime_outages,
             "housekeeping": parts.housekeeping.run,
+            "kept logs": parts.kept_logs.run,
             "object cache": parts.object_files.run,
             "local volumes": parts.local_volumes.run,
             "volume health": parts.volume_monitor.run,

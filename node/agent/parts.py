@@ -32,6 +32,7 @@ from node.host.notifier import Notifier
 from node.host.stalls import Stalls
 from node.inspection.measurements import Meter
 from node.inspection.server import InspectionServer
+from node.keptlogs.store import KeptLogs
 from node.metrics import NodeMetrics
 from node.metrics.claims import ClaimUsage
 from node.metrics.host import Host
@@ -54,7 +55,7 @@ from node.pods.host import NodeFacts, PodHost
 from node.pods.podworkers import PodWorkers
 from node.pressure.eviction import EvictionManager
 from node.pressure.shutdown import ShutdownManager
-from node.pressure.signals import Signals
+from node.pressure.signals import Signals, device_of
 from node.pressure.usage import PodUsage
 from node.runtime.interface import Runtime
 from node.settings.agent import AgentConfig
@@ -254,7 +255,17 @@ class Parts:
             tokens=self.tokens,
             devices=self.device_allocator,
         )
-        self.workers = workers = PodWorkers(self.pod_host, self.reporter)
+        self.kept_logs = KeptLogs(
+            config.kept_logs_dir,
+            config.kept_logs_bytes,
+            self.assignments,
+            lambda: self.room.spare(config.data_dir).size,
+            self.events,
+            self.control.cluster_clock,
+            in_thread,
+            self.sleep,
+        )
+        self.workers = workers = PodWorkers(self.pod_host, self.reporter, self.kept_logs)
         self.fencer = Fencer(self.control.lease, workers, self.checkpoint, facts.boot_id, self.clock, self.sleep)
         self.volume_monitor = VolumeMonitor(
             self.config.name,
@@ -280,8 +291,11 @@ class Parts:
             disk=shutil.disk_usage(signals.image_dir).total,
             events=self.events,
             clock=self.clock,
+            erase_logs=partial(self.kept_logs.give_way, device_of(signals.image_dir)),
         )
-        self.image_room = ImageRoom(self.room, signals.image_dir, self.images.remove_unused, in_thread)
+        self.image_room = ImageRoom(
+            self.room, signals.image_dir, self.images.remove_unused, in_thread, self.kept_logs.give_way
+        )
         self.trash = Trash(
             self.assignments.objects["TrashedVolume"],
             self.assignments.volumes,
@@ -305,6 +319,7 @@ class Parts:
             self.workers,
             signals,
             PodUsage(self.pod_host, self.host_stats, signals),
+            self.kept_logs.give_way,
             self.images.remove_unused,
             self.status_changed,
             self.trash.freeable,
@@ -394,6 +409,7 @@ class Parts:
             data_plane.envoy,
             Meter(self.host_stats, self.sampler, config.cgroup_parent, self.clock),
             partial(misplaced.find, self.pod_host),
+            self.kept_logs,
         )
         self.streams = StreamServer(
             self.runtime,

@@ -21,6 +21,7 @@ from node.host.connections import DialError, dial
 from node.inspection.server import InspectionError, InspectionServer
 from node.metrics.pages import Pages
 from node.pods.arrivals import Arrivals
+from node.pods.podlogs import log_attempt
 from node.runtime.interface import (
     Attachment,
     ContainerKey,
@@ -37,13 +38,12 @@ from steersman.clock import Clock
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2, node_pb2_grpc, streams_pb2
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
-from steersman_common.kubelet.streams import RefusedError, log_instance, log_start, log_stream, no_previous_instance
+from steersman_common.kubelet.streams import DEFAULT_CONTAINER, RefusedError, log_start, log_stream
 from steersman_common.process.cancellation import cancel_all
 
 log = logging.getLogger(__name__)
 
 LOG_FRAME_BYTES = 32 << 10  # a WebSocket client receives each frame of a log as one message
-DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 
 LOOPBACK = ("127.0.0.1", "::1")
 
@@ -64,20 +64,6 @@ def choose_container(pod: Pod, name: str) -> str:
     if name not in names:
         raise RefusedError(400, "BadRequest", f"container {name} is not valid for pod {pod.name}")
     return name
-
-
-def log_attempt(pod: Pod, name: str, state: ContainerLocal | None, *, previous: bool) -> int:
-    """Return the attempt number of the container instance whose log is requested.
-
-    Raises:
-        RefusedError: the container has not started yet, or has no previous instance.
-    """
-    container_id = log_instance(pod, name, state, previous=previous)
-    assert state is not None
-    for attempt in range(state.attempt, max(-1, state.attempt - 3), -1):
-        if container_id.startswith(ContainerKey(pod.uid, pod.namespace, pod.name, name, attempt).stem):
-            return attempt
-    raise no_previous_instance(pod, name)
 
 
 class StreamServer:

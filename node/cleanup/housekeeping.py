@@ -61,7 +61,7 @@ class Housekeeping:
             alive = [uid for uid, worker in self._workers.items() if not worker.torn_down]
             await _try_removal("the network interfaces of unknown pods", self._network.retain(alive), quiet=True)
         for uid in await host.in_thread(lambda: sorted({*host.checkpoint.directories(), *host.volumes.pods()})):
-            if uid not in self._workers:
+            if uid not in self._workers and uid not in self._workers.leaving:
                 await _try_removal(f"the directory of unknown pod {uid}", self._forget(uid), quiet=True)
         await host.in_thread(podlogs.remove_dangling_links, host.node.logs_root)
 

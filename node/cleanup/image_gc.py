@@ -9,7 +9,7 @@ images count as just used.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 
 from node.host.isolation import in_thread
@@ -48,6 +48,7 @@ class ImageCollector:
     Args:
         free: returns the free disk space in bytes.
         disk: the size of the disk in bytes.
+        erase_logs: erases the kept logs of deleted pods on that disk, which go before any image.
 
     Attributes:
         images: the images found by the last check.
@@ -61,7 +62,9 @@ class ImageCollector:
         disk: int,
         events: EventRecorder,
         clock: Clock,
+        erase_logs: Callable[[], Awaitable[object]],
     ) -> None:
+        self._erase_logs = erase_logs
         self.images: Sequence[Image] = ()
         self._runtime = runtime
         self._assignments = assignments
@@ -78,7 +81,10 @@ class ImageCollector:
         if not self._assignments.synced or not await self._fuller_than(HIGH_THRESHOLD):
             return
         await self._runtime.discard_unfinished_pulls(await self._in_use())
-        for name in self._use.removable(self._clock.monotonic()):
+        removable = self._use.removable(self._clock.monotonic())
+        if removable:
+            await self._erase_logs()
+        for name in removable:
             if not await self._fuller_than(LOW_THRESHOLD):
                 return
             if name not in await self._in_use():

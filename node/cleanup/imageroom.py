@@ -1,4 +1,4 @@
-"""Stops an image pull before it fills the disk (`node.volumes.room`), and frees the space of unused images first.
+"""Stops an image pull before it fills the disk (`node.volumes.room`), and first frees kept logs and unused images.
 
 As under the kubelet, a pull may pass the eviction threshold, and evictions do not wait for it.
 """
@@ -21,19 +21,31 @@ T = TypeVar("T")
 
 
 class ImageRoom:
-    """The disk of containerd's directory. `remove_unused` removes unused images, and returns whether there were any."""
+    """The disk of containerd's directory.
+
+    `erase_logs` erases the kept logs on a device, and `remove_unused` removes unused images. Both return whether there
+    were any.
+    """
 
     def __init__(
-        self, room: Room, directory: Path, remove_unused: Callable[[], Awaitable[bool]], in_thread: InThread
+        self,
+        room: Room,
+        directory: Path,
+        remove_unused: Callable[[], Awaitable[bool]],
+        in_thread: InThread,
+        erase_logs: Callable[[int | None], Awaitable[bool]],
     ) -> None:
+        self._erase_logs = erase_logs
         self._room = room
         self._directory = directory
         self._remove_unused = remove_unused
         self._in_thread = in_thread
 
-    async def remove_unused(self, device: int) -> bool:
-        """Remove the unused images if they are on this device. Returns whether there were any."""
-        return device == await self._in_thread(device_of, self._directory) and await self._try_removal()
+    async def remove_unused(self, device: int | None) -> bool:
+        """Remove the kept logs and the unused images that are on this device. Returns whether there were any."""
+        had_logs = await self._erase_logs(device)
+        had_images = device == await self._in_thread(device_of, self._directory) and await self._try_removal()
+        return had_logs or had_images
 
     async def within_free_space(self, store: Callable[[Callable[[int], None]], Awaitable[T]], namespace: str) -> T:
         """Store an image. If it does not fit, remove the unused images and try again. Raises NoRoomError, OSError.
@@ -47,7 +59,7 @@ class ImageRoom:
                 with self._room.holding(allowance):
                     return await store(allowance.check)
             except ExhaustedError as error:
-                if has_retried or not await self._try_removal():
+                if has_retried or not await self.remove_unused(await self._in_thread(device_of, self._directory)):
                     raise await self._in_thread(self._room.explain, error, namespace) from None
                 has_retried = True
 

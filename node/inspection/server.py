@@ -1,4 +1,7 @@
-"""Runs the network checks that a member requests for `steer why`, in the network namespace of a pod or the host."""
+"""Runs the network checks that a member requests for `steer why`, in the network namespace of a pod or the host.
+
+The questions about the logs of deleted pods arrive here too.
+"""
 
 from __future__ import annotations
 
@@ -17,20 +20,24 @@ from net.services.endpointslicecache import service_of
 from node.envoy.manager import EnvoyManager
 from node.inspection import names, sockets
 from node.inspection.measurements import Meter
+from node.keptlogs.store import KeptLogs
 from node.pods.host import ClusterFacts
 from node.state.assignments import Assignments
 from steersman.types import Pod
 from steersman_common.kubelet.state import PodLocal
 from steersman_common.network.ipfamilies import families_of
 from steersman_common.nodes.inspections import (
+    TOO_OLD,
     Connect,
     CountBackends,
     FindRoute,
+    ListKeptLogs,
     ListSockets,
     MeasureNode,
     MeasurePod,
     MisplacedData,
     Question,
+    ReadKeptLog,
     Resolve,
     SendRequest,
     Sockets,
@@ -60,7 +67,9 @@ class InspectionServer:
         envoy: EnvoyManager,
         meter: Meter,
         find_misplaced: Callable[[Pod, PodLocal], Awaitable[tuple[MisplacedData, ...]]],
+        kept_logs: KeptLogs,
     ) -> None:
+        self._kept_logs = kept_logs
         self._lookup = lookup
         self._directory = directory
         self._cluster = cluster
@@ -75,7 +84,9 @@ class InspectionServer:
         try:
             question = msgspec.json.decode(encoded, type=Question)
         except msgspec.DecodeError:
-            raise InspectionError("the node's agent is too old for this check") from None
+            raise InspectionError(TOO_OLD) from None
+        if isinstance(question, ListKeptLogs | ReadKeptLog):  # they wait for the disk, and must not take the slots
+            return msgspec.json.encode(await self._inspect_logs(question))
         async with self._slots:
             try:
                 if isinstance(question, CountBackends):
@@ -87,6 +98,14 @@ class InspectionServer:
                 return msgspec.json.encode(await self._inspect_pod(question))
             except (OSError, BrokenExecutor) as error:
                 raise InspectionError(f"the check failed on the node: {error}") from error
+
+    async def _inspect_logs(self, question: ListKeptLogs | ReadKeptLog) -> object:
+        try:
+            if isinstance(question, ListKeptLogs):
+                return await self._kept_logs.find(question)
+            return await self._kept_logs.read(question)
+        except OSError as error:
+            raise InspectionError(f"it cannot read its kept logs: {error}") from error
 
     def _count_backends(self, key: str) -> dict[str, int]:
         service = self._assignments.services.get(key)

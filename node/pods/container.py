@@ -399,6 +399,7 @@ class ContainerWorker:
         renewing, local.renewing = local.renewing and not self.pod.stopping, False
         # The agent stopped the instance in order to replace it, so the exit is not a crash and matches no rule.
         replaced = renewing or (self.pod.local.restarting and not self._ephemeral)
+        terminated.was_stopped = replaced or self.pod.stopping
         restarts_all = backoff.rule_action(self.spec, terminated.exit_code) == "RestartAllContainers"
         if restarts_all and self._restart_all is not None and not (replaced or self.pod.stopping):
             self._restart_all()

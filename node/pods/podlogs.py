@@ -15,8 +15,11 @@ from pathlib import Path
 from typing import Final
 
 from node.host import mounts as kernel
-from node.runtime.interface import Container
+from node.runtime.interface import Container, ContainerKey
 from node.runtime.stdio.logs import rotated
+from steersman.types.core import Pod
+from steersman_common.kubelet.state import ContainerLocal
+from steersman_common.kubelet.streams import log_instance, no_previous_instance
 
 log = logging.getLogger(__name__)
 
@@ -63,6 +66,20 @@ def link(logs_dir: Path, container: Container) -> None:
         path.symlink_to(target)
     except OSError as error:
         log.warning("log collectors will not find the log of %s in pod %s: %s", key.container, key.pod, error)
+
+
+def log_attempt(pod: Pod, name: str, state: ContainerLocal | None, *, previous: bool) -> int:
+    """Return the attempt number of the container instance whose log is requested.
+
+    Raises:
+        RefusedError: the container has not started yet, or has no previous instance.
+    """
+    container_id = log_instance(pod, name, state, previous=previous)
+    assert state is not None
+    for attempt in range(state.attempt, max(-1, state.attempt - 3), -1):
+        if container_id.startswith(ContainerKey(pod.uid, pod.namespace, pod.name, name, attempt).stem):
+            return attempt
+    raise no_previous_instance(pod, name)
 
 
 def remove_dangling_links(logs_dir: Path, pod: str = "") -> None:

@@ -17,6 +17,8 @@ import msgspec
 from node.controlplane import fencing
 from node.controlplane.reporter import Observation, Reporter
 from node.host.isolation import FIRST_PAUSE_S
+from node.keptlogs.store import KeptLogs
+from node.pods import remains
 from node.pods.checkpoint import PodRecord
 from node.pods.context import Stopping
 from node.pods.host import PodHost
@@ -39,12 +41,14 @@ log = logging.getLogger(__name__)
 class PodWorkers(Mapping[str, PodWorker]):
     """The node's pod workers, by pod UID."""
 
-    def __init__(self, host: PodHost, reporter: Reporter) -> None:
+    def __init__(self, host: PodHost, reporter: Reporter, kept_logs: KeptLogs) -> None:
+        self._kept_logs = kept_logs
         self._host = host
         self._reporter = reporter
         self._workers: dict[str, PodWorker] = {}
         self._gone: dict[str, Observation] = {}  # terminating pods that have no worker or resources on this node
         self._waiting: set[str] = set()  # UIDs of pods that wait for an older pod with the same name
+        self.leaving: set[str] = set()  # UIDs of pods without a worker whose checkpoints still lead to their logs
         self._tasks = BackgroundTasks()
 
     def __getitem__(self, uid: str) -> PodWorker:
@@ -124,6 +128,8 @@ class PodWorkers(Mapping[str, PodWorker]):
                     self._start_worker(PodWorker(self._host, pod, documents[pod.key]))
             case Update(pod=pod):
                 worker = self._workers[pod.uid]
+                if remains.record_origin(pod, worker.local, self._host.assignments):
+                    worker.save()
                 if worker.desired is not pod:
                     worker.update(pod, documents[pod.key])
             case Kill(uid=uid, reason=reason):
@@ -218,7 +224,7 @@ class PodWorkers(Mapping[str, PodWorker]):
                 worker.stop(0.0)
 
     def _forget_if_gone(self, worker: PodWorker) -> None:
-        """Remove a pod's worker, checkpoint and logs, once the pod is torn down and has left the API."""
+        """Remove a pod's worker and files, and keep the end of its logs, once the pod is torn down and has left the API."""
         uid, assignments = worker.pod.uid, self._host.assignments
         assigned = assignments.pods.get(worker.pod.key)
         if not worker.torn_down or not assignments.synced or (assigned is not None and assigned.uid == uid):
@@ -226,15 +232,21 @@ class PodWorkers(Mapping[str, PodWorker]):
         if self._workers.pop(uid, None) is not None:
             self._reporter.forget(uid)
             self._host.metrics.of_containers.forget(uid, worker.pod.namespace, worker.pod.name)
+            self.leaving.add(uid)
             self._tasks.spawn(self._remove_files(worker), name=f"files of pod {worker.pod.key}")
 
     async def _remove_files(self, worker: PodWorker) -> None:
+        node, now = self._host.node, self._host.clock.now()
         try:
+            remains.record_origin(worker.pod, worker.local, self._host.assignments)
+            await self._kept_logs.keep(*remains.remains(worker.pod, worker.local, node.name, node.logs_root, now))
             await self._host.in_thread(worker.remove_logs)  # first, because only the record leads to the logs
             if worker.pod.uid not in self._workers:
                 await self._host.checkpoint.remove(worker.pod.uid)
         except Exception as error:
             log.warning("cannot remove the directory of pod %s, the next cleanup will retry: %s", worker.pod.key, error)
+        finally:
+            self.leaving.discard(worker.pod.uid)
 
     def record_oom_kill(self, key: ContainerKey, by_node: bool) -> None:
         """Record that a running container lost a process."""

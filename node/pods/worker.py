@@ -36,6 +36,7 @@ from node.pods import (
     plan,
     podlogs,
     readdressing,
+    remains,
     sandbox,
     sharing,
     storage,
@@ -81,6 +82,7 @@ class PodWorker:
         self.document = document
         self.local = local or _initial_local_state(pod, rfc3339(host.clock.now()))
         record_initial_amounts(pod, self.local)
+        remains.record_origin(pod, self.local, host.assignments)
         # The pod with the resources that this node has allocated.
         self.pod = allocated_pod(pod, self.local)
         host.allocations.give(self.pod)

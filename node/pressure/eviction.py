@@ -1,6 +1,7 @@
 """The eviction manager: compares signals with thresholds, sets the pressure conditions, and evicts one pod at a time.
 
-Memory is reclaimed first. For containerd's disk, unused images are removed before any pod is evicted. After an
+Memory is reclaimed first. A disk first gives up the kept logs of deleted pods, before it counts as short. For
+containerd's disk, unused images are removed before any pod is evicted. After an
 eviction, the manager waits for the pod's cleanup and measures again, so that it evicts no more pods than necessary.
 The space of trashed volumes counts as available, although they are not erased for it (`node.volumes.trash`).
 """
@@ -59,6 +60,7 @@ class EvictionManager:
         workers: Mapping[str, PodWorker],
         signals: Signals,
         usage: PodUsage,
+        erase_logs: Callable[[int | None], Awaitable[bool]],
         remove_images: Callable[[], Awaitable[bool]],
         on_change: Callable[[], None],
         freeable_trash: Callable[[int, bool], float] = lambda _device, _inodes: 0,
@@ -68,6 +70,7 @@ class EvictionManager:
         self._workers = workers
         self._signals = signals
         self._usage = usage
+        self._erase_logs = erase_logs
         self._remove_images = remove_images
         self._on_change = on_change
         self._freeable_trash = freeable_trash
@@ -104,6 +107,9 @@ class EvictionManager:
                 target = threshold + settings.minimum_reclaim.get(reading.signal, Threshold()).of(reading.capacity)
                 before = self._shortages.get(key)
                 missing = (target if before else threshold) - reading.available
+                if missing > 0 and reading.device is not None and await self._erase_logs(reading.device):
+                    await self._observe()
+                    return
                 if missing > 0 and (trash := self._trash_on_disk(reading)) < missing:
                     with_trash = replace(reading, available=reading.available + int(trash))
                     shortages[key] = Shortage(with_trash, threshold, target, hard, before.since if before else now)

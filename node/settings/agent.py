@@ -12,6 +12,7 @@ from node.settings.registration import Registration
 MAX_PODS: Final = 110  # the kubelet's default
 # The interval of Kubernetes' metrics-server. A shorter interval detects load sooner, at a proportionally higher cost.
 METRICS_INTERVAL_S: Final = 15.0
+KEPT_LOGS_BYTES: Final = 256 << 20  # enough for 1,000 to 4,000 pods
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,10 +36,15 @@ class AgentConfig:
     allowed_unsafe_sysctls: tuple[str, ...] = ()
     loopback_balancer_cidr: str = ""  # see `HostNetwork`
     proxy_mode: str = "nftables"
+    kept_logs_bytes: int = KEPT_LOGS_BYTES  # the budget for the logs of deleted pods; 0 keeps none
 
     @property
     def logs_dir(self) -> Path:
         return self.data_dir / "logs"
+
+    @property
+    def kept_logs_dir(self) -> Path:
+        return self.data_dir / "keptlogs"
 
     @property
     def pods_dir(self) -> Path:

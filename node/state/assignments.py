@@ -28,6 +28,7 @@ from steersman.types.storage import CSIDriver, PersistentVolumeClaim, VolumeAtta
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.kubelet.admission import NodeLabels
+from steersman_common.pods.keptlogs import Owner
 from steersman_common.pods.references import claim_names, config_map_names, secret_names
 from steersman_common.volumes.trash import TrashedVolume
 
@@ -102,6 +103,7 @@ class Assignments:
     def __init__(self, keep: SaveObject = lambda _kind, _key, _document: None) -> None:
         self.objects: dict[str, dict[str, Any]] = {kind: {} for kind in KINDS}
         self.documents: dict[str, bytes] = {}
+        self.workloads: dict[str, Owner] = {}  # by the pod's UID: the controller of its ReplicaSet or Job
         self.revision = 0
         self.synced = False  # whether the state is complete as of some point in this session or an earlier one
         self._arrived: dict[str, set[str]] | None = None
@@ -165,6 +167,8 @@ class Assignments:
                 if self._arrived is not None:
                     self._arrived[message.kind].add(key)
                 old = stored.get(key)
+                if message.kind == "Pod":
+                    self._note_workload(old, message.uid, changes.workloads.get(key))
                 if (
                     old is not None
                     and old.metadata.resource_version == str(message.revision)
@@ -196,6 +200,12 @@ class Assignments:
             self.synced = True
         return difference
 
+    def _note_workload(self, old: Pod | None, uid: str, workload: node_pb2.Workload | None) -> None:
+        if old is not None and old.uid != uid:
+            self.workloads.pop(old.uid, None)
+        if workload is not None:
+            self.workloads[uid] = Owner(workload.kind, workload.name, workload.uid)
+
     def _named_by_proxy(self) -> set[str]:
         """Return the keys of the objects that the proxy's configuration refers to.
 
@@ -205,9 +215,10 @@ class Assignments:
         return {key for document in documents for key in _KEY.findall(document.encode().decode())}
 
     def _drop(self, kind: str, key: str) -> None:
-        self.objects[kind].pop(key, None)
+        old = self.objects[kind].pop(key, None)
         if kind == "Pod":
             self.documents.pop(key, None)
+            self.workloads.pop(old.uid if old is not None else "", None)
         else:
             self._keep(kind, key, None)
 

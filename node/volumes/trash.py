@@ -1,8 +1,8 @@
 """The node's part of the volume trash, which keeps the data of deleted claims for a while.
 
 The node erases a trashed volume when it expires or is deleted. It erases one early only if the disk is so full that the
-writes of pods are about to fail (`room.Levels.margin`, `trashshares`). The agent's own temporary data (`room`) and
-unused images go first. Until then, the trash counts as free space for evictions, and `reservations` wait for it.
+writes of pods are about to fail (`room.Levels.margin`, `trashshares`). The agent's own temporary data (`room`), kept
+logs and unused images go first. Until then, the trash counts as free space for evictions, and `reservations` wait for it.
 
 To free space, the node asks the control plane to delete the TrashedVolume, so that a concurrent restore either wins or
 is refused. If no answer comes, the node erases a local volume anyway: the full disk may be what stops the control plane.
@@ -75,7 +75,7 @@ class Trash:
 
     Args:
         send: sends a message to the control plane, if there is a session.
-        remove_images: removes the unused images on a device, and returns whether there were any.
+        remove_images: removes the kept logs and the unused images on a device, and returns whether there were any.
     """
 
     def __init__(

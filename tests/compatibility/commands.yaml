@@ -1728,6 +1728,7 @@ steer logs: {does: command}
 steer logs --all-containers: {takes: nothing}
 steer logs --all-pods: {takes: nothing}
 steer logs --container: {takes: text}
+steer logs --deleted: {takes: nothing}
 steer logs --follow: {takes: nothing}
 steer logs --ignore-errors: {takes: nothing}
 steer logs --insecure-skip-tls-verify-backend: {takes: nothing}
@@ -4132,6 +4133,7 @@ steer-node run --image-cache: {takes: path}
 steer-node run --image-cache-size: {takes: text, default: 10Gi}
 steer-node run --image-credential-provider-bin-dir: {takes: path}
 steer-node run --image-credential-provider-config: {takes: path}
+steer-node run --kept-logs-size: {takes: text, default: 256Mi}
 steer-node run --kube-reserved: {takes: text, default: memory=256Mi}
 steer-node run --kubelet-dir: {takes: path, default: /var/lib/kubelet}
 steer-node run --kubelet-listen: {takes: text, default: '0.0.0.0:10250'}

@@ -235,9 +235,12 @@ steersman.v1.ChangeName.name: 4 string
 steersman.v1.ChangeName.namespace: 3 string
 steersman.v1.ChangeName.revision: 1 int64
 steersman.v1.ChangeName.type: 2 steersman.v1.Type
+steersman.v1.Changes.WorkloadsEntry.key: 1 string
+steersman.v1.Changes.WorkloadsEntry.value: 2 steersman.v1.Workload
 steersman.v1.Changes.events: 1 repeated steersman.v1.WatchEvent
 steersman.v1.Changes.revision: 2 int64
 steersman.v1.Changes.synced: 3 bool
+steersman.v1.Changes.workloads: 4 repeated steersman.v1.Changes.WorkloadsEntry
 steersman.v1.ChangesRequest.limit: 2 int32
 steersman.v1.ChangesRequest.namespace: 1 string
 steersman.v1.ChangesResponse.json: 1 bytes
@@ -478,6 +481,15 @@ steersman.v1.JoinToken.description: 5 string
 steersman.v1.JoinToken.expires: 3 string
 steersman.v1.JoinToken.token: 1 string
 steersman.v1.JoinToken.uses_left: 4 int32
+steersman.v1.KeptLogsRequest.label_selector: 6 string
+steersman.v1.KeptLogsRequest.namespace: 1 string
+steersman.v1.KeptLogsRequest.owner_kind: 3 string
+steersman.v1.KeptLogsRequest.owner_name: 4 string
+steersman.v1.KeptLogsRequest.owner_uid: 5 string
+steersman.v1.KeptLogsRequest.pod: 2 string
+steersman.v1.KeptLogsRequest.since_seconds: 7 int64
+steersman.v1.KeptLogsRequest.since_time: 8 string
+steersman.v1.KeptLogsResponse.json: 1 bytes
 steersman.v1.KindInfo.api_version: 1 string
 steersman.v1.KindInfo.categories: 8 repeated string
 steersman.v1.KindInfo.kind: 2 string
@@ -639,10 +651,12 @@ steersman.v1.Objects/Delete: steersman.v1.DeleteRequest -> steersman.v1.WriteRes
 steersman.v1.Objects/DeleteCollection: steersman.v1.DeleteCollectionRequest -> steersman.v1.ListResponse
 steersman.v1.Objects/Get: steersman.v1.GetRequest -> steersman.v1.ObjectResponse
 steersman.v1.Objects/History: steersman.v1.HistoryRequest -> steersman.v1.HistoryResponse
+steersman.v1.Objects/KeptLogs: steersman.v1.KeptLogsRequest -> steersman.v1.KeptLogsResponse
 steersman.v1.Objects/Kinds: steersman.v1.KindsRequest -> steersman.v1.KindsResponse
 steersman.v1.Objects/List: steersman.v1.ListRequest -> steersman.v1.ListResponse
 steersman.v1.Objects/Moment: steersman.v1.MomentRequest -> steersman.v1.MomentResponse
 steersman.v1.Objects/Patch: steersman.v1.PatchRequest -> steersman.v1.WriteResponse
+steersman.v1.Objects/ReadKeptLog: steersman.v1.ReadKeptLogRequest -> steersman.v1.ReadKeptLogResponse
 steersman.v1.Objects/Schema: steersman.v1.SchemaRequest -> steersman.v1.SchemaResponse
 steersman.v1.Objects/Trace: steersman.v1.TraceRequest -> steersman.v1.TraceResponse
 steersman.v1.Objects/Undo: steersman.v1.UndoRequest -> steersman.v1.UndoResponse
@@ -722,6 +736,17 @@ steersman.v1.PrepareJoinResponse.settings: 3 bytes
 steersman.v1.PrepareJoinResponse.source_address: 8 string
 steersman.v1.PrepareJoinResponse.time: 5 string
 steersman.v1.PromoteMemberRequest.name: 1 string
+steersman.v1.ReadKeptLogRequest.container: 5 string
+steersman.v1.ReadKeptLogRequest.namespace: 1 string
+steersman.v1.ReadKeptLogRequest.node: 4 string
+steersman.v1.ReadKeptLogRequest.pod: 2 string
+steersman.v1.ReadKeptLogRequest.pod_uid: 3 string
+steersman.v1.ReadKeptLogRequest.previous: 6 bool
+steersman.v1.ReadKeptLogRequest.since_seconds: 9 int64
+steersman.v1.ReadKeptLogRequest.since_time: 10 string
+steersman.v1.ReadKeptLogRequest.tail_lines: 8 int64
+steersman.v1.ReadKeptLogRequest.timestamps: 7 bool
+steersman.v1.ReadKeptLogResponse.data: 1 bytes
 steersman.v1.RecoverNodeRequest.BackupsEntry.key: 1 string
 steersman.v1.RecoverNodeRequest.BackupsEntry.value: 2 string
 steersman.v1.RecoverNodeRequest.NamedBackupsEntry.key: 1 string
@@ -948,6 +973,9 @@ steersman.v1.WhyRequest.type: 1 steersman.v1.Type
 steersman.v1.WhyRequest.url: 9 string
 steersman.v1.WhyRequest.verb: 7 string
 steersman.v1.WhyResponse.json: 1 bytes
+steersman.v1.Workload.kind: 1 string
+steersman.v1.Workload.name: 2 string
+steersman.v1.Workload.uid: 3 string
 steersman.v1.WriteOptions.FieldValidation.FIELD_VALIDATION_UNSPECIFIED: '0'
 steersman.v1.WriteOptions.FieldValidation.IGNORE: '1'
 steersman.v1.WriteOptions.FieldValidation.STRICT: '3'

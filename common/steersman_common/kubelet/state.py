@@ -11,6 +11,7 @@ from msgspec import Struct, field
 from steersman.types.core import ResourceRequirements
 from steersman_common.kubelet.devices import PodDevices
 from steersman_common.pods.containeroptions import Health, Healthcheck
+from steersman_common.pods.keptlogs import Owner
 
 
 class Waiting(Struct, tag="waiting"):
@@ -34,6 +35,7 @@ class Terminated(Struct, tag="terminated"):
     message: str = ""
     signal: int = 0
     container_id: str = ""
+    was_stopped: bool = False  # the agent stopped the instance with its pod, or to replace it
 
 
 class ProcessUser(Struct, frozen=True):
@@ -151,6 +153,8 @@ class PodLocal(Struct):
     unsupported: str = ""  # why the pod is held back: it needs a feature that Steersman lacks
     readdressed: bool = False  # the pod has a new address, and running containers may still have the old one
     stop: GracePeriod | None = None  # set until a stopping pod is torn down
+    namespace_uid: str = ""  # empty until the agent knows it
+    workload: Owner | None = None  # the controller of the pod's ReplicaSet or Job
 
     def every(self) -> list[ContainerLocal]:
         """All containers, init containers first."""

@@ -15,9 +15,11 @@ from urllib.parse import quote, unquote, urlsplit
 from msgspec import Struct
 
 from steersman.types.proxy import Route
+from steersman_common.pods.keptlogs import Owner
 
 CONNECT_TIMEOUT_S: Final = 2.5  # allows for one lost SYN
 RESPONSE_TIMEOUT_S: Final = 7.0  # longer than the proxy waits for a connection to a backend
+TOO_OLD: Final = "the node's agent is too old for this check"  # released agents refuse a new question in these words
 DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 _HOST: Final = re.compile(r"[a-z0-9_.-]{1,253}")
 _ESCAPE: Final = re.compile(r"%[0-9a-fA-F]{2}")
@@ -303,4 +305,38 @@ class PodLoad(Struct, frozen=True):
     misplaced: tuple[MisplacedData, ...] = ()
 
 
-Question = ListSockets | Resolve | Connect | FindRoute | SendRequest | CountBackends | MeasurePod | MeasureNode
+class ListKeptLogs(Struct, frozen=True, tag=True):
+    """Asks for the deleted pods of a namespace that match every field. The reply is `KeptPods`."""
+
+    namespace_uid: str
+    pod: str = ""
+    owner: Owner | None = None
+    selector: str = ""
+    since: dt.datetime | None = None
+
+
+class ReadKeptLog(Struct, frozen=True, tag=True):
+    """Asks for the lines of a deleted pod's log. The reply is bytes, or null if the node does not keep the log."""
+
+    namespace_uid: str
+    pod: str
+    uid: str
+    container: str
+    previous: bool = False
+    tail_lines: int | None = None
+    since: dt.datetime | None = None
+    timestamps: bool = False
+
+
+Question = (
+    ListSockets
+    | Resolve
+    | Connect
+    | FindRoute
+    | SendRequest
+    | CountBackends
+    | MeasurePod
+    | MeasureNode
+    | ListKeptLogs
+    | ReadKeptLog
+)

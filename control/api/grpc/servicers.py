@@ -67,6 +67,8 @@ class ObjectsServicer(_Servicer):
             Moment=handlers.moment,
             Why=handlers.why,
             Changes=handlers.changes,
+            KeptLogs=handlers.kept_logs,
+            ReadKeptLog=handlers.read_kept_log,
             Trace=handlers.trace,
         )
         self._serve(

@@ -23,6 +23,7 @@ from control.api.errors import as_api_errors
 from control.api.reads.agents import AgentLink
 from control.api.reads.history import HistoryReader
 from control.api.reads.incarnation import first_visible_revision
+from control.api.reads.keptlogs import KeptLogReader
 from control.api.reads.logtails import log_tail
 from control.api.reads.objects import check_namespace
 from control.ca.identity import Caller
@@ -61,6 +62,7 @@ class ReasonReader:
         self._history = history
         self._threads = ThreadPoolExecutor(THREADS, "why")
         self.open_stream = open_stream
+        self.kept_logs = KeptLogReader(context, open_stream)
 
     async def why(self, request: pb.WhyRequest, caller: Caller) -> pb.WhyResponse:
         """Explain an object's state, a URL or a refused request, or list all problems."""

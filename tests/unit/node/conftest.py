@@ -15,6 +15,7 @@ import pytest
 
 from node.host import mounts
 from node.host.stalls import Stalls
+from node.keptlogs.store import KeptLogs
 from node.metrics import NodeMetrics
 from node.network.addresses import AddressBook
 from node.pods.checkpoint import Checkpoint
@@ -22,6 +23,7 @@ from node.pods.exits import ExitWatch
 from node.pods.host import ClusterFacts, NodeFacts, PodHost
 from node.pods.worker import PodWorker
 from node.runtime.interface import Container
+from node.settings.agent import KEPT_LOGS_BYTES
 from node.state.assignments import Assignments
 from node.volumes.volumes import Volumes
 from steersman.clock import ManualClock
@@ -132,6 +134,8 @@ class Node:
     def __init__(self, root: Path) -> None:
         self.root = root
         self.pod_cidr = "10.244.1.0/24"
+        self.kept_logs_bytes = KEPT_LOGS_BYTES
+        self.spare_bytes = 1 << 30
         self.time = ManualTime()
         self.runtime = FakeRuntime(self.time.clock, images=("busybox", "nginx"))
         self.network = FakeNetwork()
@@ -168,6 +172,16 @@ class Node:
             pulls=asyncio.Semaphore(2),
             sleep=self.time.sleep,
             in_thread=at_once,
+        )
+        self.kept_logs = KeptLogs(
+            self.root / "keptlogs",
+            self.kept_logs_bytes,
+            self.assignments,
+            lambda: self.spare_bytes,
+            self.host.events,
+            clock,
+            lambda *call: self.host.in_thread(*call),  # noqa: PLW0108 - tests replace it
+            self.time.sleep,
         )
         self.tasks.append(asyncio.ensure_future(self.exits.follow(await self.exits.start())))
 

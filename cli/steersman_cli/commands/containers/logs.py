@@ -7,16 +7,30 @@ from typing import Any
 
 import click
 
+from steersman import selectors
 from steersman._client.reads import Reads
 from steersman.errors import ApiError
-from steersman.types.core import Pod
+from steersman.types.core import Pod, Service
 from steersman.v1 import streams_pb2 as pb
+from steersman.v1.objects_pb2 import KeptLogsRequest
+from steersman_cli.commands.containers import deletedlogs
 from steersman_cli.commands.containers.logoutput import LogOutput
-from steersman_cli.commands.containers.podcontainers import container_of, pod_target, pod_timeout_option, pods_of
+from steersman_cli.commands.containers.podcontainers import (
+    NoPodsError,
+    container_of,
+    pod_target,
+    pod_timeout_option,
+    pods_of,
+    pods_of_cron_job,
+)
 from steersman_cli.framework.errors import print_errors
 from steersman_cli.framework.options import container_option, ignored_option
-from steersman_cli.framework.session import Session
+from steersman_cli.framework.output import print_line
+from steersman_cli.framework.session import Session, Target
 from steersman_cli.framework.units import BYTES, WHOLE_SECONDS
+from steersman_common.pods.keptlogs import KEPT_DAYS
+
+Subject = tuple[Target, str] | None  # a kind and a name, or None with --selector
 
 
 @click.command()
@@ -27,7 +41,11 @@ from steersman_cli.framework.units import BYTES, WHOLE_SECONDS
     "-p",
     "--previous",
     is_flag=True,
-    help="Print the logs of the previous instance of the container, from before its last restart.",
+    help="Print the logs of the previous instance of the container, from before its last restart. "
+    "Without a restart, print those of the last deleted pod that failed.",
+)
+@click.option(
+    "--deleted", is_flag=True, help="Search only deleted pods. Prints the last one that failed, or else the last one."
 )
 @click.option("--timestamps", is_flag=True, help="Include a timestamp on each line.")
 @click.option("--tail", type=int, default=-1, help="Number of recent lines to show. -1 shows all.")
@@ -54,34 +72,113 @@ from steersman_cli.framework.units import BYTES, WHOLE_SECONDS
 def logs(session: Session, /, what: tuple[str, ...], **options: Any) -> None:
     """Print the logs of a container.
 
+    Nodes keep the end of a deleted pod's logs for seven days. They are printed if the pod no longer exists, or if the
+    workload has no pods. A line on standard error then says so.
+
     \b
     Examples:
       steer logs web-1
       steer logs deploy/web --follow --tail 20
       steer logs web-1 -c app --previous
+      steer logs deploy/web --deleted
     """
     session.read(lambda client: _logs(session, client, what, options))
 
 
 async def _logs(session: Session, client: Reads, what: tuple[str, ...], options: dict[str, Any]) -> None:
-    container = options["container"]
     if options["since"] is not None and options["since_time"]:
         raise click.ClickException("at most one of `sinceTime` or `sinceSeconds` may be specified")
-    if options["selector"]:
-        pods = list((await client.list(Pod, session.namespace, labels=options["selector"])).items)
-    elif not what:
-        raise click.ClickException(
-            "expected 'logs [-f] [-p] (POD | TYPE/NAME) [-c CONTAINER]'.\nPOD or TYPE/NAME is a required argument "
-            "for the logs command"
-        )
-    else:
+    if options["deleted"] and options["follow"]:
+        raise click.ClickException("the log of a deleted pod does not grow: remove --follow or --deleted")
+    search = KeptLogsRequest(namespace=session.namespace, label_selector=options["selector"])
+    subject = None
+    if not options["selector"]:
+        if not what:
+            raise click.ClickException(
+                "expected 'logs [-f] [-p] (POD | TYPE/NAME) [-c CONTAINER]'.\nPOD or TYPE/NAME is a required argument "
+                "for the logs command"
+            )
         if len(what) == 2 and "/" not in what[0]:
-            container, what = container or what[1], what[:1]
-        target, name = await pod_target(session, client, what)
-        pods = await pods_of(session, client, target, name, options["pod_running_timeout"])
-        if len(pods) > 1 and not options["all_pods"]:
-            click.echo(f"Found {len(pods)} pods, using pod/{pods[0].name}", err=True)
-            pods = pods[:1]
+            options["container"], what = options["container"] or what[1], what[:1]
+        subject = target, name = await pod_target(session, client, what)
+        if target.info.kind == "Pod":
+            search.pod = name
+        elif target.info.kind != "Service":
+            search.owner_kind, search.owner_name = target.info.kind, name
+    if options["deleted"]:
+        if not await _show_deleted(client, await _for_service(client, search, subject), options):
+            raise click.ClickException(
+                f"no node keeps logs of a deleted pod that matches. Nodes keep them for at most {KEPT_DAYS} days"
+            )
+        return
+    try:
+        pods = await _existing_pods(session, client, subject, options)
+    except (ApiError, NoPodsError) as error:
+        if isinstance(error, ApiError) and error.reason != "NotFound":
+            raise
+        if isinstance(error, NoPodsError) and not options["previous"]:
+            search.owner_uid = error.uid  # a new Job must not show the output of an earlier one with its name
+        if not await _fall_back(client, search, subject, options):
+            raise
+        return
+    lacks_previous = options["previous"] and not any(_has_restarted(pod, options) for pod in pods)
+    if not (lacks_previous and await _fall_back(client, search, subject, options)):
+        await _show_existing(client, pods, options)
+
+
+async def _existing_pods(session: Session, client: Reads, subject: Subject, options: dict[str, Any]) -> list[Pod]:
+    if subject is None:
+        return list((await client.list(Pod, session.namespace, labels=options["selector"])).items)
+    if subject[0].info.kind == "CronJob":
+        return await pods_of_cron_job(session, client, *subject)
+    return await pods_of(session, client, *subject, options["pod_running_timeout"])
+
+
+def _has_restarted(pod: Pod, options: dict[str, Any]) -> bool:
+    """Whether `--previous` has a log to print in a pod that exists."""
+    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+    return any(status.last_state.terminated for status in statuses if options["container"] in ("", status.name))
+
+
+async def _for_service(client: Reads, search: KeptLogsRequest, subject: Subject) -> KeptLogsRequest:
+    """Add a Service's selector to a search, because a Service owns no pods. Raises ApiError, ClickException."""
+    if subject is not None and subject[0].info.kind == "Service":
+        service = await client.get(Service, subject[1], search.namespace)
+        if not service.spec.selector:
+            raise click.ClickException(f"service/{service.name} selects no pods: specify a pod instead")
+        search.label_selector = str(selectors.from_labels(service.spec.selector))
+    return search
+
+
+async def _fall_back(client: Reads, search: KeptLogsRequest, subject: Subject, options: dict[str, Any]) -> bool:
+    """Print the logs of deleted pods instead of an error, if there are any. Returns whether there were."""
+    if options["follow"] and not options["previous"]:
+        return False  # the caller waits for a new pod
+    try:
+        return await _show_deleted(client, await _for_service(client, search, subject), options)
+    except ApiError as error:
+        if error.reason not in ("Forbidden", "NotFound", "MethodNotAllowed"):  # the last is from an older member
+            print_line(f"Note: deleted pods were not searched: {error.message}", err=True)
+        return False
+
+
+async def _show_deleted(client: Reads, search: KeptLogsRequest, options: dict[str, Any]) -> bool:
+    kept = await deletedlogs.find(client, search, options)
+    if kept.pods:
+        await deletedlogs.show(client, search.namespace, kept, options)
+        return True
+    for note in (*deletedlogs.unanswered(kept), *kept.notes):
+        print_line(f"Note: no logs of deleted pods were found, but {note}", err=True)
+    return False
+
+
+async def _show_existing(client: Reads, pods: list[Pod], options: dict[str, Any]) -> None:
+    container = options["container"]
+    if len(pods) > 1 and not (options["all_pods"] or options["selector"]):
+        restarted = [pod for pod in pods if options["previous"] and _has_restarted(pod, options)]
+        chosen = (restarted or pods)[0]
+        click.echo(f"Found {len(pods)} pods, using pod/{chosen.name}", err=True)
+        pods = [chosen]
     sources = []
     for pod in pods:
         if options["all_containers"]:

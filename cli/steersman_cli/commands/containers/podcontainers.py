@@ -18,6 +18,14 @@ POLL_S: Final = 0.5
 pod_timeout_option = duration_option("--pod-running-timeout", default=0.0, text="How long to wait for a running pod.")
 
 
+class NoPodsError(click.ClickException):
+    """A workload exists, but has no pods."""
+
+    def __init__(self, target: Target, name: str, uid: str) -> None:
+        super().__init__(f"{label_of(target.info.api_version, target.info.kind, name)} has no pods")
+        self.uid = uid
+
+
 async def pods_of(session: Session, client: Reads, target: Target, name: str, timeout: float = 0.0) -> list[Pod]:
     """Return the named pod, or a workload's pods. Wait up to `timeout` seconds for one that is not pending.
 
@@ -32,9 +40,22 @@ async def pods_of(session: Session, client: Reads, target: Target, name: str, ti
         has_started = any(pod.status.phase != "Pending" for pod in pods)
         if has_started or loop.time() >= deadline or not await client.pause(POLL_S):
             break
-    if not pods:
-        raise click.ClickException(f"{label_of(target.info.api_version, target.info.kind, name)} has no pods")
+    if workload is not None and not pods:
+        raise NoPodsError(target, name, workload["metadata"]["uid"])
     return pods
+
+
+async def pods_of_cron_job(session: Session, client: Reads, target: Target, name: str) -> list[Pod]:
+    """Return the pods of a CronJob's Jobs, newest first."""
+    namespace = namespace_for(target.info, session)
+    uid = (await client.get(target.key, name, namespace))["metadata"]["uid"]
+    pods = []
+    for job in await client.list("jobs.batch", namespace):
+        if any(owner["uid"] == uid for owner in job["metadata"].get("ownerReferences", ())):
+            pods += await selected_pods(client, job)
+    if not pods:
+        raise NoPodsError(target, name, uid)
+    return sorted(pods, key=lambda pod: pod.metadata.creation_timestamp or "", reverse=True)
 
 
 async def pod_target(session: Session, client: Reads, words: Sequence[str]) -> tuple[Target, str]:

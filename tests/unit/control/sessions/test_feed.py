@@ -47,6 +47,27 @@ async def test_a_change_that_the_store_could_not_deliver_is_found_all_the_same(p
     assert drain(feed) == [("MODIFIED", "Secret", "key")]
 
 
+@pytest.mark.parametrize("is_forged", [False, True])
+async def test_a_new_pod_comes_with_the_workload_of_its_job(plane: Plane, is_forged: bool) -> None:
+    spec = {"containers": [{"name": "c", "image": "i"}], "restartPolicy": "Never", "nodeName": "node-1"}
+
+    def owned(name: str, kind: str, owner: str, uid: str) -> dict[str, object]:
+        reference = {"apiVersion": "batch/v1", "kind": kind, "name": owner, "uid": uid, "controller": True}
+        return {"name": name, "namespace": "default", "ownerReferences": [reference]}
+
+    metadata = owned("by-hand", "CronJob", "nightly", "7")
+    job = {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": {"template": {"spec": spec}}}
+    uid = (await plane.client.create(job))["metadata"]["uid"]
+    metadata = owned("run", "Job", "by-hand", "forged" if is_forged else uid)
+    await plane.client.create({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+    await plane.caught_up()
+    feed = plane.feeds.open("node-1")
+    workloads = {}
+    while (message := feed.take()) is not None:
+        workloads.update({key: (owner.kind, owner.name) for key, owner in message.changes.workloads.items()})
+    assert workloads == ({} if is_forged else {"default/run": ("CronJob", "nightly")})
+
+
 async def test_changes_are_coalesced_and_only_what_concerns_the_node(plane: Plane) -> None:
     feed = plane.feeds.open("node-1")
     drain(feed)

@@ -48,10 +48,16 @@ class Node:
         self.other = 0  # what else is on the disk
         self.recorded: list[str] = []
         events = EventRecorder("node-1", self.clock, lambda event: self.recorded.append(json.loads(event)["reason"]))
-        self.collector = ImageCollector(self.runtime, self.assignments, self.free, 100, events, self.clock)
+        self.collector = ImageCollector(
+            self.runtime, self.assignments, self.free, 100, events, self.clock, self.erase_logs
+        )
+        self.logs = 0
+
+    async def erase_logs(self) -> None:
+        self.logs = 0
 
     def free(self) -> int:
-        return 100 - self.other - 4 * len(self.runtime._present)
+        return 100 - self.other - self.logs - 4 * len(self.runtime._present)
 
     async def collected(self) -> int:
         """How many images are left after a look."""
@@ -75,6 +81,16 @@ async def test_images_go_from_one_share_of_the_disk_down_to_a_lower() -> None:
     node.other = 90
     assert await node.collected() == 1, "a pod needs the last"
     assert node.recorded == ["FreeDiskSpaceFailed"]
+
+
+async def test_kept_logs_go_before_any_image() -> None:
+    node = Node()
+    node.runtime.add_image("a")
+    await node.runtime.pull("a")
+    await node.collector.collect()
+    node.clock.advance(MIN_AGE_S)
+    node.other, node.logs = 70, 15
+    assert (await node.collected(), node.logs) == (1, 0)
 
 
 async def test_nothing_goes_before_all_pods_of_the_node_are_known() -> None:

@@ -20,7 +20,13 @@ class Disk:
         self.free_mib, self.unused_mib = free_mib, unused_mib
         monkeypatch.setattr(os, "statvfs", self._statvfs)
         self.room = Room(lambda _: (150 * MIB, 0), {}, ManualClock())
-        self.images = ImageRoom(self.room, directory, self._remove_unused, AsyncMock(side_effect=lambda f, *a: f(*a)))
+        self.images = ImageRoom(
+            self.room,
+            directory,
+            self._remove_unused,
+            AsyncMock(side_effect=lambda f, *a: f(*a)),
+            AsyncMock(return_value=False),
+        )
 
     def _statvfs(self, _path):
         return os.statvfs_result((MIB, MIB, 300, self.free_mib, self.free_mib, 0, 0, 0, 0, 255))

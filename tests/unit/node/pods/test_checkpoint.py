@@ -43,7 +43,7 @@ async def is_running(node: Node) -> bool:
 async def restart_with_workers(node: Node) -> PodWorkers:
     await node.kill()
     await node.boot()
-    workers = PodWorkers(node.host, Mock())
+    workers = PodWorkers(node.host, Mock(), node.kept_logs)
     workers.adopt(node.checkpoint.load())
     await settle()
     return workers

@@ -26,7 +26,7 @@ class NullReporter:
 
 @pytest.fixture
 async def workers(node: Any) -> AsyncIterator[PodWorkers]:
-    workers = PodWorkers(node.host, NullReporter())  # type: ignore[arg-type]
+    workers = PodWorkers(node.host, NullReporter(), node.kept_logs)  # type: ignore[arg-type]
     node.assignments.synced = True
     yield workers
     await workers.close()

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from control.sessions.podstatus import merged_status
-from node.agent.streams import RefusedError, log_attempt
+from node.pods.podlogs import log_attempt
 from node.podspec.resources import pod_resources, resources
 from node.runtime.interface import ContainerKey
 from node.settings.pressure import PressureSettings
@@ -20,6 +20,7 @@ from steersman_common.kubelet.backoff import crashes_after, restart_delay, resta
 from steersman_common.kubelet.phase import phase
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
 from steersman_common.kubelet.status import pod_status
+from steersman_common.kubelet.streams import RefusedError
 from steersman_common.pods.resources import qos_class
 
 NOW = "2026-01-01T00:00:00Z"

@@ -35,7 +35,15 @@ class Disk:
         usage = PodUsage(node.host, Host(), self)
         options = PressureSettings(**({"hard": thresholds("nodefs.available<10%")} | options))
         manager = EvictionManager(
-            options, node.host, node.workers, self, usage, self.remove_images, lambda: None, lambda *_: self.trash
+            options,
+            node.host,
+            node.workers,
+            self,
+            usage,
+            node.kept_logs.give_way,
+            self.remove_images,
+            lambda: None,
+            lambda *_: self.trash,
         )
         node.tasks.append(asyncio.ensure_future(manager.run()))
 

@@ -1,0 +1,1 @@
+"""Keeps the end of deleted pods' logs."""

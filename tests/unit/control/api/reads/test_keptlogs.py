@@ -1,0 +1,111 @@
+"""The logs of deleted pods through the API."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+from unittest.mock import Mock
+
+import msgspec
+import pytest
+
+from control.api import audit
+from control.ca.identity import AUTHENTICATED, Caller
+from steersman.errors import ApiError, unavailable
+from steersman.v1 import objects_pb2 as pb
+from steersman_common.nodes.inspections import TOO_OLD
+from steersman_common.pods.keptlogs import MAX_LISTED, KeptPods
+from tests.unit.control.api.conftest import ApiUnderTest
+from tests.unit.control.api.reads.keepingnodes import KeepingNodes
+
+READ = pb.ReadKeptLogRequest(namespace="default", pod="web", pod_uid="uid-0", node="node-1", container="main")
+
+
+@pytest.fixture
+async def nodes(api: ApiUnderTest, tmp_path: Path) -> KeepingNodes:
+    nodes = await KeepingNodes.of(api, tmp_path)
+    await nodes.keep("web", b"boom\n", exit_code=1)
+    return nodes
+
+
+async def find(api: ApiUnderTest, caller: Caller | None = None, **fields: Any) -> KeptPods:
+    response = await api.handlers.kept_logs(pb.KeptLogsRequest(namespace="default", **fields), caller or api.admin)
+    return msgspec.json.decode(response.json, type=KeptPods)
+
+
+async def user_with(api: ApiUnderTest, **rule: Any) -> Caller:
+    group = "rbac.authorization.k8s.io"
+    head = {"apiVersion": f"{group}/v1", "metadata": {"name": "reader", "namespace": "default"}}
+    await api.client.create({**head, "kind": "Role", "rules": [{"apiGroups": [""], "verbs": ["get", "list"], **rule}]})
+    role = {"apiGroup": group, "kind": "Role", "name": "reader"}
+    await api.client.create(
+        {**head, "kind": "RoleBinding", "roleRef": role, "subjects": [{"kind": "User", "name": "ann"}]}
+    )
+    return Caller("ann", frozenset((AUTHENTICATED,)))
+
+
+@pytest.mark.usefixtures("nodes")
+async def test_reading_pods_is_not_enough(api: ApiUnderTest) -> None:
+    ann = await user_with(api, resources=["pods"])
+    with pytest.raises(ApiError, match="pods/log"):
+        await find(api, ann, pod="web")
+    with pytest.raises(ApiError, match="pods/log"):
+        await api.handlers.read_kept_log(READ, ann)
+
+
+async def test_the_permission_for_one_pod_reaches_no_other(api: ApiUnderTest, nodes: KeepingNodes) -> None:
+    await nodes.keep("secret", b"password\n")
+    ann = await user_with(api, resources=["pods/log"], resourceNames=["web"])
+    assert [pod.name for pod in (await find(api, ann, pod="web")).pods] == ["web"]
+    assert (await api.handlers.read_kept_log(READ, ann)).data == b"boom\n"
+    with pytest.raises(ApiError, match="pods/log"):
+        await find(api, ann)
+    other = pb.ReadKeptLogRequest(namespace="default", pod="web", pod_uid="uid-1", node="node-1", container="main")
+    with pytest.raises(ApiError, match="does not keep"):
+        await api.handlers.read_kept_log(other, ann)
+
+
+async def test_an_earlier_namespace_of_the_name_is_hidden_from_everyone(api: ApiUnderTest, nodes: KeepingNodes) -> None:
+    await nodes.keep("old", b"theirs\n", namespace_uid="earlier")
+    assert not (await find(api, pod="old")).pods
+    request = pb.ReadKeptLogRequest(namespace="default", pod="old", pod_uid="uid-1", node="node-1", container="main")
+    with pytest.raises(ApiError, match="does not keep"):
+        await api.handlers.read_kept_log(request, api.admin)
+
+
+@pytest.mark.usefixtures("nodes")
+async def test_reads_and_refusals_are_audited_as_reads_of_logs(
+    api: ApiUnderTest, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(audit, "note_read", noted := Mock())
+    await api.handlers.read_kept_log(READ, api.admin)
+    with pytest.raises(ApiError) as refusal:
+        await find(api, Caller("guest", frozenset((AUTHENTICATED,))), pod="web")
+    assert [(call.args[3:], call.kwargs) for call in noted.call_args_list] == [
+        (("default", "web"), {"subresource": "log"}),
+        (("default", "web", refusal.value), {"subresource": "log"}),
+    ]
+
+
+async def test_a_silent_node_is_named_and_an_old_one_is_only_noted(api: ApiUnderTest, nodes: KeepingNodes) -> None:
+    nodes.faults["node-2"] = unavailable("not connected")
+    kept = await find(api)
+    assert (len(kept.pods), kept.unanswered) == (1, {"node-2": "not connected"})
+    nodes.faults["node-2"] = TOO_OLD
+    kept = await find(api)
+    assert (kept.unanswered, kept.notes) == ({}, ("node node-2 keeps no logs, because its agent is too old",))
+
+
+async def test_many_successes_do_not_hide_a_failure(api: ApiUnderTest, nodes: KeepingNodes) -> None:
+    for number in range(MAX_LISTED + 5):
+        await nodes.keep(f"run-{number}", b"ok\n", node=f"node-{number % 2 + 1}")
+    kept = await find(api)
+    assert (kept.pods[0].name, kept.pods[-1].name, kept.omitted) == (f"run-{MAX_LISTED + 4}", "web", 5)
+
+
+@pytest.mark.usefixtures("nodes")
+@pytest.mark.parametrize("fields", [{"label_selector": "a in"}, {"since_time": "noon"}, {"since_seconds": 1 << 62}])
+async def test_bad_input_is_refused(api: ApiUnderTest, fields: dict[str, Any]) -> None:
+    with pytest.raises(ApiError) as refusal:
+        await find(api, **fields)
+    assert refusal.value.reason == "BadRequest"
