@@ -21,6 +21,7 @@ from control.api.context import ApiContext, mode_of
 from control.api.messages import BATCH_LIMIT, uid_of
 from control.api.reads.guard import guarded, guarded_stream
 from control.api.reads.objects import ObjectReader, check_namespace, unknown_subresource, virtual_of
+from control.api.reads.problems import list_records
 from control.api.reads.watches import WatchReader
 from control.api.selection import Selection
 from control.api.simulations import Settings, Simulations
@@ -130,6 +131,10 @@ class Handlers:
     async def changes(self, request: pb.ChangesRequest, caller: Caller) -> pb.ChangesResponse:
         """List the recent changes that users made."""
         return await guarded((await self._reasons()).changes(request, caller))
+
+    async def problems(self, request: pb.ProblemsRequest, caller: Caller) -> pb.ProblemsResponse:
+        """List the records of problems."""
+        return await guarded(list_records(self.context, self.reads.history, request, caller))
 
     async def trace(self, request: pb.TraceRequest, caller: Caller) -> pb.TraceResponse:
         """Return the effects of a change."""

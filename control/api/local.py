@@ -42,6 +42,7 @@ class LocalTransport:
             "Changes": handlers.changes,
             "KeptLogs": handlers.kept_logs,
             "ReadKeptLog": handlers.read_kept_log,
+            "Problems": handlers.problems,
             "Trace": handlers.trace,
             "Undo": handlers.undo,
         }

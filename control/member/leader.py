@@ -24,6 +24,7 @@ from control.controllers.network.addresspool import parse_pool
 from control.controllers.nodes import nodelifecycle
 from control.controllers.workloads import podautoscaler
 from control.ingress.controller import IngressController
+from control.insight.problems.recorder import REPLAYED, Recorder
 from control.member import apiaddress, bootstrap, elections, relocation, volumecopies
 from control.member.apitasks import ApiTasks
 from control.member.supervision import Part, Pausable, supervise
@@ -31,6 +32,7 @@ from control.raft.node import RaftNode
 from control.scheduler.offers import Offers
 from control.sessions.feed import Feeds
 from control.sessions.service import SessionService
+from steersman_common.process.cancellation import cancel_all
 
 FORGET_TOKENS_S: Final = 3600.0  # between checks for join tokens that have expired
 
@@ -115,7 +117,7 @@ class LeaderTasks(ApiTasks):
         await supervise("the search for copies of volumes", search.run)
 
     async def _run_controllers(self) -> None:
-        """Run a fresh set of controllers and a scheduler. Node heartbeat timeouts start from now."""
+        """Run fresh controllers, a scheduler and a problem recorder. Node heartbeat timeouts start from now."""
         root_ca = self.context.root_ca
         pool = parse_pool(self.config.load_balancer_addresses)
         options: list[object] = [
@@ -143,10 +145,19 @@ class LeaderTasks(ApiTasks):
             without=self.paused_controllers(),
             extender=PolicyExtender(self.context, self.policies),
         )
+        recording = asyncio.create_task(supervise("the problem recorder", self._record_problems))
         try:
             await self._controllers.run()
         finally:
             self._controllers = None
+            await cancel_all(recording)
+
+    async def _record_problems(self) -> None:
+        recorder = Recorder(
+            self.store, self.handlers.reads.history.retained(), self.context.registry, self.context.clock
+        )
+        # The controllers of a test cluster start again after each reset, which must forget the earlier failures.
+        await recorder.run(REPLAYED if self.sessions.simulate_stream is None else 0)
 
     def offers(self) -> Offers | None:
         """Return the resource offers for external schedulers, or None if the scheduler is not running."""

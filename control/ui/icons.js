@@ -4,6 +4,7 @@ import { html } from './vendor/htm-preact.js'
 
 const PATHS = {
   overview: 'M2 2h5v6H2zM9 2h5v3H9zM9 7.5h5V14H9zM2 10.5h5V14H2z',
+  problems: 'M8 1.5a6.5 6.5 0 100 13 6.5 6.5 0 000-13zM8 4.5V8l2.5 1.5',
   events: 'M1 8h3l2-5 4 10 2-5h3',
   workloads: 'M8 2l6 3-6 3-6-3zM2 8l6 3 6-3M2 11l6 3 6-3',
   pods: 'M8 1.5l6 3v7l-6 3-6-3v-7zM2 4.5l6 3 6-3M8 7.5v7',

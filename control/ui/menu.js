@@ -7,6 +7,7 @@ import { Backups, Images, NodeList, PodList, Projects, Releases, Trash, Users } 
 import { Kinds, kindTabs } from './kinds.js'
 import { Monitoring, MonitoringMenu } from './monitoring.js'
 import { Overview } from './overview.js'
+import { ProblemHistory } from './problems.js'
 import { href } from './route.js'
 import { Services } from './services.js'
 import { Workloads } from './workloads.js'
@@ -16,7 +17,7 @@ const tabbed = (view, label, ...members) => ({ [view]: [label, kindTabs(view, la
 
 // heading: { the view's name in addresses: [label, component] }
 const SECTIONS = {
-  '': { overview: ['Overview', Overview], events: ['Events', Events] },
+  '': { overview: ['Overview', Overview], problems: ['Problem history', ProblemHistory], events: ['Events', Events] },
   Applications: {
     workloads: ['Workloads', Workloads],
     pods: ['Pods', PodList],

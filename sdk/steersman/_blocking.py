@@ -30,7 +30,7 @@ from steersman._directreads import read_directly
 from steersman._objects import (
     Typed,
 )
-from steersman.answers import Answer, Finding
+from steersman.answers import Answer, Finding, ProblemRecords
 from steersman.client import AsyncClient
 from steersman.deprecation import renamed_parameters
 from steersman.document import Document
@@ -520,6 +520,12 @@ class BlockingCalls:
     ) -> Answer:
         """List everything that is wrong in a namespace, or in all. Each finding is a cause, with its consequences."""
         return self._thread.run(self._client.problems(namespace, at=at, timeout=timeout, **options))
+
+    def problem_records(
+        self, namespace: str = "", *, since: str = "", timeout: float = DEFAULT_TIMEOUT_S
+    ) -> ProblemRecords:
+        """List the recorded problems of a namespace, or of all. `since`, such as "12h", omits those that ended before."""
+        return self._thread.run(self._client.problem_records(namespace, since=since, timeout=timeout))
 
     def changes(
         self, namespace: str = "", *, limit: int = 0, timeout: float = DEFAULT_TIMEOUT_S, **options: Unpack[NoOptions]

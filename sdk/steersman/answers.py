@@ -127,3 +127,59 @@ class Answer(View, frozen=True):
     details: tuple[Detail, ...] = ()
     code: str = ""
     reason: str = ""
+
+
+class RecordedChange(View, frozen=True):
+    """The last change before a problem. It may be innocent. `verb` is "created", "changed" or "deleted"."""
+
+    author: str
+    verb: str
+    object: ObjectReference
+    time: str
+
+
+class ProblemRecord(View, frozen=True):
+    """A problem that has happened or still lasts, with its repetitions. Times are in RFC 3339.
+
+    Attributes:
+        object: the object in which the problem started. It may no longer exist.
+        namespace: the record's namespace. A node's record with a namespace is about the node's effects there.
+        start, end: of the latest occurrence. `end` is empty while it lasts.
+        first_start: the start of the first occurrence.
+        count: the number of occurrences.
+        reasons: the reasons of the health of the object and its parts, such as "CrashLooping", or "Rebooted".
+        warnings: the reasons of their Warning events. Empty if the caller may not list events.
+        change: None if the history had no change, or if the caller may not read the changed object.
+        log: a container that failed. Its pod may have been deleted.
+        command: the command that shows the failure's log, if there is one.
+        affected: up to five workloads that a node's problem affected, such as "deployment/web".
+        effects: for a node, the records of its effects in each namespace.
+    """
+
+    object: ObjectReference
+    start: str
+    first_start: str
+    count: int
+    namespace: str = ""
+    end: str = ""
+    reasons: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    change: RecordedChange | None = None
+    log: LogReference | None = None
+    command: str = ""
+    affected: tuple[str, ...] = ()
+    effects: tuple[ProblemRecord, ...] = ()
+
+
+class ProblemRecords(View, frozen=True):
+    """The recorded problems that the caller may see.
+
+    Attributes:
+        time: the cluster's current time.
+        records: the problem that started last comes first.
+        full: the namespaces that are at their limit, so that records may be missing. "" stands for cluster-scoped objects.
+    """
+
+    time: str
+    records: tuple[ProblemRecord, ...] = ()
+    full: tuple[str, ...] = ()

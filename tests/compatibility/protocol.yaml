@@ -657,6 +657,7 @@ steersman.v1.Objects/List: steersman.v1.ListRequest -> steersman.v1.ListResponse
 steersman.v1.Objects/Moment: steersman.v1.MomentRequest -> steersman.v1.MomentResponse
 steersman.v1.Objects/Patch: steersman.v1.PatchRequest -> steersman.v1.WriteResponse
 steersman.v1.Objects/ReadKeptLog: steersman.v1.ReadKeptLogRequest -> steersman.v1.ReadKeptLogResponse
+steersman.v1.Objects/Problems: steersman.v1.ProblemsRequest -> steersman.v1.ProblemsResponse
 steersman.v1.Objects/Schema: steersman.v1.SchemaRequest -> steersman.v1.SchemaResponse
 steersman.v1.Objects/Trace: steersman.v1.TraceRequest -> steersman.v1.TraceResponse
 steersman.v1.Objects/Undo: steersman.v1.UndoRequest -> steersman.v1.UndoResponse
@@ -735,6 +736,9 @@ steersman.v1.PrepareJoinResponse.protection: 9 steersman.v1.PodNetworkProtection
 steersman.v1.PrepareJoinResponse.settings: 3 bytes
 steersman.v1.PrepareJoinResponse.source_address: 8 string
 steersman.v1.PrepareJoinResponse.time: 5 string
+steersman.v1.ProblemsRequest.namespace: 1 string
+steersman.v1.ProblemsRequest.since: 2 string
+steersman.v1.ProblemsResponse.json: 1 bytes
 steersman.v1.PromoteMemberRequest.name: 1 string
 steersman.v1.ReadKeptLogRequest.container: 5 string
 steersman.v1.ReadKeptLogRequest.namespace: 1 string

@@ -33,6 +33,9 @@ steersman.answers.Finding: 'class View (text, object='''', time='''', revision=0
 steersman.answers.LogReference: 'class View (pod, container, previous=False)'
 steersman.answers.ObjectReference: steersman.types.core.ObjectReference
 steersman.answers.Patch: 'class View (object, changes=(), body=..., generation=0, recreate=False, repairs=..., next_steps=())'
+steersman.answers.ProblemRecord: 'class View (object, start, first_start, count, namespace='''', end='''', reasons=(), warnings=(), change=None, log=None, command='''', affected=(), effects=())'
+steersman.answers.ProblemRecords: 'class View (time, records=(), full=())'
+steersman.answers.RecordedChange: 'class View (author, verb, object, time)'
 steersman.answers.View: steersman.types.meta.View
 steersman.cache: module
 steersman.cache.ApiError: steersman.errors.ApiError
@@ -112,6 +115,7 @@ steersman.client.AsyncClient.patch: 'async (kind, name, patch, namespace=None, *
 steersman.client.AsyncClient.patch_request: '(kind, name, patch, namespace=None, *, format=''merge'', subresource='''', cause=0, dry_run=False)'
 steersman.client.AsyncClient.pause: async (seconds)
 steersman.client.AsyncClient.port_forward: '(pod, port, namespace='''', *, local=0)'
+steersman.client.AsyncClient.problem_records: 'async (namespace='''', *, since='''', timeout=30.0)'
 steersman.client.AsyncClient.problems: 'async (namespace='''', *, at='''', timeout=30.0)'
 steersman.client.AsyncClient.promote_member: 'async (name, *, timeout=30.0)'
 steersman.client.AsyncClient.remove_member: 'async (name, *, timeout=30.0)'

@@ -36,7 +36,19 @@ from steersman.errors import ApiError
 from steersman.transport import GrpcDuplex, GrpcTransport
 
 INJECTED = "injected failure"
-READING_METHODS = {"Get", "List", "Kinds", "Schema", "History", "Moment", "Changes", "Status", "Members", "CaStatus"}
+READING_METHODS = {
+    "Get",
+    "List",
+    "Kinds",
+    "Schema",
+    "History",
+    "Moment",
+    "Changes",
+    "Problems",
+    "Status",
+    "Members",
+    "CaStatus",
+}
 # Audit events, and which of their arguments is the path that changes.
 FILE_EVENTS = {f"os.{name}": 0 for name in ("remove", "rmdir", "mkdir", "chmod", "chown", "truncate")}
 FILE_EVENTS |= {f"os.{name}": 1 for name in ("rename", "link", "symlink")}

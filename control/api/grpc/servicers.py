@@ -69,6 +69,7 @@ class ObjectsServicer(_Servicer):
             Changes=handlers.changes,
             KeptLogs=handlers.kept_logs,
             ReadKeptLog=handlers.read_kept_log,
+            Problems=handlers.problems,
             Trace=handlers.trace,
         )
         self._serve(

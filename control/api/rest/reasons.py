@@ -1,8 +1,9 @@
-"""Why, changes, trace and undo over REST; the documents are the SDK's structs (`steersman.answers`, `traces`, `undoing`).
+"""Why, problems, changes, trace and undo over REST. The documents are the SDK's structs.
 
     GET  /why                 everything that is wrong
     GET  /why/PATH            explains the object at PATH, such as api/v1/namespaces/default/pods/web
     GET  /why?url=URL         what happens to a request through an Ingress or Gateway
+    GET  /problems            the records of problems
     GET  /changes             recent changes by users
     GET  /trace/PATH|REVISION the effects of a change
     POST /undo/PATH|REVISION  undoes a change
@@ -27,16 +28,16 @@ from control.api.rest.route import NotAllowedError
 from control.ca.identity import Caller
 from steersman.v1 import objects_pb2 as pb
 
-METHODS: Final = {"why": "GET", "changes": "GET", "trace": "GET", "undo": "POST"}
+METHODS: Final = {"why": "GET", "problems": "GET", "changes": "GET", "trace": "GET", "undo": "POST"}
 
 
 def is_reason_path(path: str) -> bool:
-    """Return whether a path is under /why, /changes, /trace or /undo."""
+    """Return whether a path is under /why, /problems, /changes, /trace or /undo."""
     return path.split("/", 2)[1] in METHODS
 
 
 class ReasonRoutes:
-    """Serves /why, /changes, /trace and /undo."""
+    """Serves /why, /problems, /changes, /trace and /undo."""
 
     def __init__(self, handlers: Handlers, link: LeaderClient) -> None:
         self._handlers = handlers
@@ -48,6 +49,11 @@ class ReasonRoutes:
         if METHODS[endpoint] != ("GET" if method == "HEAD" else method):
             raise NotAllowedError([METHODS[endpoint]])
         handlers = self._handlers
+        if endpoint == "problems":
+            if subpath:
+                raise unknown_path()
+            problems = pb.ProblemsRequest(namespace=parameters.get("namespace", ""), since=parameters.get("since", ""))
+            return _document((await handlers.problems(problems, caller)).json)
         if endpoint == "changes":
             changes = pb.ChangesRequest(
                 namespace=parameters.get("namespace", ""), limit=number(parameters, "limit") or 0

@@ -75,6 +75,9 @@ class Snapshot:
             self._by_namespace[kind] = dict(groups)
         return self._by_namespace[kind]
 
+    def stored_in(self, kind: str, namespace: str) -> Sequence[KeyValue]:
+        return self.by_namespace(kind).get(namespace, ())
+
     def forget_decoded(self) -> None:
         """Free the memory of the decoded objects."""
         self._decoded.clear()
@@ -125,7 +128,7 @@ class Snapshot:
         self.reads.add((name_of(kind), namespace))
         if (kind, namespace) not in self._decoded:
             decode = msgspec.json.decode if isinstance(kind, str) else kind.decode
-            stored = self.by_namespace(name_of(kind)).get(namespace, ())
+            stored = self.stored_in(name_of(kind), namespace)
             self._decoded[kind, namespace] = {kv.key.rpartition("/")[2]: decode(kv.value) for kv in stored}
         return self._decoded[kind, namespace]
 

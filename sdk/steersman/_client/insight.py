@@ -9,7 +9,7 @@ import msgspec
 from steersman import _skew
 from steersman._client.base import Kind, type_of
 from steersman._client.reads import Reads
-from steersman.answers import Answer, Finding
+from steersman.answers import Answer, Finding, ProblemRecords
 from steersman.errors import ApiError
 from steersman.traces import Trace
 from steersman.transport import DEFAULT_TIMEOUT_S
@@ -76,6 +76,13 @@ class Insight(Reads):
     async def problems(self, namespace: str = "", *, at: str = "", timeout: float = DEFAULT_TIMEOUT_S) -> Answer:
         """List everything that is wrong in a namespace, or in all. Each finding is a cause, with its consequences."""
         return Answer.decode((await self._objects("Why", pb.WhyRequest(namespace=namespace, at=at), timeout)).json)
+
+    async def problem_records(
+        self, namespace: str = "", *, since: str = "", timeout: float = DEFAULT_TIMEOUT_S
+    ) -> ProblemRecords:
+        """List the recorded problems of a namespace, or of all. `since`, such as "12h", omits those that ended before."""
+        request = pb.ProblemsRequest(namespace=namespace, since=since)
+        return ProblemRecords.decode((await self._objects("Problems", request, timeout)).json)
 
     async def changes(
         self, namespace: str = "", *, limit: int = 0, timeout: float = DEFAULT_TIMEOUT_S

@@ -140,6 +140,9 @@ async def test_a_stranger_gets_nothing(control, user, method):
         if name == "Objects.Changes":  # those of objects that the caller may see
             assert (await call_method(channel, method)).json == b"[]"
             return
+        if name == "Objects.Problems":
+            assert b"records" not in (await call_method(channel, method)).json
+            return
         if name == "Objects.Batch":
             assert (await call_method(channel, method)).results[0].error.reason == "Forbidden"
             return

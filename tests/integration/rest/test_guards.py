@@ -35,7 +35,17 @@ ROUTES = {
     "_remote_route": ("/apis/guarded.example.com/v1", "/apis/guarded.example.com/v1/things"),
     "_custom_metric_route": ("/apis/external.metrics.k8s.io/v1beta1/namespaces/default/queue",),
     "_image_route": ("/v2/_catalog", "/v2/web/blobs/uploads/a"),
-    "_path_route": ("/metrics", "/readyz/ping", "/nowhere", "/changes", "/ui/api/me", "/ui/", "/readyz", "/version"),
+    "_path_route": (
+        "/metrics",
+        "/readyz/ping",
+        "/nowhere",
+        "/changes",
+        "/problems",
+        "/ui/api/me",
+        "/ui/",
+        "/readyz",
+        "/version",
+    ),
 }
 WITHOUT_CREDENTIALS = {
     "/ui/": "the files contain no cluster data",
@@ -59,11 +69,13 @@ WITHOUT_SEAT = {
 }
 WITHOUT_ROLE = {
     "/apis/guarded.example.com/v1": "discovery",
+    "/problems": "shows only what the caller may read",
     "/changes": "shows only what the caller may read",
     "/ui/api/me": "shows only the caller",
     "/steersman.v1.Objects/Kinds": "discovery",
     "/steersman.v1.Objects/Moment": "shows only a revision",
     "/steersman.v1.Objects/Why": "shows only what the caller may read",
+    "/steersman.v1.Objects/Problems": "shows only what the caller may read",
     "/steersman.v1.Objects/Changes": "shows only what the caller may read",
     "/steersman.v1.Objects/Batch": "each write is authorized",
     "/steersman.v1.Scheduling/Bind": "each placement is authorized",

@@ -1,6 +1,7 @@
 """`why`: explain an object's state as a problem, a cause and a fix, with the evidence.
 
 steer why                            everything that is wrong
+steer why --since 12h                what went wrong during the night
 steer why pod/web-1                  why it waits, restarts, is not ready, is on that node, or is gone
 steer why svc/web --from client      why this pod does not reach it
 steer why https://shop.example/cart  where a request through an Ingress or Gateway fails
@@ -26,6 +27,7 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock, parse_time
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import LogsRequest
+from steersman_cli.commands.insight.problemrecords import print_records, warn_if_full
 from steersman_cli.framework.confirmation import yes_option
 from steersman_cli.framework.manifests import files_option, read_manifests, recursive_option, targets_of
 from steersman_cli.framework.output import DATA_FORMATS, aligned, format_option, print_data, print_line
@@ -63,7 +65,7 @@ AnswerWithLog = tuple[Answer, list[str]]  # an answer, and the last lines of the
     "--since",
     default="",
     metavar="REVISION|10m|TIME",
-    help="Show what has changed since this point, when the object last worked.",
+    help="List the problems since this point, up to 30 days ago. With an object, also show what has changed since.",
 )
 @click.option("--from", "client", default="", metavar="POD", help="For a Service, follow a connection from this pod.")
 @click.option("--fix", is_flag=True, help="Show the suggested change and its forecast, and apply it if you confirm.")
@@ -88,6 +90,7 @@ def why(
     """Explain why an object is in its current state, and how to fix it.
 
     Without arguments, it lists the problems of the cluster, or of the namespace given with -n, the most serious first.
+    With --since, it lists the recorded problems instead, including those that are over.
 
     For a deleted object, it shows who deleted it. With a VERB, it explains why the action is allowed or denied. With
     -f, it explains why the cluster rejects a manifest. With a URL, it follows a GET request through an Ingress or
@@ -96,6 +99,7 @@ def why(
     \b
     Examples:
       steer why
+      steer why --since 12h
       steer why pod/web-1
       steer why deploy/web --fix
       steer why svc/web --from client
@@ -108,6 +112,11 @@ def why(
         raise click.UsageError("--fix needs an object or a URL, and takes no -f, --at, --since or -o")
     if yes and not fix:
         raise click.UsageError("--yes applies only to --fix")
+    if options["since"] and not (what or files or options["client"]):
+        if options["at"]:
+            raise click.UsageError("without an object, --since lists the problems until now: remove --at")
+        _list_records(session, options["since"], output)
+        return 0
 
     async def work(api: AsyncClient) -> list[AnswerWithLog]:
         if files:
@@ -117,8 +126,8 @@ def why(
                 raise click.UsageError("a URL is followed now, from the nodes: remove --at, --since and --from")
             return [(await api.why_url(what[0], session.namespace, timeout=session.timeout), [])]
         if not what:
-            if options["since"] or options["client"]:
-                raise click.UsageError("--since and --from need an object, such as service/web")
+            if options["client"]:
+                raise click.UsageError("--from needs an object, such as service/web")
             return [(await _problems(session, api, options["at"]), [])]
         if what[0] in VERBS:
             (target,) = await targets(session, api, what[1:])
@@ -126,6 +135,8 @@ def why(
             namespace = namespace_for(target.info, session)
             return [(await api.why(target.key, name, namespace, verb=what[0], timeout=session.timeout), [])]
         target, name = await _find_target(session, api, what)
+        if options["since"] and not options["at"] and output not in DATA_FORMATS:
+            await _print_own_records(session, api, target, name, options["since"])
         pod = options["client"].removeprefix("pod/").removeprefix("pods/")
         answer = await api.why(
             target.key,
@@ -152,6 +163,33 @@ def why(
     for answer, lines in answers:
         print_answer(answer, lines)
     return 0
+
+
+def _list_records(session: Session, since: str, output: str) -> None:
+    namespace = session.namespace if session.explicit_namespace else ""
+    listing = session.run(lambda api: api.problem_records(namespace, since=since, timeout=session.timeout))
+    if output in DATA_FORMATS:
+        print_data(output, listing.to_dict())
+    elif listing.records:
+        print_records(listing)
+    else:
+        click.echo(f"No problem that you may see was recorded{namespace and ' in namespace '}{namespace} in that time.")
+    warn_if_full(listing)
+
+
+async def _print_own_records(session: Session, api: AsyncClient, target: Target, name: str, since: str) -> None:
+    """Print an object's records first, because they reach further back than the history that explains it."""
+    namespace = namespace_for(target.info, session)
+    try:
+        listing = await api.problem_records(namespace, since=since, timeout=session.timeout)
+    except ApiError as error:
+        if error.reason in ("MethodNotAllowed", "BadRequest"):
+            return  # the cluster is too old to have records, or the question itself will be refused
+        raise
+    own = [record for record in listing.records if (record.object.kind, record.object.name) == (target.info.kind, name)]
+    if own:
+        print_records(replace(listing, records=tuple(own)))
+        click.echo()
 
 
 async def _problems(session: Session, api: AsyncClient, at: str) -> Answer:

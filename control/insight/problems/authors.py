@@ -1,0 +1,60 @@
+"""Finds the change before a problem: the last write of a client to its object, or to one that the object names."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+from typing import Final
+
+from control.insight.problems.record import Change, Subject, milliseconds
+from control.insight.why.clues import graph, story
+from control.insight.why.cluster.view import View
+from control.store.history import PastWrite
+
+MAX_AGE_MS: Final = 86_400_000  # the store knows an object's last write for ever, but an old one explains nothing
+MAX_OBJECTS: Final = 20  # that one object names
+MAX_COMPARED: Final = 20  # writes of clients to one object
+MAX_AUTHOR_LENGTH: Final = 128
+
+
+def change_before(view: View, namespace: str, subject: Subject, start: int) -> Change | None:
+    """Return the last change up to the view's revision, if the history has one."""
+    resource = view.stored_kind(subject.group, subject.kind)
+    if resource is None or resource.namespaced != bool(namespace):
+        return None
+    key = graph.Key(resource, namespace, subject.name)
+    named = (use.target for use in graph.uses(view, key) if use.target.namespace == namespace)
+    first = max(
+        (write.kv.create_revision for write in view.writes(*graph.key(view, "Namespace", "", namespace))), default=0
+    )
+    edits = [
+        (write, verb, target)
+        for target in dict.fromkeys((key, *islice(named, MAX_OBJECTS)))
+        for write, verb in islice(_edits(view, target), 1)
+        if write.kv.mod_revision >= first and start - milliseconds(write.time) <= MAX_AGE_MS
+    ]
+    if not edits:
+        return None
+    write, verb, target = max(edits, key=lambda edit: edit[0].kv.mod_revision)
+    author = story.writer(write.cause.actor)[:MAX_AUTHOR_LENGTH]
+    return Change(author, verb, Subject.of(target.resource, target.name), milliseconds(write.time))
+
+
+def _edits(view: View, key: graph.Key) -> Iterator[tuple[PastWrite, str]]:
+    """Yield the writes of clients, newest first. Those to the status or only to the metadata do not count."""
+    writes = view.writes(*key)
+    by_clients = (index for index, write in enumerate(writes) if story.is_person(write.cause.actor))
+    for index in islice(by_clients, MAX_COMPARED):
+        write = writes[index]
+        if write.deleted:
+            yield write, "deleted"
+        elif write.kv.create_revision == write.kv.mod_revision:
+            yield write, "created"
+        elif index + 1 < len(writes):
+            paths = [change.path for change in story.fields(writes[index + 1].kv.value, write.kv.value)]
+            if "metadata.deletionTimestamp" in paths:
+                yield write, "deleted"
+            elif any(not path.startswith("metadata.") for path in paths):
+                yield write, "changed"
+        elif "status" not in key.resource.subresources:  # without the earlier version, it may be a status report
+            yield write, "changed"

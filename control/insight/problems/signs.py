@@ -1,0 +1,202 @@
+"""Reads from the health of objects what is wrong, and to which workload or node each problem belongs.
+
+Health is `wrong` for a moment in many ordinary situations: a Service is created before its pods, a new pod waits for
+the old one's place, or a node joins. Only a sign that `is_certain` proves a failure at once. The others must last.
+
+A failed Job or pod stays `wrong` for as long as it is kept, but its failure is over. It therefore counts only at the
+write that reports the failure (`of_write`), and not in a survey. Such writes also show the problems that start and end
+between two surveys.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+import re
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+import msgspec
+
+from control.insight.health import Cluster, Health, Reason, State, health_of, survey
+from control.insight.health.cluster import last_seen, time_of
+from control.insight.health.pods import workload_of
+from control.insight.health.snapshot import name_of
+from control.insight.problems.record import Container, Subject, milliseconds
+from control.insight.ref import Ref
+from control.insight.why.cluster.view import View
+from control.registry import Resource
+from control.store import interface as store
+from steersman.types import Event, Job, KubeObject, Node, Pod
+
+REBOOTED: Final = "Rebooted"  # Kubernetes' reason. A quick reboot changes no condition.
+CERTAIN_FOR_POD: Final = (
+    Reason.CRASH_LOOPING,
+    Reason.FAILED,
+    Reason.IMAGE_PULL,
+    Reason.NODE_NOT_READY,
+    Reason.OUT_OF_MEMORY,
+)
+SILENT_NODE: Final = "NodeStatusUnknown"  # the reason of its Ready condition
+# A write is judged only if it adds one of these to its object. That costs far less than decoding every write.
+MARKERS: Final = {
+    "v1/Pod": (b'"phase":"Failed"', b'BackOff"', b'"ErrImagePull"'),
+    "batch/v1/Job": (b'"type":"Failed"',),
+    "v1/Node": (SILENT_NODE.encode(),),
+}
+_BOOT_ID: Final = re.compile(rb'"bootID":"[^"]{1,64}"')
+_NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9.:_-]{0,252}")  # an owner reference can have any text as its name
+_WARNING: Final = re.compile(r"[A-Z][A-Za-z0-9]{0,47}")  # so can an event as its reason
+
+
+class Sign(NamedTuple):
+    """An object that is not fine.
+
+    Attributes:
+        subject: the object in which the problem starts.
+        source: the object that shows it.
+        reason: empty if the source is not wrong, but still waiting.
+        workload: the workload of a pod that a node's problem affects.
+    """
+
+    subject: Subject
+    source: Subject
+    reason: str
+    is_certain: bool = False
+    container: Container | None = None
+    workload: str = ""
+
+
+class Failure(NamedTuple):
+    """A write that reported a failure."""
+
+    sign: Sign
+    time: int
+    revision: int
+
+
+class Warned(NamedTuple):
+    """A Warning event, without its message."""
+
+    kind: str
+    name: str
+    reason: str
+    time: int
+
+
+def of_kind(view: View, resource: Resource, namespace: str, cluster: Cluster) -> Iterator[Sign]:
+    """Judge the objects of a kind in a namespace."""
+    for ref, health in survey(resource, namespace, cluster):
+        if health.state is State.FINE:
+            continue
+        if name_of(resource) == "batch/v1/CronJob" and health.reason is Reason.FAILED:
+            continue  # its last Job has failed
+        obj = _typed(resource, ref, cluster)
+        has_finished = obj.finished if isinstance(obj, Pod) else isinstance(obj, Job) and obj.status.finished
+        if not has_finished and (sign := _sign(view, resource, ref, health, cluster)):
+            yield sign
+
+
+def may_report_failure(resource: Resource, write: store.Event) -> bool:
+    """Whether a write is worth `of_write`. This decodes nothing."""
+    markers = MARKERS.get(name_of(resource))
+    if markers is None or write.deleted or write.value is None:
+        return False
+    before = write.previous.value if write.previous is not None else b""
+    if any(marker in write.value and marker not in before for marker in markers):
+        return b'"deletionTimestamp":' not in write.value
+    return resource.kind == Node.KIND and _has_rebooted(write.value, before)
+
+
+def _has_rebooted(node: bytes, before: bytes = b"") -> bool:
+    new_id = _BOOT_ID.findall(node)
+    old_id = _BOOT_ID.findall(before)
+    return bool(new_id and old_id and new_id != old_id)
+
+
+def of_write(view: View, resource: Resource, namespace: str, name: str) -> Failure | None:
+    """Judge the object that was written at the view's revision, with the other objects as they were then."""
+    written = view.written(view.revision)
+    document = view.get(name_of(resource), namespace, name)
+    if written is None or document is None:
+        return None
+    cluster = Cluster(view, written.time)
+    ref = Ref.to(resource.api_version, resource.kind, namespace, name)
+    sign = _sign(view, resource, ref, health_of(resource, document, cluster), cluster)
+    if resource.kind == Node.KIND and _has_rebooted(*(write.kv.value for write in view.writes(resource, "", name)[:2])):
+        node = Subject.of(resource, name)
+        sign = Sign(node, node, REBOOTED, is_certain=True)
+    if sign is None or not sign.is_certain:
+        return None
+    return Failure(sign, milliseconds(written.time), view.revision)
+
+
+def warnings(events: Sequence[store.KeyValue], namespace: str, now: dt.datetime) -> list[Warned]:
+    """Return the warnings about the objects of a namespace, oldest first."""
+    warned = []
+    for kv in events:
+        if b'"Warning"' not in kv.value:
+            continue
+        try:
+            event = Event.decode(kv.value)
+        except msgspec.DecodeError:
+            continue
+        about = event.involved_object
+        if event.type == "Warning" and about.namespace == namespace and _WARNING.fullmatch(event.reason):
+            warned.append(Warned(about.kind, about.name, event.reason, milliseconds(time_of(last_seen(event)) or now)))
+    return sorted(warned, key=lambda warning: warning.time)
+
+
+def _sign(view: View, resource: Resource, ref: Ref, health: Health, cluster: Cluster) -> Sign | None:
+    """Return None if the problem starts in another namespace, which has its own record."""
+    source = Subject.of(resource, ref.name)
+    origin = health.origin or ref
+    is_of_node = origin == Ref.node(origin.name)
+    if origin.namespace != ref.namespace and not is_of_node:
+        return None
+    subject = source if origin == ref else _subject(view, origin) or source
+    if health.state is not State.WRONG:
+        return Sign(subject, source, "")
+    sign = Sign(subject, source, str(health.reason))
+    match _typed(resource, ref, cluster):
+        case Pod() as pod if subject.is_node:
+            workload = _subject(view, workload_of(pod, cluster)) or source
+            label = f"{workload.kind.lower()}/{workload.name}"
+            return sign._replace(is_certain=health.reason in CERTAIN_FOR_POD, workload=label)
+        case Pod() as pod:
+            return sign._replace(is_certain=health.reason in CERTAIN_FOR_POD, container=_failing_container(pod))
+        case Job() as job:
+            return sign._replace(is_certain=job.status.finished)
+        case Node() as node:
+            ready = node.condition("Ready")
+            return sign._replace(is_certain=ready is not None and ready.reason == SILENT_NODE)
+    return sign
+
+
+def _typed(resource: Resource, ref: Ref, cluster: Cluster) -> KubeObject | None:
+    for kind in (Pod, Job, Node):
+        if name_of(kind) == name_of(resource):
+            return cluster.objects.get(kind, ref.namespace, ref.name)
+    return None
+
+
+def _subject(view: View, origin: Ref) -> Subject | None:
+    """Return None if an owner reference names something that cannot exist."""
+    resource = view.stored_kind(origin.group, origin.kind) if origin.group else view.resource(origin.kind)
+    if resource is None or resource.namespaced != bool(origin.namespace) or not _NAME.fullmatch(origin.name):
+        return None
+    return Subject.of(resource, origin.name)
+
+
+def _failing_container(pod: Pod) -> Container | None:
+    """Return the first container that has run, and has failed or is not ready."""
+    for status in (*pod.status.init_container_statuses, *pod.status.container_statuses):
+        run = status.state.terminated
+        has_failed = run is not None and run.exit_code != 0
+        is_restarting = run is None and status.last_state.terminated is not None
+        is_unready = not status.ready and (is_restarting or status.state.running is not None)
+        if (has_failed or is_unready) and _NAME.fullmatch(status.name):
+            return Container(pod.name, pod.uid, status.name)
+    restarted = max(pod.status.container_statuses, key=lambda status: status.restart_count, default=None)
+    if restarted is not None and restarted.restart_count and _NAME.fullmatch(restarted.name):
+        return Container(pod.name, pod.uid, restarted.name)
+    return None

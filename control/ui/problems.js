@@ -1,0 +1,70 @@
+// The records of problems, as `steer why --since` lists them.
+
+import { html, useState } from './vendor/htm-preact.js'
+import { get } from './api.js'
+import { fullTime, span } from './format.js'
+import { Icon } from './icons.js'
+import { Age, CommandLine, Mark, Note, usePolled } from './parts.js'
+import { hrefOf } from './route.js'
+import { store } from './store.js'
+
+const POLL_MS = 15000
+const MAX_SHOWN = 300
+const PERIODS = { '12h': 'Last 12 hours', '1d': 'Last day', '7d': 'Last 7 days', '30d': 'Last 30 days' }
+
+const label = ({ kind, name }) => `${kind} ${name}`
+const affectedIn = ({ namespace, affected = ['objects'] }) => `${affected.join(', ')} in namespace ${namespace}`
+
+export function ProblemHistory() {
+  const [since, setSince] = useState('7d')
+  const query = String(new URLSearchParams({ namespace: store.namespace, since }))
+  const { value, message } = usePolled(() => get(`/problems?${query}`), [query], POLL_MS)
+  const records = (value?.records || []).filter(({ firstStart }) => !store.past || Date.parse(firstStart) <= store.past.time)
+  const full = (value?.full || []).map((name) => (name ? `namespace ${name}` : 'cluster-scoped objects'))
+  return html`<div class="scroll">
+    <div class="title">
+      <h1>Problem history <small>${value ? records.length : ''}</small></h1>
+      <select aria-label="Period" onChange=${({ target }) => setSince(target.value)}>
+        ${Object.entries(PERIODS).map(([period, text]) => html`<option value=${period} selected=${period === since}>${text}</option>`)}
+      </select>
+    </div>
+    ${message && html`<p class="bad" role="alert">${message}</p>`}
+    ${full.length > 0 && html`<${Note}>Problems may be missing, because the records are at their limit for ${full.join(', ')}.<//>`}
+    ${value && !records.length && html`<${Note}>No problem that you may see was recorded in this period.<//>`}
+    ${records.length > 0 && html`<section class="card">${records.slice(0, MAX_SHOWN).map((record) => html`<${RecordRow} key=${keyOf(record)} record=${record} />`)}</section>`}
+    ${records.length > MAX_SHOWN && html`<${Note}>These are the latest ${MAX_SHOWN}. Choose a namespace to see others.<//>`}
+  </div>`
+}
+
+const keyOf = ({ namespace, object, firstStart }) => `${namespace}/${label(object)}/${firstStart}`
+
+function RecordRow({ record }) {
+  const { object, namespace, start, end, count, change, command, reasons = [], warnings = [], effects = [] } = record
+  const affected = [...(record.affected ? [record] : []), ...effects]
+  return html`<details class="problem-row">
+    <summary>
+      <${Mark} level=${end ? 'done' : 'bad'} />
+      <span>
+        <strong>${label(object)}${namespace && ` in ${namespace}`}</strong>
+        <span class="cause">
+          ${reasons.join(', ')} · <${Age} since=${Date.parse(start)} ago /> · ${end ? `lasted ${span(Date.parse(end) - Date.parse(start))}` : 'ongoing'}
+        </span>
+      </span>
+      ${count > 1 && html`<small class="pill">${count} times</small>`}<${Icon} name="chevron" />
+    </summary>
+    <div class="diagnosis">
+      <dl>
+        <dt>Start</dt><dd>${localTime(start)}</dd>
+        ${end && html`<dt>End</dt><dd>${localTime(end)}</dd>`}
+        ${count > 1 && html`<dt>First</dt><dd>${localTime(record.firstStart)}</dd>`}
+        ${warnings.length > 0 && html`<dt>Warnings</dt><dd>${warnings.join(', ')}</dd>`}
+        ${change && html`<dt>Change</dt><dd>${change.author} ${change.verb} ${label(change.object)} at ${localTime(change.time)}</dd>`}
+        ${affected.length > 0 && html`<dt>Affected</dt><dd>${affected.map((effect) => html`<p>${affectedIn(effect)}</p>`)}</dd>`}
+        ${command && html`<dt>Log</dt><dd><${CommandLine} text=${command} /></dd>`}
+      </dl>
+      <div class="actions"><a class="button" href=${hrefOf(object)}>Open ${object.kind}</a></div>
+    </div>
+  </details>`
+}
+
+const localTime = (time) => fullTime(Date.parse(time))
