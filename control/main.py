@@ -269,6 +269,7 @@ def _only_if_given(context: click.Context, option: click.Parameter, value: int) 
     help="Maximum memory for the history of changes. Without this flag, a host with less than 4Gi uses 1/64 of "
     "its memory, and at least 8Mi.",
 )
+@click.option("--event-ttl", default="1h", show_default=True, help="How long to retain events.")
 @click.option(
     "--image-storage",
     default="20Gi",
@@ -415,6 +416,7 @@ def member_config(initial_cluster: str, join: str, node_lease: str, history_age:
         node_lease_s=parse_seconds("--node-lease", node_lease),
         history_age_s=parse_seconds("--history-age", history_age),
         history_bytes=parse_bytes("--history-size", flags.pop("history_size")),
+        event_ttl_s=parse_seconds("--event-ttl", flags.pop("event_ttl")),
         log_bytes=sizing.buffer_bytes(sizing.available_memory()),
         image_storage=parse_bytes("--image-storage", flags.pop("image_storage")),
         snapshot_interval_s=parse_seconds("--snapshot-interval", flags.pop("snapshot_interval")),

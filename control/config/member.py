@@ -108,6 +108,7 @@ class MemberConfig:
     store_key: Path | None = None
     history_age_s: float = 3600.0
     history_bytes: int = 64 << 20
+    event_ttl_s: float = 3600.0
     log_bytes: int = 64 << 20  # size of the Raft log between two snapshots
     image_storage: int = 20 << 30  # bytes that the cluster's own image registry may use in the data directory
     snapshot_interval_s: float = 6 * 3600.0  # 0: no scheduled snapshots
@@ -229,6 +230,11 @@ class MemberConfig:
             )
         if self.node_lease_s < 4:
             raise ConfigError(f"--node-lease {self.node_lease_s:g}s is too short: the minimum is 4s (four heartbeats)")
+        if self.event_ttl_s < 1:
+            raise ConfigError(
+                f"--event-ttl {self.event_ttl_s:g}s is too short: the minimum is 1s. Events cannot be kept forever, "
+                "because members hold them in memory"
+            )
         if self.autoscaler_sync_s < 1:
             raise ConfigError(f"--autoscaler-sync-period {self.autoscaler_sync_s:g}s is too short: the minimum is 1s")
         if self.autoscaler_metrics is not None:

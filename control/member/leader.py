@@ -18,6 +18,7 @@ from control.autoscale.prometheus.source import Prometheus
 from control.ca.certificates import CertificateAuthority
 from control.ca.tokens import JoinTokens
 from control.controllers.auth import certificates, serviceaccounts, serviceaccounttokens
+from control.controllers.cleanup import eventexpiry
 from control.controllers.manager import ControllerManager
 from control.controllers.network import announcer, loadbalancer
 from control.controllers.network.addresspool import parse_pool
@@ -122,6 +123,7 @@ class LeaderTasks(ApiTasks):
         pool = parse_pool(self.config.load_balancer_addresses)
         options: list[object] = [
             certificates.Options(self._sign_certificate),
+            eventexpiry.Options(self.config.event_ttl_s),
             loadbalancer.Options(pool),
             nodelifecycle.Options(
                 self.sessions.heartbeats,

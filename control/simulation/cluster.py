@@ -195,6 +195,7 @@ class SimulatedCluster:
 def _options(settings: Settings, nodes: SimulatedNodes, autoscaler: podautoscaler.Options) -> Iterable[object]:
     yield nodelifecycle.Options(nodes, lambda: settings.node_lease_s)
     yield autoscaler
+    yield eventexpiry.Options()
     if settings.root_ca:
         yield serviceaccounts.Options(settings.root_ca)
     pool = parse_pool(settings.load_balancer_addresses)

@@ -39,7 +39,7 @@ export function Events({ view, inside }) {
       </label>
     </div>
     ${refusal(view, 'events')} ${
-      visible.length ? html`<${EventRows} items=${visible} />` : html`<${Note}>No events in the last hour.<//>`
+      visible.length ? html`<${EventRows} items=${visible} />` : html`<${Note}>No recent events.<//>`
     }
   </div>`
 }

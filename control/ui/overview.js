@@ -176,7 +176,7 @@ function Latest({ view, inside }) {
     <${Section} title="Recent events">
       ${refusal(view, 'events')}
       <ol class="latest">
-        ${!latest.length && view.of.events.state !== 'refused' && html`<${Note}>No events in the last hour.<//>`}
+        ${!latest.length && view.of.events.state !== 'refused' && html`<${Note}>No recent events.<//>`}
         ${latest.map(
           (event) => html`<li key=${event.uid}>
             <${Age} since=${event.time} />

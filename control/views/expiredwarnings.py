@@ -1,6 +1,6 @@
 """Tells a controller when one of its Warning Events is gone, so that it reports a lasting fault again.
 
-Events expire after an hour, but `steer why` and `kubectl describe` need the warning for as long as its cause exists.
+Events expire, but `steer why` and `kubectl describe` need the warning for as long as its cause exists.
 """
 
 from __future__ import annotations

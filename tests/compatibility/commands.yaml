@@ -4066,6 +4066,7 @@ steer-control run --default-unreachable-toleration: {takes: integer, default: 5}
 steer-control run --dns-ip: {takes: text, default: 10.96.0.10}
 steer-control run --encrypt: {takes: text, default: 'secrets,jointokens'}
 steer-control run --encrypt-pod-traffic: {takes: nothing}
+steer-control run --event-ttl: {takes: text, default: 1h}
 steer-control run --follower-sessions-from: {takes: integer range, default: 100}
 steer-control run --grpc-listen: {takes: text, default: '0.0.0.0:7443'}
 steer-control run --history-age: {takes: text, default: 1h}

@@ -928,6 +928,7 @@ steersman.sync.Client.patch: '(kind, name, patch, namespace=None, *, format=None
 steersman.sync.Client.patch_request: '(kind, name, patch, namespace=None, *, format=''merge'', subresource='''', cause=0, dry_run=False)'
 steersman.sync.Client.pause: (seconds)
 steersman.sync.Client.port_forward: '(pod, port, namespace='''', *, local=0)'
+steersman.sync.Client.problem_records: '(namespace='''', *, since='''', timeout=30.0)'
 steersman.sync.Client.problems: '(namespace='''', *, at='''', timeout=30.0, **options)'
 steersman.sync.Client.promote_member: '(name, *, timeout=30.0)'
 steersman.sync.Client.remove_member: '(name, *, timeout=30.0)'

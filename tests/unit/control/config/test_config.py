@@ -32,6 +32,7 @@ def test_what_is_encrypted_and_how_much_past_is_kept_are_read_as_people_write_th
         ({"api_address": "api.example"}, "--api-address 'api.example' is not an IPv4 address"),
         ({"api_address": "10.0.0.1"}, "must be an unused address"),
         ({"api_address": "10.0.0.9", "load_balancer_addresses": "10.0.0.8/29"}, "must be an unused address"),
+        ({"event_ttl_s": 0.0}, "--event-ttl 0s is too short"),
         ({"history_age_s": 5.0}, "--history-age 5s is too short"),
         ({"history_bytes": 10}, "--history-size 10 is too small"),
     ],

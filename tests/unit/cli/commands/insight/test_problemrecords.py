@@ -27,12 +27,21 @@ def test_each_record_has_a_row_and_its_details(capsys):
         change=RecordedChange(author="\x1b[2Jbob", verb="changed", object=WEB, time=at("02:09")),
         command="steer logs web-1 -c app --deleted -n shop",
     )
-    outage = {"object": NODE, "first_start": at("07:00"), "start": at("07:00"), "count": 1, "reasons": ("NodeNotReady",)}
+    outage = {
+        "object": NODE,
+        "first_start": at("07:00"),
+        "start": at("07:00"),
+        "count": 1,
+        "reasons": ("NodeNotReady",),
+    }
     effects = tuple(ProblemRecord(**outage, namespace=f"team-{number}", affected=("job/a",)) for number in range(7))
     print_records(ProblemRecords(time=at("07:05"), records=(ProblemRecord(**outage, effects=effects), release)))
     output = capsys.readouterr().out
     lines = [" ".join(line.split()) for line in output.splitlines()]
-    assert lines[1:3] == [f"{at('07:00')} 5m, ongoing 1 node/node-2 NodeNotReady", "Affected: job/a in namespace team-0"]
+    assert lines[1:3] == [
+        f"{at('07:00')} 5m, ongoing 1 node/node-2 NodeNotReady",
+        "Affected: job/a in namespace team-0",
+    ]
     assert lines[7:11] == [
         "Affected: 2 more namespaces (-o yaml lists all)",
         f"{at('02:10')} 4m 2 shop deployment/web CrashLooping, NoBackends",

@@ -22,10 +22,12 @@ NOW = dt.datetime(2026, 1, 1, 12, 0, tzinfo=dt.UTC)
 )
 def test_an_event_expires_an_hour_after_its_latest_timestamp(created: str, last_seen: str | None, seconds: int) -> None:
     event = EventAge.from_dict({"metadata": {"creationTimestamp": created}, "lastTimestamp": last_seen})
-    assert remaining_s(event, NOW) == seconds
+    assert remaining_s(event, NOW, 3600) == seconds
+    assert remaining_s(event, NOW, 86400) == seconds + 23 * 3600
 
 
 def test_events_are_listed_again_when_the_next_is_due_but_not_constantly() -> None:
-    assert reconcile(View((), 1800, 10), NOW).requeue_after == 1800
-    assert reconcile(View((), 1, 10), NOW).requeue_after == MIN_PAUSE_S
-    assert reconcile(View((), 1, 1_000_000), NOW).requeue_after == 1000
+    assert reconcile(View((), 1800, 10, 3600), NOW).requeue_after == 1800
+    assert reconcile(View((), 1, 10, 3600), NOW).requeue_after == MIN_PAUSE_S
+    assert reconcile(View((), 1, 10, 5), NOW).requeue_after == 5
+    assert reconcile(View((), 1, 1_000_000, 3600), NOW).requeue_after == 1000
