@@ -12,7 +12,8 @@
 #
 # An `unless` leaves out a symptom while its cause has an alert.
 # An alert about an object's health requires object:steersman_object_health:alerting (recording.yml), so it agrees with
-# `steer why`. The other series only choose the alert's name and labels.
+# `steer why`. The other series only choose the alert's name and labels. Health's reason is only in annotations: as a
+# label, each change of it would restart the timer and send a message.
 #
 # A failed scrape makes its target's series stale at once, which would end an alert or restart its timer. So rules read
 # scraped series with last_over_time(…[1m]). Series that are really gone also stay for that minute.
@@ -629,6 +630,11 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.envoy_route }} fail"
           description: >-
+            {{ $object := $labels.envoy_route | reReplaceAll "/[^/]+/" "/" | reReplaceAll "_" "." -}}
+            {{ $route := printf "object:steersman_object_health:recent{namespace=%q, object=%q}" $labels.namespace $object -}}
+            {{ $reasons := printf "origin:steersman_object_health:reasons and on (namespace, origin) %s" $route -}}
+            {{ with query $reasons | sortByLabel "reason" }}Reason:{{ range $index, $sample := . }}{{ if $index }},{{ end }}
+            {{ $sample.Labels.reason }}{{ end }}. {{ end -}}
             Requests end with a server error, or their clients give up before the answer. Check that the route's Service has
             ready pods, and read their logs.
 
@@ -916,6 +922,10 @@ groups:
         annotations:
           summary: "{{ $labels.kind }} {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.name }} is not healthy"
           description: >-
+            {{ $object := printf "object:steersman_object_health:alerting{namespace=%q, object=%q}" $labels.namespace $labels.object -}}
+            {{ $reasons := printf "origin:steersman_object_health:reasons and on (namespace, origin) %s" $object -}}
+            {{ with query $reasons | sortByLabel "reason" }}Reason:{{ range $index, $sample := . }}{{ if $index }},{{ end }}
+            {{ $sample.Labels.reason }}{{ end }}. {{ end -}}
             It has had a problem for 15 minutes that will not fix itself. `steer why` names the cause.
 
       # The alerts of one problem fire minutes apart, and Alertmanager would send a message for each. It drops these
@@ -984,6 +994,9 @@ groups:
             {{ $objects := printf "object:steersman_object_health:origin{namespace=%q, origin=%q}" $labels.namespace $labels.origin -}}
             {{ $own := printf "ALERTS{alertstate='firing', namespace=%q, object=%q}" $labels.namespace $labels.origin -}}
             {{ $all := printf "ALERTS{alertstate='firing'} and on (group, namespace, object) %s or %s" $objects $own -}}
+            {{ $reasons := printf "origin:steersman_object_health:reasons{namespace=%q, origin=%q}" $labels.namespace $labels.origin -}}
+            {{ with query $reasons | sortByLabel "reason" }}Reason:{{ range $index, $sample := . }}{{ if $index }},{{ end }}
+            {{ $sample.Labels.reason }}{{ end }}. {{ end -}}
             Its alerts:{{ range query $all | sortByLabel "rank" }}{{ if ne .Labels.alertname "SteersmanApplicationFailing" }}
             {{ .Labels.alertname }} ({{ .Labels.object }}).{{ end }}{{ end }}
             Further effects of this problem send no message.

@@ -146,6 +146,12 @@ groups:
               "object", "daemonset/$1", "daemonset", "(.*)"
             )
           )
+      # The reasons of each problem, for the texts of its alerts. Those of waiting objects count only if none is wrong.
+      - record: origin:steersman_object_health:reasons
+        expr: |
+          group by (namespace, origin, reason) (last_over_time(steersman_object_health{job="kube-state-metrics", state="wrong"}[5m]))
+          or on (namespace, origin)
+          group by (namespace, origin, reason) (last_over_time(steersman_object_health{job="kube-state-metrics"}[1m]))
       # The problem to which an object's alerts belong. A claim's belong to its pods'. A pod's can outlast its problem.
       - record: object:steersman_object_health:origin
         expr: |

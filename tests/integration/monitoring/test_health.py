@@ -8,7 +8,7 @@ import pytest
 
 from monitoring.alertmanager.configuration import SUMMARIZED, SUMMARY
 from tests.integration.monitoring.cases import CASES, CLAIM, FAILED_JOB, LEADER, MAIN, POD, ROUTE, RUNNING, STATEFUL_SET
-from tests.integration.monitoring.promtool import Series, Test, check, expect, firing, health, scenario
+from tests.integration.monitoring.promtool import NEWEST, Series, Test, check, expect, firing, health, scenario
 
 WEB = "deployment/web"
 
@@ -70,12 +70,56 @@ def test_the_message_lists_the_alerts_of_its_problem(tmp_path: Path) -> None:
         "exp_labels": {**labels, "severity": "warning", "command": "steer why -n shop cronjob/report"},
         "exp_annotations": {
             "summary": "cronjob/report in namespace shop is failing",
-            "description": "Its alerts: KubeJobFailed (job/a). Further effects of this problem send no message.",
+            "description": "Reason: Failed. Its alerts: KubeJobFailed (job/a). Further effects of this problem send no message.",
         },
     }
     test = scenario(LEADER | FAILED_JOB | health("Job/a", origin="cronjob/report"))
     test["alert_rule_test"] = [{"alertname": SUMMARY, "eval_time": at, "exp_alerts": [expected]} for at in ("0s", "1m")]
     check(tmp_path, test)
+
+
+def test_a_changing_reason_changes_the_text_but_restarts_no_alert(tmp_path: Path) -> None:
+    series = (
+        FAILED_JOB | health("Job/a", "1x8 stale", reason="ImagePull") | health("Job/a", "_x9 1x99", reason="Failed")
+    )
+    labels = {"namespace": "shop", "origin": "job/a", "object": "job/a", "rank": "5", "severity": "warning"}
+    test = scenario(LEADER | series, *messages("12m", "job/a"))
+    test["alert_rule_test"] = []
+    for at, reasons in (("1m", "ImagePull"), ("3m", "Failed, ImagePull"), ("12m", "Failed")):
+        annotations = {
+            "summary": "job/a in namespace shop is failing",
+            "description": f"Reason: {reasons}. Its alerts: KubeJobFailed (job/a). "
+            "Further effects of this problem send no message.",
+        }
+        expected = {"exp_labels": {**labels, "command": "steer why -n shop job/a"}, "exp_annotations": annotations}
+        test["alert_rule_test"].append({"alertname": SUMMARY, "eval_time": at, "exp_alerts": [expected]})
+    check(tmp_path, test)
+
+
+@pytest.mark.parametrize("program", ["promtool", NEWEST])
+def test_a_routes_alert_has_the_reasons_of_its_backends(tmp_path: Path, program: str) -> None:
+    series = {f'envoy_vhost_route_upstream_rq{{{ROUTE},envoy_response_code="503"}}': "0+9x99"}
+    series |= health("Pod/web", reason="OutOfMemory", origin=WEB) | health(
+        "Ingress/web", reason="NoBackends", origin=WEB
+    )
+    series |= health("Pod/other", reason="ImagePull")
+    common = {"namespace": "shop", "object": "ingress/web", "rank": "5"}
+    route = {
+        "exp_labels": {
+            **common,
+            "envoy_route": "ingress/shop/web",
+            "severity": "critical",
+            "command": "steer why -n shop ingress/web",
+        },
+        "exp_annotations": {
+            "summary": "100% of the requests to ingress/shop/web fail",
+            "description": "Reason: NoBackends, OutOfMemory. Requests end with a server error, or their clients give up before "
+            "the answer. Check that the route's Service has ready pods, and read their logs.",
+        },
+    }
+    test = scenario(LEADER | series)
+    test["alert_rule_test"] = [{"alertname": "SteersmanRouteFailing", "eval_time": "8m", "exp_alerts": [route]}]
+    check(tmp_path, test, program=program)
 
 
 def test_a_cronjobs_problem_ends_with_its_next_success_although_the_failed_pod_is_kept(tmp_path: Path) -> None:
