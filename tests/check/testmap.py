@@ -79,6 +79,7 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
         "integration/monitoring",
         "integration/rest/test_page.py",
     ),
+    "control/insight/problems/": ("sim/problems",),
     "control/insight/state/": ("integration/monitoring", "sim/health/test_agreement.py"),
     "control/insight/why/": ("sim/why", "integration/rest/test_why_fix.py", "e2e/insight/test_why.py"),
     "control/member/": ("integration/api/test_member.py", "integration/cluster", "e2e/cluster/test_confinement.py"),

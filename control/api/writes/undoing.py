@@ -22,12 +22,12 @@ from control.api.simulations import Simulations, UndoForecast
 from control.api.writes.undo_writer import UndoWriter, Write
 from control.ca.identity import Caller
 from control.insight.changes import Change
+from control.insight.inloop import in_loop
 from control.insight.undo import attempts, losses, volumes
 from control.insight.undo.actors import undo_actor
 from control.insight.undo.entry import Inverse
 from control.insight.undo.plan import inverse
 from control.insight.undo.timeline import Timeline, timeline_of
-from control.insight.why.cluster.source import in_loop
 from control.insight.why.cluster.view import View
 from steersman.clock import rfc3339
 from steersman.errors import ApiError, not_found

@@ -3,7 +3,7 @@
     record      what is stored, and where
     signs       reads from the health of objects what is wrong, and with which workload or node
     episodes    decides when a problem starts, ends and repeats, and when its record is written. Pure.
-    authors     finds the change before a problem
+    past        reads short failures, and the change before a problem, from the history
     bounds      decides which records make room for a new one. Pure.
     survey      one look at a namespace
     recorder    the leader's task

@@ -30,8 +30,6 @@ from control.insight.problems.record import (
     prefix_of,
 )
 from control.insight.problems.survey import COST_S_PER_LOOK, Result, Survey
-from control.insight.why.cluster.source import LoopSource, StateSource
-from control.insight.why.cluster.view import View
 from control.registry import Registry, Resource
 from control.registry.kinds.core import NAMESPACES
 from control.store.history import History
@@ -187,9 +185,7 @@ class Recorder:
         created = identity.create_revision if identity is not None else 0
         failures = {key: revision for key, revision in state.failures.items() if revision > created}
         state.failures = {}
-        source = StateSource(self._history, None, lambda *_: True, self._store.revision, lambda: 0)
-        view = View(LoopSource(source, asyncio.get_running_loop()), self._registry, now)
-        survey = Survey(view, namespace, self._history.oldest)
+        survey = Survey(namespace, self._history, self._registry, self._store.revision, now)
         try:
             await asyncio.to_thread(survey.run, state.results, changed, failures, episodes, current)
         except Exception:

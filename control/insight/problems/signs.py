@@ -4,7 +4,7 @@ Health is `wrong` for a moment in many ordinary situations: a Service is created
 the old one's place, or a node joins. Only a sign that `is_certain` proves a failure at once. The others must last.
 
 A failed Job or pod stays `wrong` for as long as it is kept, but its failure is over. It therefore counts only at the
-write that reports the failure (`of_write`), and not in a survey. Such writes also show the problems that start and end
+write that reports the failure (`past.py`), and not in a survey. Such writes also show the problems that start and end
 between two surveys.
 """
 
@@ -17,14 +17,13 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from control.insight.health import Cluster, Health, Reason, State, health_of, survey
+from control.insight.health import Cluster, Health, Reason, State, survey
 from control.insight.health.cluster import last_seen, time_of
 from control.insight.health.pods import workload_of
 from control.insight.health.snapshot import name_of
 from control.insight.problems.record import Container, Subject, milliseconds
 from control.insight.ref import Ref
-from control.insight.why.cluster.view import View
-from control.registry import Resource
+from control.registry import Registry, Resource
 from control.store import interface as store
 from steersman.types import Event, Job, KubeObject, Node, Pod
 
@@ -83,7 +82,7 @@ class Warned(NamedTuple):
     time: int
 
 
-def of_kind(view: View, resource: Resource, namespace: str, cluster: Cluster) -> Iterator[Sign]:
+def of_kind(registry: Registry, resource: Resource, namespace: str, cluster: Cluster) -> Iterator[Sign]:
     """Judge the objects of a kind in a namespace."""
     for ref, health in survey(resource, namespace, cluster):
         if health.state is State.FINE:
@@ -92,42 +91,26 @@ def of_kind(view: View, resource: Resource, namespace: str, cluster: Cluster) ->
             continue  # its last Job has failed
         obj = _typed(resource, ref, cluster)
         has_finished = obj.finished if isinstance(obj, Pod) else isinstance(obj, Job) and obj.status.finished
-        if not has_finished and (sign := _sign(view, resource, ref, health, cluster)):
+        if not has_finished and (sign := of_health(registry, resource, ref, health, cluster)):
             yield sign
 
 
 def may_report_failure(resource: Resource, write: store.Event) -> bool:
-    """Whether a write is worth `of_write`. This decodes nothing."""
+    """Whether a write is worth judging. This decodes nothing."""
     markers = MARKERS.get(name_of(resource))
     if markers is None or write.deleted or write.value is None:
         return False
     before = write.previous.value if write.previous is not None else b""
     if any(marker in write.value and marker not in before for marker in markers):
         return b'"deletionTimestamp":' not in write.value
-    return resource.kind == Node.KIND and _has_rebooted(write.value, before)
+    return resource.kind == Node.KIND and has_rebooted(write.value, before)
 
 
-def _has_rebooted(node: bytes, before: bytes = b"") -> bool:
+def has_rebooted(node: bytes, before: bytes = b"") -> bool:
+    """Whether two versions of a Node have different boot IDs."""
     new_id = _BOOT_ID.findall(node)
     old_id = _BOOT_ID.findall(before)
     return bool(new_id and old_id and new_id != old_id)
-
-
-def of_write(view: View, resource: Resource, namespace: str, name: str) -> Failure | None:
-    """Judge the object that was written at the view's revision, with the other objects as they were then."""
-    written = view.written(view.revision)
-    document = view.get(name_of(resource), namespace, name)
-    if written is None or document is None:
-        return None
-    cluster = Cluster(view, written.time)
-    ref = Ref.to(resource.api_version, resource.kind, namespace, name)
-    sign = _sign(view, resource, ref, health_of(resource, document, cluster), cluster)
-    if resource.kind == Node.KIND and _has_rebooted(*(write.kv.value for write in view.writes(resource, "", name)[:2])):
-        node = Subject.of(resource, name)
-        sign = Sign(node, node, REBOOTED, is_certain=True)
-    if sign is None or not sign.is_certain:
-        return None
-    return Failure(sign, milliseconds(written.time), view.revision)
 
 
 def warnings(events: Sequence[store.KeyValue], namespace: str, now: dt.datetime) -> list[Warned]:
@@ -146,20 +129,20 @@ def warnings(events: Sequence[store.KeyValue], namespace: str, now: dt.datetime)
     return sorted(warned, key=lambda warning: warning.time)
 
 
-def _sign(view: View, resource: Resource, ref: Ref, health: Health, cluster: Cluster) -> Sign | None:
+def of_health(registry: Registry, resource: Resource, ref: Ref, health: Health, cluster: Cluster) -> Sign | None:
     """Return None if the problem starts in another namespace, which has its own record."""
     source = Subject.of(resource, ref.name)
     origin = health.origin or ref
     is_of_node = origin == Ref.node(origin.name)
     if origin.namespace != ref.namespace and not is_of_node:
         return None
-    subject = source if origin == ref else _subject(view, origin) or source
+    subject = source if origin == ref else _subject(registry, origin) or source
     if health.state is not State.WRONG:
         return Sign(subject, source, "")
     sign = Sign(subject, source, str(health.reason))
     match _typed(resource, ref, cluster):
         case Pod() as pod if subject.is_node:
-            workload = _subject(view, workload_of(pod, cluster)) or source
+            workload = _subject(registry, workload_of(pod, cluster)) or source
             label = f"{workload.kind.lower()}/{workload.name}"
             return sign._replace(is_certain=health.reason in CERTAIN_FOR_POD, workload=label)
         case Pod() as pod:
@@ -179,12 +162,13 @@ def _typed(resource: Resource, ref: Ref, cluster: Cluster) -> KubeObject | None:
     return None
 
 
-def _subject(view: View, origin: Ref) -> Subject | None:
+def _subject(registry: Registry, origin: Ref) -> Subject | None:
     """Return None if an owner reference names something that cannot exist."""
-    resource = view.stored_kind(origin.group, origin.kind) if origin.group else view.resource(origin.kind)
-    if resource is None or resource.namespaced != bool(origin.namespace) or not _NAME.fullmatch(origin.name):
-        return None
-    return Subject.of(resource, origin.name)
+    for resource in [*registry.by_prefix.values()]:
+        if resource.kind == origin.kind and origin == Ref.to(resource.api_version, *origin[:3]):
+            can_exist = resource.namespaced == bool(origin.namespace) and _NAME.fullmatch(origin.name)
+            return Subject.of(resource, origin.name) if can_exist else None
+    return None
 
 
 def _failing_container(pod: Pod) -> Container | None:

@@ -2,22 +2,31 @@
 
 from __future__ import annotations
 
+import asyncio
 import datetime as dt
-from collections.abc import Iterator, Mapping, Sequence, Set
-from contextlib import suppress
+import logging
+from collections.abc import Callable, Mapping, Sequence, Set
+from itertools import starmap
 from typing import Final, NamedTuple
+
+import msgspec
 
 from control.insight.health import Cluster, judged_kinds
 from control.insight.health.snapshot import Scope, Snapshot, name_of, needed_kinds
-from control.insight.problems import authors, signs
+from control.insight.inloop import in_loop
+from control.insight.problems import signs
 from control.insight.problems.episodes import Episodes, Look
 from control.insight.problems.record import Change, Record, Subject, milliseconds
 from control.insight.problems.signs import Failure, Sign, Warned
-from control.insight.why.cluster.view import View
+from control.registry import Registry, Resource
 from control.store.encryption import is_encrypted
-from control.store.interface import CompactedError, KeyValue
+from control.store.history import History
+from control.store.interface import CompactedError, KeyValue, Range
 from steersman.types import Event
 
+log = logging.getLogger(__name__)
+
+PAGE: Final = 500  # objects, which take the event loop 1 to 2 ms
 # Estimates of CPU time.
 COST_S_PER_LOOK: Final = 1e-3  # also of one look into the history
 COST_S_PER_BYTE: Final = 2e-8
@@ -38,32 +47,38 @@ class _LazySnapshot(Snapshot):
         bytes_read: measures the cost of a survey.
     """
 
-    def __init__(self, view: View) -> None:
-        super().__init__([(resource, ()) for resource in needed_kinds(view.kinds())])
-        self._view = view
+    def __init__(self, kinds: Sequence[Resource], read_page: Callable[[str, str], Range]) -> None:
+        super().__init__([(resource, ()) for resource in kinds])
+        self._kinds = {name_of(resource): resource for resource in kinds}
+        self._read_page = read_page
         self.bytes_read = 0
 
     def stored_in(self, kind: str, namespace: str) -> Sequence[KeyValue]:
-        resource = self._view.resource(kind)
+        resource = self._kinds.get(kind)
         if resource is None or resource.namespaced != bool(namespace):
             return ()
-        kvs = [kv for kv in self._view.stored(resource, namespace) if not is_encrypted(kv.value)]
+        kvs: list[KeyValue] = []
+        while True:
+            page = self._read_page(resource.namespace_prefix(namespace), kvs[-1].key if kvs else "")
+            kvs += page.kvs
+            if not page.more:
+                break
         self.bytes_read += sum(len(kv.value) for kv in kvs)
-        return kvs
+        return [kv for kv in kvs if not is_encrypted(kv.value)]
 
 
 class Survey:
-    """Reads a namespace through a view.
+    """Reads a namespace at one revision. Create it in the event loop, and call `run` in a thread."""
 
-    Args:
-        oldest: the oldest revision in the history.
-    """
-
-    def __init__(self, view: View, namespace: str, oldest: int) -> None:
-        self._view = view
+    def __init__(self, namespace: str, history: History, registry: Registry, revision: int, now: dt.datetime) -> None:
         self._namespace = namespace
-        self._oldest = oldest
-        self._snapshot = _LazySnapshot(view)
+        self._history = history
+        self._registry = registry
+        self._revision = revision
+        self._now = now
+        self._loop = asyncio.get_running_loop()
+        self._kinds = needed_kinds(registry.by_prefix.values())
+        self._snapshot = _LazySnapshot(self._kinds, self._read_page)
         self._looks = 1
 
     @property
@@ -79,47 +94,57 @@ class Survey:
         stored: Mapping[str, Record],
     ) -> None:
         """Update the `results` of each kind, and show them to `episodes`. `writes` may have reported failures."""
-        view = self._view
         self._judge(results, changed)
         look = Look(
-            milliseconds(view.now),
-            view.revision,
+            milliseconds(self._now),
+            self._revision,
             [sign for result in results.values() for sign in result.signs],
-            list(self._failures(writes)),
+            sorted(filter(None, starmap(self._failure, writes.items())), key=lambda failure: failure.revision),
             self._warnings,
             self._change_before,
         )
         episodes.observe(look, stored)
 
     def _judge(self, results: dict[str, Result], changed: Set[Scope]) -> None:
-        view = self._view
-        kinds = {name_of(resource): resource for resource in judged_kinds(view.kinds())}
+        kinds = {name_of(resource): resource for resource in judged_kinds(self._kinds)}
         for kind in results.keys() - kinds.keys():
             del results[kind]
         for kind, resource in kinds.items():
             last = results.get(kind, Result((), frozenset([(kind, self._namespace)]), None))
-            if last.reads.isdisjoint(changed) and (last.deadline is None or last.deadline > view.now):
+            if last.reads.isdisjoint(changed) and (last.deadline is None or last.deadline > self._now):
                 continue
             self._snapshot.reads = set()
-            cluster = Cluster(self._snapshot, view.now)
-            found = tuple(signs.of_kind(view, resource, self._namespace, cluster))
+            cluster = Cluster(self._snapshot, self._now)
+            try:
+                found = tuple(signs.of_kind(self._registry, resource, self._namespace, cluster))
+            except msgspec.DecodeError as error:  # a malformed object must not hide the problems of other kinds
+                log.warning("cannot record the problems of %s in namespace %r: %s", kind, self._namespace, error)
+                found = ()
             results[kind] = Result(found, frozenset(self._snapshot.reads), cluster.next_deadline)
 
-    def _failures(self, writes: Mapping[str, int]) -> Iterator[Failure]:
-        for key, revision in sorted(writes.items(), key=lambda write: write[1]):
-            self._looks += 1
-            place = self._view.resolve_key(key)
-            with suppress(CompactedError):
-                if place is not None and (failure := signs.of_write(self._view.at(revision), *place)):
-                    yield failure
+    def _read_page(self, prefix: str, after: str) -> Range:
+        return in_loop(self._loop, lambda: self._history.range(prefix, self._revision, limit=PAGE, after=after))
 
     def _warnings(self) -> list[Warned]:
         events = self._snapshot.stored_in(name_of(Event), self._namespace or "default")
-        return signs.warnings(events, self._namespace, self._view.now)
+        return signs.warnings(events, self._namespace, self._now)
+
+    def _failure(self, key: str, revision: int) -> Failure | None:
+        from control.insight.problems import past  # noqa: PLC0415 - only at the first problem
+
+        self._looks += 1
+        view = past.view_at(self._history, self._registry, self._loop, revision, self._now)
+        try:
+            return past.failure_at(view, self._registry, key)
+        except (CompactedError, msgspec.DecodeError):
+            return None
 
     def _change_before(self, subject: Subject, start: int, revision: int) -> Change | None:
+        from control.insight.problems import past  # noqa: PLC0415 - only at the first problem
+
         self._looks += 1
+        view = past.view_at(self._history, self._registry, self._loop, max(revision, self._history.oldest), self._now)
         try:
-            return authors.change_before(self._view.at(max(revision, self._oldest)), self._namespace, subject, start)
+            return past.change_before(view, self._namespace, subject, start)
         except CompactedError:
             return None

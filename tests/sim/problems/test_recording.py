@@ -240,7 +240,7 @@ async def test_an_idle_cluster_is_not_judged_and_a_write_affects_only_its_namesp
     await world.pause(200)
     looks = []
     survey = recorder.Survey
-    monkeypatch.setattr(recorder, "Survey", lambda view, name, oldest: looks.append(name) or survey(view, name, oldest))
+    monkeypatch.setattr(recorder, "Survey", lambda name, *others: looks.append(name) or survey(name, *others))
     await world.pause(600)
     assert looks == []
     await world.deploy("web", namespace="shop", replicas=3)

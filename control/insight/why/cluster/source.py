@@ -9,9 +9,9 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 from collections.abc import Callable, Sequence
-from concurrent.futures import Future
 from typing import Any, Final, NamedTuple, TypeVar
 
+from control.insight.inloop import in_loop
 from control.registry import Resource
 from control.store.encryption import is_encrypted
 from control.store.history import History, PastWrite
@@ -21,7 +21,6 @@ from control.store.interface import Cause, CompactedError, FutureRevisionError, 
 R = TypeVar("R")
 PAGE: Final = 500  # objects per read, which takes the event loop 1 to 2 ms
 REVISIONS_PER_SEARCH: Final = 5_000  # revisions per read, which blocks the event loop about as long as a page
-READ_TIMEOUT_S: Final = 10.0  # after this long, the event loop is assumed to have stopped
 
 IsAllowed = Callable[[str, Resource, str, str], bool]  # verb, resource, namespace, name
 # Takes the same arguments, and returns the oldest revision that the caller may see.
@@ -145,19 +144,3 @@ class LoopSource:
 
 
 Source = StateSource | LoopSource
-
-
-def in_loop(loop: asyncio.AbstractEventLoop, read: Callable[[], R]) -> R:
-    """Call a function in an event loop, and wait for its result."""
-    if asyncio._get_running_loop() is loop:  # noqa: SLF001 - a simulated loop runs the work of threads itself
-        return read()
-    result: Future[R] = Future()
-
-    def run() -> None:
-        try:
-            result.set_result(read())
-        except Exception as error:
-            result.set_exception(error)
-
-    loop.call_soon_threadsafe(run)
-    return result.result(READ_TIMEOUT_S)

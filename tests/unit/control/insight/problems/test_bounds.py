@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from control.insight.problems import bounds, episodes
-from control.insight.problems.authors import MAX_AUTHOR_LENGTH
+from control.insight.problems.past import MAX_AUTHOR_LENGTH
 from control.insight.problems.record import PREFIX, Change, Container, Record, Subject, decoded, key_of, namespace_of
 from control.store.interface import KeyValue, Txn
 from control.store.mvcc import Mvcc

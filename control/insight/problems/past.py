@@ -1,20 +1,61 @@
-"""Finds the change before a problem: the last write of a client to its object, or to one that the object names."""
+"""Reads from the history the failures that writes have reported, and the change before a problem.
+
+That change is the last write of a client to the problem's object, or to one that the object names, such as a ConfigMap.
+This module loads parts of `steer why`, so a leader imports it only at the first problem.
+"""
 
 from __future__ import annotations
 
+import asyncio
+import datetime as dt
 from collections.abc import Iterator
 from itertools import islice
 from typing import Final
 
+from control.insight.health import Cluster, health_of
+from control.insight.health.snapshot import name_of
+from control.insight.problems import signs
 from control.insight.problems.record import Change, Subject, milliseconds
+from control.insight.problems.signs import Failure, Sign
+from control.insight.ref import Ref
 from control.insight.why.clues import graph, story
+from control.insight.why.cluster.source import LoopSource, StateSource
 from control.insight.why.cluster.view import View
-from control.store.history import PastWrite
+from control.registry import Registry
+from control.registry.kinds.core import NAMESPACES
+from control.store.history import History, PastWrite
+from steersman.types import Node
 
 MAX_AGE_MS: Final = 86_400_000  # the store knows an object's last write for ever, but an old one explains nothing
 MAX_OBJECTS: Final = 20  # that one object names
 MAX_COMPARED: Final = 20  # writes of clients to one object
 MAX_AUTHOR_LENGTH: Final = 128
+
+
+def view_at(
+    history: History, registry: Registry, loop: asyncio.AbstractEventLoop, revision: int, now: dt.datetime
+) -> View:
+    """Return a view of all objects, for a thread."""
+    return View(LoopSource(StateSource(history, None, lambda *_: True, revision, lambda: 0), loop), registry, now)
+
+
+def failure_at(view: View, registry: Registry, key: str) -> Failure | None:
+    """Judge the object that was written at the view's revision, with the other objects as they were then."""
+    written = view.written(view.revision)
+    place = view.resolve_key(key)
+    if written is None or place is None:
+        return None
+    resource, namespace, name = place
+    document = view.get(name_of(resource), namespace, name)
+    if document is None:
+        return None
+    if resource.kind == Node.KIND and signs.has_rebooted(*(write.kv.value for write in view.writes(*place)[:2])):
+        node = Subject.of(resource, name)
+        return Failure(Sign(node, node, signs.REBOOTED, is_certain=True), milliseconds(written.time), view.revision)
+    cluster = Cluster(view, written.time)
+    ref = Ref.to(resource.api_version, resource.kind, namespace, name)
+    sign = signs.of_health(registry, resource, ref, health_of(resource, document, cluster), cluster)
+    return Failure(sign, milliseconds(written.time), view.revision) if sign is not None and sign.is_certain else None
 
 
 def change_before(view: View, namespace: str, subject: Subject, start: int) -> Change | None:
@@ -24,9 +65,7 @@ def change_before(view: View, namespace: str, subject: Subject, start: int) -> C
         return None
     key = graph.Key(resource, namespace, subject.name)
     named = (use.target for use in graph.uses(view, key) if use.target.namespace == namespace)
-    first = max(
-        (write.kv.create_revision for write in view.writes(*graph.key(view, "Namespace", "", namespace))), default=0
-    )
+    first = max((write.kv.create_revision for write in view.writes(NAMESPACES, "", namespace)), default=0)
     edits = [
         (write, verb, target)
         for target in dict.fromkeys((key, *islice(named, MAX_OBJECTS)))
