@@ -656,8 +656,8 @@ steersman.v1.Objects/Kinds: steersman.v1.KindsRequest -> steersman.v1.KindsRespo
 steersman.v1.Objects/List: steersman.v1.ListRequest -> steersman.v1.ListResponse
 steersman.v1.Objects/Moment: steersman.v1.MomentRequest -> steersman.v1.MomentResponse
 steersman.v1.Objects/Patch: steersman.v1.PatchRequest -> steersman.v1.WriteResponse
-steersman.v1.Objects/ReadKeptLog: steersman.v1.ReadKeptLogRequest -> steersman.v1.ReadKeptLogResponse
 steersman.v1.Objects/Problems: steersman.v1.ProblemsRequest -> steersman.v1.ProblemsResponse
+steersman.v1.Objects/ReadKeptLog: steersman.v1.ReadKeptLogRequest -> steersman.v1.ReadKeptLogResponse
 steersman.v1.Objects/Schema: steersman.v1.SchemaRequest -> steersman.v1.SchemaResponse
 steersman.v1.Objects/Trace: steersman.v1.TraceRequest -> steersman.v1.TraceResponse
 steersman.v1.Objects/Undo: steersman.v1.UndoRequest -> steersman.v1.UndoResponse
