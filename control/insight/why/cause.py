@@ -16,6 +16,7 @@ from control.insight.ref import Ref
 from control.insight.why.wording import MAX_CAUSE_LENGTH, abridged, summarize
 
 MIN_QUOTE_LENGTH: Final = 40  # characters
+MIN_QUOTE_WORDS: Final = 6  # a shorter first line of an error may be only its heading
 _API_NAME: Final = re.compile(r"\b[a-z]{0,30}[A-Z]\w{0,60}")  # a kind or a field, such as Secret or subPath
 
 
@@ -152,5 +153,7 @@ def with_quote(cause: Cause, text: str, prefix: str = "") -> Cause:
     """End a cause with a quotation that fits into the sentence, which will start with `prefix`."""
     room = max(MAX_CAUSE_LENGTH - len(f'{prefix}{cause} ""'), MIN_QUOTE_LENGTH)
     whole = " ".join(text.split())
-    line = whole if len(whole) <= room else abridged(text.strip().partition("\n")[0], room)
-    return cause.wrapped('{cause} "{line}"', line=line)
+    first, _, rest = text.strip().partition("\n")
+    is_heading = sum(map(str.isalpha, first.split())) < MIN_QUOTE_WORDS and "=" not in rest.partition(" ")[0]
+    is_enough = len(whole) > room and not is_heading  # the other lines are fields, details or advice
+    return cause.wrapped('{cause} "{line}"', line=abridged(first if is_enough else whole, room))

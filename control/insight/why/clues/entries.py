@@ -36,12 +36,14 @@ class Entry:
 
     Attributes:
         is_open: the following lines belong to it, unless they start with a time or a level.
+        has_stamp: it starts with a time or is a banner, so an empty line does not end it.
         is_wrapper: an exception that only passes on another one.
     """
 
     message: str
     level: Level
     is_open: bool = False
+    has_stamp: bool = False
     is_wrapper: bool = False
 
     @property
@@ -50,8 +52,8 @@ class Entry:
 
 
 LEVELS: Final = {
-    **dict.fromkeys(("fatal", "ftl", "panic", "emerg", "alert", "crit", "critical", "f", "60"), Level.FATAL),
-    **dict.fromkeys(("error", "err", "eror", "severe", "e", "50"), Level.ERROR),
+    **dict.fromkeys(("fatal", "fata", "ftl", "panic", "emerg", "alert", "crit", "critical", "f", "60"), Level.FATAL),
+    **dict.fromkeys(("error", "err", "erro", "eror", "severe", "e", "50"), Level.ERROR),
     **dict.fromkeys(("warning", "warn", "wrn", "w", "40"), Level.NORMAL),
     **dict.fromkeys(("notice", "note", "info", "inf", "i", "30"), Level.NORMAL),
     **dict.fromkeys(("debug", "dbg", "trace", "d", "20", "10"), Level.NORMAL),
@@ -64,16 +66,17 @@ _NAMES: Final = "|".join(name for name in LEVELS if len(name) > 2)
 # A level is in capitals, in brackets, before a colon, or the letter before the date in Go's klog.
 _LEVEL: Final = re.compile(
     rf"(?<![\w/.=-])({_NAMES.upper()})(?![\w.=-])|\[(?:\w{{1,20}}:)?((?i:{_NAMES})) {{0,3}}\]|"
-    rf"^(?:[\w.-]{{1,40}}:? )?((?i:{_NAMES}))(?: error)?:|^([IWEF])\d{{4}} |^[\d :.-]{{20,30}} ([IWEF]) \| "
+    rf"^(?:[\w.-]{{1,40}}:? )?((?i:{_NAMES}))(?: error)?:|^([IWEF])\d{{4}} |^[\d :.T+-]{{20,30}} ([IWEF]) "
 )
 _TIME: Final = r"\d\d?:\d\d:\d\d(?:[.,]\d{1,9})?(?:Z| ?[+-]\d\d:?\d\d| UTC| GMT)?"
 _HAS_TIME: Final = re.compile(rf"{_TIME}|^\d{{10}}\b")
 # What precedes a message: up to the time, and then the level, the thread and the process.
 _STAMP: Final = re.compile(
-    rf"(?:[\w\[][\w/:, \[-]{{0,26}}?{_TIME}(?:[\w :/-]{{0,24}}\])?|\d{{10}}:|\[(?i:{_NAMES})\])"
-    rf"(?: {{1,9}}(?:\[[\w :/.#-]{{1,40}}\]|\(\d{{1,9}}\)|[\d#*]{{1,20}}:?|[:|-]{{1,3}}|[\w.]{{1,60}}:\d{{1,6}}\]|"
-    rf"{_NAMES.upper()})(?= )){{0,9}}:? "
+    rf"(?:[\w\[][\w/:, \[-]{{0,26}}?{_TIME}(?:[\w :/-]{{0,24}}\])?|\d{{10}}:|\[(?i:{_NAMES}) {{0,3}}\])"
+    rf"(?:\s{{0,9}}\[[\w :/.#-]{{1,40}}\]|\s{{1,9}}(?:[(<][\d.]{{1,20}}[)>]|[\d#*]{{1,20}}:?|[:|-]{{1,3}}|"
+    rf"[\w.]{{1,60}}:\d{{1,6}}\]|{_NAMES.upper()})(?!\S)){{0,9}}:?(?!\S)"
 )
+_RULER: Final = re.compile(r"[*=#_~-]{3,200}$")
 _PAIR: Final = re.compile(r'(?<!\S)([\w.@-]{1,60})=("(?:[^"\\]|\\.){0,2000}"|\S{0,500})')
 _COLOUR: Final = re.compile(r"\x1b\[[0-9;]{0,20}m")
 _MARGIN: Final = re.compile(r"^ {2,12}[|+] ")  # of Python's exception groups
@@ -95,7 +98,7 @@ _PANIC: Final = re.compile(r"\bpanic(?:ked at| serving)\b|^Fatal error\b")
 _DETAIL: Final = re.compile(r"(?:[\w.-]{1,40}: )?(?:detail|context):", re.IGNORECASE)
 _ADVICE: Final = re.compile(r"(?:[\w.-]{1,40}: )?(?:hint|tip|note|statement):", re.IGNORECASE)
 _USAGE: Final = re.compile(r"usage(?: of \S{1,200})?:", re.IGNORECASE)
-_ANNOUNCEMENT: Final = re.compile(r"(?::|\*\*\*|\b(?:checks failed|errors occurred)\.?)$")
+_ANNOUNCEMENT: Final = re.compile(r"(?::|\b(?:checks failed|errors occurred)\.?)$")
 # The program says that it carries on, or a server has no file for a client's request.
 _TOLERATED: Final = re.compile(
     r"^.{0,36}warn|using (?:the )?default|ignor(?:ed|ing)|skipping|falling back|no such file.{0,500} HTTP/\d",
@@ -185,8 +188,13 @@ class _Reader:
         stated = _stated_level(line, text)
         is_bare = stated is None and not _HAS_TIME.search(line[:80])
         is_announced = last is not None and last.level >= Level.WORDED and bool(_ANNOUNCEMENT.search(last.message))
-        if not text or _ADVICE.match(text):
-            self._current = last if is_announced else None
+        if not text or _RULER.match(text):
+            self._current = last if last and (is_announced or last.has_stamp) else None
+        elif _ADVICE.match(text):
+            self._current = None
+        elif text == "Caused by:" and self.entries:
+            self._current = self.entries[-1]
+            self._current.is_open = True
         elif _USAGE.match(text):
             self._add(Entry(text, Level.PLAIN if self._follows_error() else Level.WORDED))
             self._in_usage = True
@@ -208,7 +216,8 @@ class _Reader:
         elif not (is_bare and line[0].isspace() and self._follows_error()):  # the fields of an exception
             level = _worded(text) if stated is None else stated
             is_warning = stated is Level.NORMAL and "warn" in line[:80].lower() and "warn" not in text[:9].lower()
-            self._add(Entry(f"WARN {text}" if is_warning else text, level, bool(stamp) and level >= Level.ERROR))
+            is_open = level >= Level.ERROR and (stamp is not None or text.endswith("***"))
+            self._add(Entry(f"WARN {text}" if is_warning else text, level, is_open=is_open, has_stamp=is_open))
 
     def _follows_error(self) -> bool:
         return any(entry.level >= Level.WORDED for entry in self.entries[-1:])
@@ -239,6 +248,8 @@ def _record(line: str) -> Mapping[str, Any]:
             fields = json.loads(line)
         except (ValueError, RecursionError):
             return {}
+        nested = (value for value in fields.values() if isinstance(value, dict))
+        fields = {name: part[name] for part in nested for name in ERROR_FIELDS if name in part} | dict(fields)
     elif _PAIR.match(line):
         pairs = _PAIR.findall(line[: 2 * MAX_LINE_LENGTH])
         fields = {name: _unquoted(value) for name, value in pairs}

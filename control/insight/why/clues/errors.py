@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Sequence
+from itertools import pairwise
 from typing import Final, NamedTuple
 
 from control.insight.why.clues import graph
@@ -28,9 +29,11 @@ _SUMMARY: Final = re.compile(
 )
 # What a program logs after an error without having got over it.
 _AFTERMATH: Final = re.compile(
-    r"\b(?:stop(?:ping|ped)|clos(?:ing|ed)|shut(?:ting)? ?down|exit(?:ing|ed)|terminat(?:ing|ed)|retrying|again)\b",
+    r"\b(?:stop(?:ping|ped)|clos(?:ing|ed)|shut(?:ting)? ?down|killing|exit(?:ing|ed)|terminat(?:ing|ed)|retrying|again)\b",
     re.IGNORECASE,
 )
+# An error that names a step, but no reason. The line before it often has one.
+_STEP: Final = re.compile(r"(?:\w{1,9}: )?(?:cannot|could not|unable to|failed to) [^:]{1,80}$", re.IGNORECASE)
 _CONNECTION: Final = re.compile(
     r"connect|refused|timed? ?out|reach|no route|reset by peer|broken pipe|\b50[234]\b|^terminated$|"
     r"bad address|resol[uv]|no such host|not known|UnknownHost|host not found|ENOTFOUND",
@@ -106,15 +109,18 @@ def read(lines: Sequence[str], *, has_exited: bool, healthy: Sequence[str] = ())
     burst, afterwards = _last_burst(log, has_exited=has_exited)
     if not burst:
         return Reading(last_words=last_words)
-    ranked = sorted(burst, key=_weight, reverse=True)  # stable, so the first of equals wins
+    ranked = _ranked(burst, log)
     decisive = ranked[0]
     is_repeated = Counter(map(_shape, log))[_shape(decisive)] > 1
     is_telling = is_repeated or burst[-1] is log[-1]
     if has_exited:
-        is_telling = afterwards < FINAL_ENTRIES or decisive.message.lower().startswith(("panic", "fatal"))
+        has_later_words = afterwards > 1 and log[-1].level is Level.PLAIN and log[-2].level is Level.NORMAL
+        is_telling = (afterwards < FINAL_ENTRIES and not has_later_words) or decisive.message.lower().startswith(
+            ("panic", "fatal")
+        )
     distinct: dict[str, str] = {}
     for entry in ranked:
-        if entry is decisive or not _SUMMARY.search(entry.headline):
+        if entry is decisive or not _SUMMARY.search(entry.message):
             distinct.setdefault(_shape(entry), entry.message)
     return Reading(list(distinct.values())[:MAX_ERRORS], is_telling, is_repeated, last_words)
 
@@ -138,7 +144,7 @@ def _last_burst(log: Sequence[Entry], *, has_exited: bool) -> tuple[list[Entry],
             burst.append(entry)
             gap = 0
         elif not (has_exited and _AFTERMATH.search(entry.headline)):
-            has_reason = any(not _SUMMARY.search(error.headline) for error in burst)
+            has_reason = any(not _SUMMARY.search(error.message) for error in burst)
             gap += 1
             afterwards += not burst
             if gap >= RECENT_ENTRIES or (has_reason and (entry.level is Level.NORMAL or gap > 1)):
@@ -146,15 +152,25 @@ def _last_burst(log: Sequence[Entry], *, has_exited: bool) -> tuple[list[Entry],
     return burst[::-1], afterwards
 
 
+def _ranked(burst: Sequence[Entry], log: Sequence[Entry]) -> list[Entry]:
+    ranked = sorted(burst, key=_weight, reverse=True)  # stable, so the first of equals wins
+    for before, entry in pairwise(log):
+        if entry is ranked[0] and _STEP.match(entry.message) and Level.WORDED <= before.level < entry.level:
+            return [before, *ranked]
+    return ranked
+
+
 def _weight(entry: Entry) -> tuple[bool, bool, Level]:
-    return not _SUMMARY.search(entry.headline), not entry.is_wrapper, entry.level
+    return not _SUMMARY.search(entry.message), not entry.is_wrapper, entry.level
 
 
 def _last_words(log: Sequence[Entry]) -> str:
     """Some programs log their failure as a warning, so the words of an error count here at any level."""
-    last = [entry.message for entry in log[-RECENT_ENTRIES:] if not _AFTERMATH.search(entry.headline)][-FINAL_ENTRIES:]
-    troubled = [text for text in last if TROUBLE.search(prose(text)) and not _SUMMARY.search(text)]
-    return next(reversed(troubled or last or [entry.message for entry in log[-1:]]), "")
+    last = [entry for entry in log[-RECENT_ENTRIES:] if not _AFTERMATH.search(entry.headline)][-FINAL_ENTRIES:]
+    warnings = [entry for entry in last if entry.level is Level.NORMAL and TROUBLE.search(prose(entry.headline))]
+    if last and last[-1].level is not Level.NORMAL:
+        return last[-1].message
+    return next((entry.message for entry in reversed(warnings or last or log)), "")
 
 
 def _shape(entry: Entry) -> str:

@@ -130,6 +130,8 @@ def _with_report(problem: Explanation, report: Report) -> Explanation:
         return problem.behind(problem.state, Finding(text="its log could not be read"))
     said = list(report.errors)
     details = report.details
+    if said and problem.exit_code is not None and not report.telling:  # it has survived its errors
+        said.insert(0, report.last_words)
     if not said and report.last_words and problem.log:
         details = (Detail(kind="log", text=errors.clipped(report.last_words)),)
         said = [] if problem.error or _is_specific(problem.fields) else [report.last_words]

@@ -132,7 +132,7 @@ def by_settings(view: View, report: Report, exit_code: int | None = None) -> Exp
     failure = programs.Failure(view, pod, report.container, report.telling, exit_code)
     fault = programs.explain(failure, is_own=source is None and not errors.is_relayed(report.telling))
     if fault is None and source is not None:
-        of_server = programs.explain_files(programs.Failure(view, source.pod, source.container, source.error))
+        of_server = programs.explain(programs.Failure(view, source.pod, source.container, source.error), is_own=True)
         if of_server is not None:
             cause = of_server.cause.wrapped("its server, pod {pod}, fails: {cause}", pod=source.pod.name)
             fault = replace(of_server, cause=cause, fields=())

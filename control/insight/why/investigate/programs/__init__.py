@@ -10,15 +10,14 @@ from __future__ import annotations
 from control.insight.why.explanation import Explanation
 from control.insight.why.investigate.programs import execution, files, network, variables
 from control.insight.why.investigate.programs.failure import Failure
-from control.insight.why.investigate.programs.files import explain as explain_files
 
-__all__ = ("Failure", "explain", "explain_files")
+__all__ = ("Failure", "explain")
 
 
 def explain(failure: Failure, *, is_own: bool) -> Explanation | None:
     """Return the cause of an error. Its grade is NOTE if healthy programs log such errors too.
 
-    Without `is_own`, the error may be a server's answer, which says nothing about this container's files.
+    Without `is_own`, the error may be a server's answer, which says nothing about this container's files and addresses.
     """
-    fault = variables.explain(failure) or execution.explain(failure) or network.explain(failure)
+    fault = variables.explain(failure) or execution.explain(failure) or network.explain(failure, is_own=is_own)
     return fault or (files.explain(failure) if is_own else None)

@@ -33,7 +33,7 @@ REJECTIONS: Final = ("authentication failed", "access denied for", "wrongpass", 
 LOOPBACK_NAMES: Final = ("localhost", "127.0.0.1")
 
 
-def explain(failure: Failure) -> Explanation | None:
+def explain(failure: Failure, *, is_own: bool) -> Explanation | None:
     if host := errors.unresolved_host(failure.line):
         return _unresolved(failure, host)
     if listeners.BIND_ERROR.search(failure.line):
@@ -44,6 +44,9 @@ def explain(failure: Failure) -> Explanation | None:
     if not (addresses and failure.says(*FAILED)):
         return None
     host, port = next((address for address in reversed(addresses) if address[1]), addresses[-1])  # Go has two
+    is_loopback = host in ("localhost", "::1") or host.startswith("127.")
+    if not (is_own or any(map(failure.setting_with, LOOPBACK_NAMES if is_loopback else [host]))):
+        return None
     for alias in failure.pod.spec.host_aliases:
         if alias.ip == host and alias.hostnames:
             cause = Cause(
@@ -65,7 +68,7 @@ def explain(failure: Failure) -> Explanation | None:
                 host=host,
             )
             return failure.because(cause, "correct or remove the proxy, or list the host in no_proxy", proxy.field)
-    if host in ("localhost", "::1") or host.startswith("127."):
+    if is_loopback:
         return _loopback(failure, port)
     with suppress(ValueError):  # it only looks like an address
         return _foreign_address(failure, str(ip_address(host)), port)

@@ -37,6 +37,11 @@ PARTS = [
         f"WARNING cannot send metrics\n{TRACEBACK.replace('plan', 'peer')}\nfatal: no plan gold",
         json.dumps({"levelname": "ERROR", "message": "crashed", "exc_info": TRACEBACK}),
         json.dumps({"level": 60, "msg": "crashed", "err": {"message": "no plan gold"}}),
+        json.dumps({"s": "E", "msg": "crashed", "attr": {"error": "no plan gold"}}),
+        "FATA[0000] no plan gold",
+        "12:00:00 ERROR Reporter :\n\n*****\nAPPLICATION FAILED TO START\n*****\n\nDescription:\n\nno plan gold",
+        "Error: the settings are wrong\n\nCaused by:\n    0: no plan gold",
+        "12:00:00 ERROR invalid value: no plan gold\n12:00:00 FATAL cannot load the settings",
         "F0101 12:00:00.123456       1 main.go:45] no plan gold",
         "\x1b[31mERROR\x1b[0m no plan gold\nINFO stopping\nINFO closed the pool\nERROR exited with code 1",
         "Unhandled exception. System.AggregateException: One failed.\n ---> Shop.Gone: no plan gold\n   at Shop.Main()",
@@ -46,6 +51,13 @@ PARTS = [
 def test_the_decisive_error_is_the_cause(log):
     answer = failing(log).why("Pod", "web")
     assert (answer.code, "no plan gold" in answer.cause) == ("program-error", True), answer.cause
+
+
+def test_an_error_that_the_program_has_survived_is_not_quoted_as_its_end():
+    answer = failing("12:00:00 ERROR bad token for metrics\n12:00:01 INFO loading plans\nno plan gold").why(
+        "Pod", "web"
+    )
+    assert (answer.code, answer.cause.endswith('"no plan gold"')) == ("container-exits", True)
 
 
 @pytest.mark.parametrize("words", range(0, 200, 7))

@@ -120,6 +120,11 @@ def test_a_servers_answer_does_not_blame_the_clients_files(prefix):
     assert answer_to(prefix + SERVERS_ERROR, READ_ONLY_ROOT).code == "program-error"
 
 
+def test_a_servers_answer_does_not_blame_the_clients_addresses():
+    answer = answer_to("got status 500: dial tcp 127.0.0.1:6379: connection refused", sockets=Sockets())
+    assert answer.code == "container-exits"
+
+
 @pytest.mark.parametrize(("server", "code"), [({}, "program-error"), (READ_ONLY_ROOT, "read-only-root")])
 def test_an_error_that_the_server_logs_too_is_checked_against_the_server(server, code):
     world = failing(f"job 7 failed: {SERVERS_ERROR}", READ_ONLY_ROOT | env(DB="db:5432"))
