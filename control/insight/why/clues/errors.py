@@ -24,7 +24,7 @@ FINAL_ENTRIES: Final = 4  # a program that gives up prints little after the reas
 _SUMMARY: Final = re.compile(
     r"(?:failed to (?:boot|start|load)|startup failed|aborting|aborted|exiting(?: now)?|will exit|"
     r"contains errors|(?:exit(?:ed)?|returned)(?: with)? (?:code|status) \d{1,3})[\W\d]{0,9}$|"
-    r"\berror\S{1,3} found|^\W{0,9}(?:\w{1,20}\W{1,9})?(?:error|failed)\W{0,9}$|^bad request",
+    r"\berror\S{1,3} found|\bg[ia]v(?:ing|e) up[^:]{0,80}$|^\W{0,9}(?:\w{1,20}\W{1,9})?(?:error|failed)\W{0,9}$|^bad request",
     re.IGNORECASE,
 )
 # What a program logs after an error without having got over it.
@@ -106,7 +106,7 @@ def read(lines: Sequence[str], *, has_exited: bool, healthy: Sequence[str] = ())
             entry.level = Level.NORMAL
     new = [entry for entry in log if _shape(entry) not in routine]
     last_words = _last_words(new or log)
-    burst, afterwards = _last_burst(log, has_exited=has_exited)
+    burst, afterwards = _last_burst(log if has_exited else log[-RECENT_ENTRIES:], has_exited=has_exited)
     if not burst:
         return Reading(last_words=last_words)
     ranked = _ranked(burst, log)
@@ -153,15 +153,18 @@ def _last_burst(log: Sequence[Entry], *, has_exited: bool) -> tuple[list[Entry],
 
 
 def _ranked(burst: Sequence[Entry], log: Sequence[Entry]) -> list[Entry]:
-    ranked = sorted(burst, key=_weight, reverse=True)  # stable, so the first of equals wins
+    counts = Counter(map(_shape, burst))
+
+    def weight(entry: Entry) -> tuple[int, ...]:
+        is_retried = counts[_shape(entry)] > 1 and is_about_connection(entry.message)  # it may have worked in the end
+        is_vague = is_retried or bool(_STEP.match(entry.message))
+        return not _SUMMARY.search(entry.message), not entry.is_wrapper, entry.level, not is_vague
+
+    ranked = sorted(burst, key=weight, reverse=True)  # stable, so the first of equals wins
     for before, entry in pairwise(log):
         if entry is ranked[0] and _STEP.match(entry.message) and Level.WORDED <= before.level < entry.level:
             return [before, *ranked]
     return ranked
-
-
-def _weight(entry: Entry) -> tuple[bool, bool, Level]:
-    return not _SUMMARY.search(entry.message), not entry.is_wrapper, entry.level
 
 
 def _last_words(log: Sequence[Entry]) -> str:

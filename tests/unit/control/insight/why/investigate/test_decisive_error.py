@@ -60,6 +60,17 @@ def test_an_error_that_the_program_has_survived_is_not_quoted_as_its_end():
     assert (answer.code, answer.cause.endswith('"no plan gold"')) == ("container-exits", True)
 
 
+@pytest.mark.parametrize(("has_exited", "times"), [(True, 1), (False, 9)])
+def test_connections_that_failed_while_the_server_started_do_not_hide_a_later_error(has_exited, times):
+    log = ["error: db:5432: connection refused"] * 3 + ["error: no plan gold"] * times
+    assert errors.read(log, has_exited=has_exited).errors[0] == "error: no plan gold"
+
+
+@pytest.mark.parametrize("last", ["error: cannot open the database", "error: giving up after 3 attempts"])
+def test_connections_that_fail_until_the_end_are_decisive(last):
+    assert "refused" in errors.last_errors(["error: db:5432: connection refused"] * 3 + [last])[0]
+
+
 @pytest.mark.parametrize("words", range(0, 200, 7))
 def test_a_long_error_keeps_its_reason(words):
     answer = failing(f"error: {'while loading ' * words}/etc/plans: permission denied").why("Pod", "web")
