@@ -57,6 +57,7 @@ class Call:
     plan: Plan = field(default_factory=Plan)  # the events and the requeue delay
     reads: dict[tuple[str, str], Stored] = field(default_factory=dict)  # by UID and resource version
     sets_ready: bool = False
+    deletes_itself: bool = False
 
     @cached_property
     def model(self) -> Resource:
@@ -142,9 +143,22 @@ class Context:
         call.changes.append(OwnedChange(kind, namespace, metadata["name"], desired))
 
     def delete(self, kind: type[Resource], name: str, namespace: str | None = None) -> None:
-        """Delete an owned object if it exists. If the object is not owned, the reconciliation fails."""
+        """Delete an owned object if it exists, or the reconciled object. For any other object, the reconciliation fails.
+
+        The reconciled object is deleted after the other writes, and only if nobody has changed it since this call
+        started. That needs the permission `delete` for its kind.
+        """
+        call = self._call
+        is_own_name = name == call.obj.name and (namespace in (None, call.obj.namespace) or not kind.NAMESPACED)
+        if kind is call.settings.kind and is_own_name:
+            if not call.settings.may_delete(kind):
+                raise ValueError(
+                    f'the controller may not delete {kind.KIND}: add permissions={{{kind.__name__}: ["delete"]}}'
+                )
+            call.deletes_itself = True
+            return
         kind = self._owned_kind(type_name(kind))
-        self._call.changes.append(OwnedChange(kind, self._track(kind, namespace, name), name, None))
+        call.changes.append(OwnedChange(kind, self._track(kind, namespace, name), name, None))
 
     def patch(self, obj: Resource) -> None:
         """Save your changes to an object from `get` or `list`, without owning it. An unchanged object is not written.

@@ -230,7 +230,7 @@ class FunctionRuntime(Executor):
     ) -> None:
         self._election.require_leader()
         await call_function(handler, call.model, call.context(), error)
-        if call.changes or call.edit().changes.keys() - {"status"}:
+        if call.changes or call.deletes_itself or call.edit().changes.keys() - {"status"}:
             self._warn(work, FAILED, "the error handler may change only the status: its other changes are ignored")
         for event in call.plan.intents:
             assert isinstance(event, RecordEvent)
@@ -271,6 +271,11 @@ class FunctionRuntime(Executor):
             else:
                 await self._save(work, change)
                 await self._save_status(work, change)
+        if work.deletes_itself and not work.obj.deleting:
+            await self._write(work, self._settings.kind, _writes.delete(work.obj))
+            if not work.obj.metadata.finalizers:
+                return  # nothing is left to save the changes in
+            work.rewritten = f"{work.obj.kind} {work.obj.name}"  # so that the finalizer is called next
         await self._save(work, work.edit())
         for obj in work.terminating:  # only now, because a later write may release the object
             _check_not_stuck(work, obj)

@@ -58,6 +58,9 @@ class Settings:
         verbs = {*self.permissions.get(kind, ()), *self.permissions.get((kind, "status"), ())}
         return kind in (self.kind, *self.owns) or bool(verbs & {"patch", "*"})
 
+    def may_delete(self, kind: Kind) -> bool:
+        return kind in self.owns or bool({*self.permissions.get(kind, ())} & {"delete", "*"})
+
     @property
     def finalizer(self) -> str:
         return f"controller.steersman.io/{self.name}"

@@ -23,6 +23,53 @@ def keys(obj: Widget, context: Context) -> None:
 
 
 @simulated
+async def test_a_controller_deletes_its_own_object(world: WidgetCluster) -> None:
+    await expire(world, has_finalizer=False)
+
+
+@simulated
+async def test_a_finalizer_sees_the_status_of_the_call_that_deleted_its_object(world: WidgetCluster) -> None:
+    await expire(world, has_finalizer=True)
+
+
+async def expire(world: WidgetCluster, *, has_finalizer: bool) -> None:
+    notes = []
+
+    @controller("expiry", Widget, permissions={Widget: ["delete"]})
+    def expiry(obj: Widget, context: Context) -> None:
+        obj.status.note = f"size {obj.spec.size}"
+        if not obj.spec.size:
+            context.delete(Widget, obj.name)
+            context.event("Expired", "it is empty")
+
+    if has_finalizer:
+        expiry.finalizer(lambda obj, _context: notes.append(obj.status.note))
+    await world.run(expiry)
+    await world.client.create(widget(size=1))
+    await world.pause(1)
+    assert len(await world.client.list(Widget)) == 1
+    await world.resize(0)
+    await world.pause(1)
+    assert len(await world.client.list(Widget)) == 0
+    assert notes == ["size 0"] * has_finalizer
+    assert len(await world.events("Expired")) == 1
+
+
+@simulated
+async def test_an_object_that_changes_during_the_call_is_not_deleted(world: WidgetCluster) -> None:
+    @controller("expiry", Widget, permissions={Widget: ["delete"]})
+    async def expiry(obj: Widget, context: Context) -> None:
+        if not obj.spec.size:
+            await world.resize(1)
+            context.delete(Widget, obj.name)
+
+    await world.run(expiry)
+    await world.client.create(widget(size=0))
+    await world.pause(1)
+    assert (await world.client.get(Widget, "w")).spec.size == 1
+
+
+@simulated
 async def test_apply_reverts_drift_removes_old_fields_and_keeps_those_of_others(world: WidgetCluster) -> None:
     await world.run(keys)
     await world.client.create(widget(size=2))
@@ -197,6 +244,7 @@ async def test_every_kind_of_failure_becomes_an_event_and_is_retried_with_back_o
         "returned a dict": lambda _: {},
         "add the kind to `reads`": lambda context: context.get(Secret, "s"),
         "add the kind to `owns`": lambda context: context.delete(Secret, "s"),
+        "may not delete Widget": lambda context: context.delete(Widget, context._call.obj.name),
         "watches only namespace default": lambda context: context.get(ConfigMap, "c", "other"),
         "needs apiVersion, kind and metadata.name": lambda context: context.apply(ConfigMap()),
         "is invalid": lambda context: context.apply(config_map("Not A Name")),
