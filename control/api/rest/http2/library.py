@@ -71,7 +71,9 @@ _FUNCTIONS: Final[dict[str, tuple[Any, tuple[Any, ...]]]] = {
 }
 # These turn off rules of newer versions. A version that lacks the function also lacks the rule.
 _NEWER_FUNCTIONS: Final[dict[str, tuple[Any, tuple[Any, ...]]]] = {
+    "option_set_glitch_rate_limit": (None, (pointer, c_uint64, c_uint64)),
     "option_set_max_continuations": (None, (pointer, c_size_t)),
+    "option_set_max_outbound_queue_size": (None, (pointer, c_size_t)),
     "option_set_no_rfc9113_leading_and_trailing_ws_validation": (None, (pointer, c_int)),
     "option_set_stream_reset_rate_limit": (None, (pointer, c_uint64, c_uint64)),
     "session_change_extpri_stream_priority": (c_int, (pointer, c_int32, c_char_p, c_int)),

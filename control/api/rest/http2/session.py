@@ -301,7 +301,9 @@ def _options() -> ctypes.c_void_p:
         "no_closed_streams": (1,),  # they would be kept only for priorities
         "max_send_header_block_length": (RESPONSE_HEADER_BYTES,),
         "no_rfc9113_leading_and_trailing_ws_validation": (1,),  # Go's clients send such values
-        # Our own limits replace these two, so that they are the same with every version of the library.
+        # Our own limits replace these, so that they are the same with every version of the library.
+        "glitch_rate_limit": (_UNLIMITED, _UNLIMITED),  # it counts the rest of each upload that was answered early
+        "max_outbound_queue_size": (_UNLIMITED,),
         "max_continuations": (_UNLIMITED,),
         "stream_reset_rate_limit": (_UNLIMITED, _UNLIMITED),
     }

@@ -15,6 +15,7 @@ import pytest
 from aiohttp import web
 from h2.errors import ErrorCodes
 from h2.settings import SettingCodes
+from hyperframe.frame import DataFrame
 from multidict import CIMultiDict
 
 from control.api.rest.http2 import connection, limits, starter, stream
@@ -202,6 +203,18 @@ async def test_a_client_may_stop_any_number_of_watches_that_have_started(monkeyp
     async with served() as (_, client):
         for _ in range(10):
             client.h2.reset_stream((await client.watch("/stream", AUTHENTICATED)).stream_id, ErrorCodes.CANCEL)
+        assert (await client.ask("GET", "/plain")).status == 200
+
+
+async def test_bodies_that_arrive_after_their_answers_do_not_end_the_connection():
+    """Newer versions of libnghttp2, such as 1.68, have a rate limit for such frames."""
+    async with served() as (_, client):
+        await client.watch("/stream", AUTHENTICATED)
+        reply = client.start("POST", "/plain", AUTHENTICATED, end=False)
+        await client.until(lambda: reply.ended)
+        await client.ping()
+        late_byte = DataFrame(reply.stream_id, b"x").serialize()
+        client.writer.write(late_byte * 12_000)
         assert (await client.ask("GET", "/plain")).status == 200
 
 
