@@ -2,14 +2,16 @@
 
 import gc
 import os
+import sys
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
 
 from tests import groups
 from tests.check import needs
-from tests.check.parts import ROOT
+from tests.check.parts import ONE_LOOP, PARTS, ROOT, Part
 from tests.support.patience import TEST_S
 
 # Unit tests are not retried, so neither chance nor a busy machine may decide their result.
@@ -20,6 +22,7 @@ os.environ["STEERSMAN_OFFLINE"] = "1"  # only labs inside a test world (tests/wo
 os.environ.setdefault("STEERSMAN_BUILDER", "buildah")  # a Docker daemon is outside the test world
 os.environ.setdefault("GOGC", "400")  # a short command in Go otherwise spends a quarter of its time on garbage
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # NumPy's idle threads spin after each import
+os.environ["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"  # tests run `steer`
 os.environ["PATH"] += f":{ROOT}/.tools/kubectl/usr/bin"  # scripts/setup unpacks it on a machine without kubectl
 pytest.register_assert_rewrite(
     "tests.unit.control.store.conformance",
@@ -29,6 +32,29 @@ pytest.register_assert_rewrite(
     "tests.provisioning.commands",
     "tests.support.kinds",
 )
+
+
+def selected_parts(config: pytest.Config) -> list[Part]:
+    """Return the parts of ./check that the paths on the command line select tests from."""
+    paths = [(config.invocation_params.dir / argument.partition("::")[0]).resolve() for argument in config.args]
+    directories = {ROOT / target: part for part in PARTS.values() for target in part.targets}
+    return [
+        part
+        for directory, part in directories.items()
+        if any(path.is_relative_to(directory) or directory.is_relative_to(path) for path in paths)
+    ]
+
+
+@pytest.hookimpl(tryfirst=True)  # before pytest-asyncio reads its settings
+def pytest_configure(config: pytest.Config) -> None:
+    """Give plain `pytest PATH` the event loop that ./check gives those tests. pytest has no public way to change a setting."""
+    if any(part.options == ONE_LOOP for part in selected_parts(config)):
+        config._inicache.update(setting.split("=") for setting in ONE_LOOP[1::2])
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, exitstatus: int, config: pytest.Config) -> None:
+    if exitstatus and any(part.machine for part in selected_parts(config)) and os.getuid() != 0:
+        terminalreporter.write_line("Many of these tests need Linux, root, and the programs of `scripts/setup --dev`.")
 
 
 @pytest.hookimpl(wrapper=True)
