@@ -168,7 +168,7 @@ def assemble(directory: Path, release: Release) -> None:
     shutil.copy2(steersman_servers.HOME / "lab" / "steersman_root.pth", site)  # users unpack archives in their home
     metadata = site / f"steersman-{VERSION}.dist-info"
     (metadata / "licenses").mkdir(parents=True)
-    for name in ("METADATA", "WHEEL", "entry_points.txt", "licenses/LICENSE"):
+    for name in ("METADATA", "WHEEL", "entry_points.txt", "licenses/LICENSE", "licenses/NOTICE"):
         (metadata / name).write_text(distribution("steersman").read_text(name) or "")
     if sys.platform == "linux" and release.platform == Platform.native():
         for package in _installed_dependencies():

@@ -12,7 +12,7 @@ module Steersman
 
   module Sources
     ENTRIES = %w[
-      .gitignore LICENSE README.md generate.py pyproject.toml steersman_servers.py
+      .gitignore LICENSE NOTICE README.md generate.py pyproject.toml steersman_servers.py
       ansible cli common control examples installer lab light monitoring net node proto scripts sdk
     ].freeze
     SKIPPED = /\A(__pycache__|\.venv|\.DS_Store|\._.*)\z/

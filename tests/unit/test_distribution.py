@@ -82,6 +82,12 @@ def test_no_common_name_is_taken(wheels: dict[str, ZipFile]) -> None:
     assert tops == {"whole": light | {"steersman_root.pth"}, "light": light, "client": client}
 
 
+def test_all_wheels_have_the_same_licence_and_notice(wheels: dict[str, ZipFile]) -> None:
+    for wheel in wheels.values():
+        texts = {Path(name).name: wheel.read(name) for name in wheel.namelist() if ".dist-info/licenses/" in name}
+        assert texts == {name: (ROOT / name).read_bytes() for name in ("LICENSE", "NOTICE")}
+
+
 def test_all_wheels_have_the_pytest_plugin(wheels: dict[str, ZipFile]) -> None:
     for wheel in wheels.values():
         (file,) = (name for name in wheel.namelist() if name.endswith(".dist-info/entry_points.txt"))

@@ -211,7 +211,8 @@ class _AlertingSSLObject(ssl.SSLObject):
 
 
 def _create_request(message: Any, payload: Any, protocol: Any, writer: Any, task: Any) -> web.Request:
-    return StreamedRequest(message, payload, protocol, writer, task, protocol._loop, client_max_size=BODY_LIMIT)  # noqa: SLF001
+    loop = asyncio.get_running_loop()
+    return StreamedRequest(message, payload, protocol, writer, task, loop, client_max_size=BODY_LIMIT)
 
 
 class _Handler(RequestHandler):
