@@ -5,8 +5,8 @@
 An interface describes a request to the chain as an `Exchange`, and only the chain calls the exchange's handler. A request
 that a guard refuses is still audited and counted.
 
-The chain authorizes a request if its route names the permission. The handlers of objects and of the cluster authorize for
-themselves, because they also serve the member's own controllers, and because the leader decides about a write.
+The chain authorizes a request if its route or its row in `methods.py` names the permission. The handlers of objects
+authorize for themselves, because they also serve the member's own controllers, and the leader decides about a write.
 
 Source: DefaultBuildHandlerChain in k8s.io/apiserver.
 """

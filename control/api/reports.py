@@ -20,11 +20,9 @@ from typing import Any, Final
 import msgspec
 
 from control import registry
-from control.api.authorization import Access, require
 from control.api.context import ApiContext
 from control.api.reads.history import HistoryReader
 from control.api.simulations import Settings
-from control.ca.identity import Caller
 from control.store.encryption import is_encrypted
 from control.store.history import History
 from steersman.clock import rfc3339
@@ -55,13 +53,12 @@ class Reports:
         self._settings = settings
         self._version = version
 
-    async def parts(self, since: str, caller: Caller) -> AsyncGenerator[bytes, None]:
+    async def parts(self, since: str) -> AsyncGenerator[bytes, None]:
         """Yield the frames of a report that starts at `since`. Raises ApiError.
 
         By default, the report covers the last 10 minutes, or all retained history if that is shorter.
         """
         context = self._context
-        require(context.authorizer, caller, Access("get", "cluster", "reports"))
         history: History | None = getattr(context.store, "history", None)
         if history is None:
             raise ApiError("MethodNotAllowed", "this cluster's store does not keep history: there is nothing to report")

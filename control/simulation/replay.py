@@ -24,7 +24,7 @@ from typing import IO, Any, Final
 import msgspec
 
 from control import registry
-from control.api.audit.messages import attributes_of
+from control.api.audit.messages import OBJECT_METHODS, attributes_of
 from control.api.local import LocalTransport
 from control.api.reports import FORMAT, Header
 from control.controllers.nodes import nodelifecycle
@@ -183,7 +183,7 @@ class Replay:
 
     def _record_decision(self, method: str, request: Any) -> None:
         kinds = self._cluster.context.registry
-        for attributes, body in attributes_of(method, request, self._cluster.caller, kinds):
+        for attributes, body in attributes_of(OBJECT_METHODS[method], request, self._cluster.caller, kinds):
             if attributes.resource == "events":
                 continue
             name, document, verb = attributes.name, body.decode(), attributes.verb

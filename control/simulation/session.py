@@ -15,7 +15,7 @@ from google.protobuf.message import DecodeError, Message
 from google.protobuf.message_factory import GetMessageClass
 
 from control import registry
-from control.api.audit.messages import attributes_of
+from control.api.audit.messages import OBJECT_METHODS, attributes_of
 from control.api.local import LocalTransport
 from control.api.pythonpolicies.definition import GROUP, PLURAL
 from control.api.simulations import Start, UndoForecast
@@ -133,7 +133,7 @@ class Simulation:
         """Remember each object's rejected write, until a write to that object succeeds."""
         kinds = self.cluster.context.registry
         for (attributes, _), error in zip(
-            attributes_of(method, request, self._start.caller, kinds), errors, strict=False
+            attributes_of(OBJECT_METHODS[method], request, self._start.caller, kinds), errors, strict=False
         ):
             key = attributes.group, attributes.resource, attributes.namespace, attributes.name
             self._refused.pop(key, None)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
-from control.api.audit.messages import attributes_of
+from control.api.audit.messages import OBJECT_METHODS, attributes_of
 from control.api.audit.trail import Entry, begin_part
 from control.ca.identity import Caller
 from control.registry import Registry
@@ -20,7 +20,7 @@ async def audited_batch(
 ) -> pb.BatchResponse:
     """Carry out a batch, with one entry for each write under the current request's audit ID. Raises ApiError."""
     entries: dict[int, Entry] = {}  # by position in the batch; the policy may leave writes out
-    for position, (attributes, body) in enumerate(attributes_of("Batch", batch, caller, registry)):
+    for position, (attributes, body) in enumerate(attributes_of(OBJECT_METHODS["Batch"], batch, caller, registry)):
         if (entry := begin_part(attributes)) is not None:
             entry.request = body
             entries[position] = entry

@@ -1,13 +1,13 @@
 """Describes a gRPC call as the equivalent REST request, so that one policy covers both interfaces.
 
 Calls about objects name their kind, namespace and name; a batch is one entry for each of its writes. The other services
-(cluster, streams, encryption) are logged under the resource names that authorization uses for them. The URI of a call
+(cluster, streams, encryption) are logged as their rows in `control/api/methods.py` say. The URI of a call
 is its method: `/steersman.v1.Objects/Get`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Final
 
@@ -17,69 +17,20 @@ from google.protobuf.message_factory import GetMessageClass
 from control.api.audit.policy import Attributes
 from control.api.heads import head_of
 from control.api.messages import BATCH_LIMIT
+from control.api.methods import GROUP, Method, method_of
 from control.ca.identity import Caller
 from control.registry import Registry
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 from steersman.v1 import scheduling_pb2
 
-# The verb and resource of each method. The resources belong to the API group "cluster".
-SERVICES: Final[Mapping[str, tuple[str, str]]] = {
-    "ClusterStatus": ("get", "members"),
-    "CreateJoinToken": ("create", "jointokens"),
-    "ListJoinTokens": ("list", "jointokens"),
-    "RevokeJoinToken": ("delete", "jointokens"),
-    "AddUser": ("create", "users"),
-    "ListUsers": ("list", "users"),
-    "RevokeUser": ("delete", "users"),
-    "CaStatus": ("get", "members"),
-    "ListPodRanges": ("list", "podranges"),
-    "AddPodRange": ("create", "podranges"),
-    "EnableIpv6": ("create", "podranges"),
-    "RemovePodRange": ("delete", "podranges"),
-    "SetBackupSchedule": ("update", "backupschedules"),
-    "GetBackupSchedule": ("get", "backupschedules"),
-    "RunBackupSchedule": ("create", "backupschedules"),
-    "DeleteBackupSchedule": ("delete", "backupschedules"),
-    "RecoverNode": ("create", "noderecoveries"),
-    "GetNodeRecovery": ("get", "noderecoveries"),
-    "TransferLeader": ("update", "members"),
-    "Members": ("list", "members"),
-    "AddMember": ("create", "members"),
-    "PromoteMember": ("update", "members"),
-    "RemoveMember": ("delete", "members"),
-    "SaveSnapshot": ("get", "snapshots"),
-    "ExportKeys": ("export", "keys"),
-    "EncryptionStatus": ("get", "encryption"),
-    "RotateEncryption": ("update", "encryption"),
-    "Simulate": ("create", "simulations"),
-    "Report": ("get", "reports"),
-}
-_SERVICE_OF: Final = {  # all other methods in `SERVICES` belong to Cluster
-    "EncryptionStatus": "Encryption",
-    "RotateEncryption": "Encryption",
-    "Simulate": "Simulation",
-    "Report": "Simulation",
-}
-_VERBS: Final = {
-    "Get": "get",
-    "List": "list",
-    "Watch": "watch",
-    "History": "get",
-    "Why": "get",
-    "Create": "create",
-    "Update": "update",
-    "Apply": "patch",
-    "Patch": "patch",
-    "Delete": "delete",
-    "DeleteCollection": "deletecollection",
-}
 POD_SUBRESOURCES: Final = ("binding", "eviction")  # a document posted to these has its own kind, and refers to a pod
-_METHOD_OF: Final = {"create": "Create", "update": "Update", "apply": "Apply", "patch": "Patch", "delete": "Delete"}
+_OBJECTS: Final = pb.DESCRIPTOR.services_by_name["Objects"].methods_by_name
+OBJECT_METHODS: Final = {name: method_of(descriptor) for name, descriptor in _OBJECTS.items()}
 
 
 def attributes_of(
-    method: str, request: Any, caller: Caller, registry: Registry, **client_attributes: Any
+    method: Method, request: Any, caller: Caller, registry: Registry, **client_attributes: Any
 ) -> Iterator[tuple[Attributes, bytes]]:
     """Yield the attributes and the request body of each audit entry of a call.
 
@@ -89,27 +40,24 @@ def attributes_of(
         for write in request.writes:
             operation = write.WhichOneof("write")
             if operation:
-                yield from attributes_of(
-                    _METHOD_OF[operation], getattr(write, operation), caller, registry, **client_attributes
-                )
+                single = OBJECT_METHODS[operation.capitalize()]
+                yield from attributes_of(single, getattr(write, operation), caller, registry, **client_attributes)
         return
+    action, path = method.audited_as, method.path
+    assert action is not None
     if isinstance(request, scheduling_pb2.OffersRequest | scheduling_pb2.FitRequest | scheduling_pb2.BindRequest):
-        pods = Attributes(caller, "list", f"/steersman.v1.Scheduling/{method}", "", "v1", "pods", **client_attributes)
+        pods = Attributes(caller, "list", path, "", "v1", "pods", **client_attributes)
         if not isinstance(request, scheduling_pb2.BindRequest):
             yield pods, b""
         for pod in getattr(request, "placements", ())[:BATCH_LIMIT]:  # a longer request is refused
             yield replace(pods, verb="create", subresource="binding", namespace=pod.namespace, name=pod.name), b""
         return
-    if method in SERVICES:
-        verb, resource = SERVICES[method]
-        path = f"/steersman.v1.{_SERVICE_OF.get(method, 'Cluster')}/{method.removeprefix('Cluster')}"
-        name = getattr(request, "name", "") if resource == "users" else ""
-        if method == "RecoverNode":
-            name, path = request.node, f"{path}?dryRun=All" if request.dry_run else path
-        yield Attributes(caller, verb, path, "cluster", "v1", resource, name=name, **client_attributes), b""
+    is_dry_run = getattr(request, "dry_run", False)
+    if action.resource:
+        name, path = action.name_in(request), f"{path}?dryRun=All" if is_dry_run else path
+        yield Attributes(caller, action.verb, path, GROUP, "v1", action.resource, name=name, **client_attributes), b""
         return
-    path = f"/steersman.v1.Objects/{method}"
-    verb = "post" if isinstance(request, pb.UndoRequest) and not request.dry_run else _VERBS.get(method, "get")
+    verb = "get" if isinstance(request, pb.UndoRequest) and is_dry_run else action.verb
     target = _target_of(request, registry)
     if target is None:
         yield Attributes(caller, verb, path, **client_attributes), b""
@@ -137,14 +85,14 @@ def simulated_reads(method: str, data: bytes, caller: Caller, registry: Registry
 
     A simulated write changes nothing, but its response shows the object.
     """
-    descriptor = pb.DESCRIPTOR.services_by_name["Objects"].methods_by_name.get(method)
+    descriptor = _OBJECTS.get(method)
     if descriptor is None:
         return
     try:
         request = GetMessageClass(descriptor.input_type).FromString(data)
     except DecodeError:
         return  # the simulation rejects the malformed request
-    for attributes, _ in attributes_of(method, request, caller, registry):
+    for attributes, _ in attributes_of(OBJECT_METHODS[method], request, caller, registry):
         if attributes.resource and attributes.verb != "create":
             verb = "list" if attributes.verb in ("list", "watch", "deletecollection") else "get"
             yield replace(attributes, verb=verb)

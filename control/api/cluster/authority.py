@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from control.api.authorization import Access, require
 from control.api.context import ApiContext
 from control.api.errors import as_api_errors
 from control.ca.certificates import CertificateAuthority, ca_hash, load_certificate, pem_blocks
@@ -20,9 +19,8 @@ class AuthorityHandlers:
         self._authority = authority
         self._keys = NodeKeys(context.store)
 
-    async def status(self, _request: pb.CaStatusRequest, caller: Caller) -> pb.CaStatusResponse:
+    async def status(self, _request: pb.CaStatusRequest, _caller: Caller) -> pb.CaStatusResponse:
         """Return the CAs that this member trusts, and the nodes whose last certificate came with different CAs."""
-        require(self._context.authorizer, caller, Access("get", "cluster", "members"))
         with as_api_errors():
             await self._context.barrier.wait()
         return pb.CaStatusResponse(

@@ -120,20 +120,18 @@ class MembershipHandlers:
 
     async def members(self, request: pb.MembersRequest, caller: Caller) -> pb.MembersResponse:
         """List all members, as the leader sees them."""
-        self._require(caller, "list")
         await self._confirmed_status()
         response = self._response()
         if request.probe and request.probe != response.leader:
-            self._require(caller, "create")
+            require(self._context.authorizer, caller, Access("create", "cluster", "members"))
             response.probed.update(await self._members.probe(request.probe))
         if self._etcd is not None:
             with as_api_errors():
                 add_etcd_members(response, await self._etcd.servers())
         return response
 
-    async def add_member(self, request: pb.AddMemberRequest, caller: Caller) -> pb.MembersResponse:
+    async def add_member(self, request: pb.AddMemberRequest, _caller: Caller) -> pb.MembersResponse:
         """Add a learner."""
-        self._require(caller, "create")
         try:
             check_name("the member's name", request.name)
             check_address("the member's Raft address", request.raft_address)
@@ -144,9 +142,8 @@ class MembershipHandlers:
             await _await_change(self._raft.add_member(request.name, request.raft_address))
         return self._response()
 
-    async def promote_member(self, request: pb.PromoteMemberRequest, caller: Caller) -> pb.MembersResponse:
+    async def promote_member(self, request: pb.PromoteMemberRequest, _caller: Caller) -> pb.MembersResponse:
         """Promote a learner to a voter."""
-        self._require(caller, "update")
         status = await self._confirmed_status()
         if self._etcd is not None:
             await _await_change(self._raft.promote_member(request.name))
@@ -158,7 +155,6 @@ class MembershipHandlers:
 
     async def remove_member(self, request: pb.RemoveMemberRequest, caller: Caller) -> pb.MembersResponse:
         """Remove a member and its addresses."""
-        self._require(caller, "delete")
         status = await self._confirmed_status()
         _require_member(status, request.name)
         if self._etcd is not None:
@@ -218,9 +214,6 @@ class MembershipHandlers:
             majority=majority(len(voters)),
             well=sum(map(is_healthy, voters)),
         )
-
-    def _require(self, caller: Caller, verb: str) -> None:
-        require(self._context.authorizer, caller, Access(verb, "cluster", "members"))
 
 
 def _require_member(status: RaftStatus, name: str) -> MemberStatus:

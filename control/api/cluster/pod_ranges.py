@@ -13,7 +13,6 @@ from typing import Final
 
 import msgspec
 
-from control.api.authorization import Access, require
 from control.api.context import ApiContext
 from control.api.errors import as_api_errors
 from control.ca.identity import Caller
@@ -62,13 +61,13 @@ class PodRangeHandlers:
         self._outdated_nodes = outdated_nodes
         self._first = ip_network(context.network.cluster_cidr)
 
-    async def list(self, _request: pb.ListPodRangesRequest, caller: Caller) -> pb.PodRanges:
+    async def list(self, _request: pb.ListPodRangesRequest, _caller: Caller) -> pb.PodRanges:
         """All ranges, and how much of each is allocated."""
-        return self._response((await self._read(caller, "list")).networks)
+        return self._response((await self._read()).networks)
 
     async def add(self, request: pb.PodRangeRequest, caller: Caller) -> pb.PodRanges:
         """Add a range. Adding an existing range changes nothing."""
-        added = await self._read(caller, "create")
+        added = await self._read()
         if self._first.version == 6 or ":" in request.cidr:
             raise bad_request(
                 "only IPv4 ranges can be added, to a cluster that has IPv4. "
@@ -90,7 +89,7 @@ class PodRangeHandlers:
 
     async def remove(self, request: pb.PodRangeRequest, caller: Caller) -> pb.PodRanges:
         """Remove an added range that no node uses."""
-        added = await self._read(caller, "delete")
+        added = await self._read()
         network = _parse(request.cidr)
         if network == self._first:
             raise bad_request(f"{network} is the cluster's --cluster-cidr, which cannot be removed")
@@ -104,7 +103,7 @@ class PodRangeHandlers:
 
     async def enable_ipv6(self, request: pb.Ipv6Ranges, caller: Caller) -> pb.Ipv6Ranges:
         """Make the cluster dual stack. Repeating the call changes nothing."""
-        await self._read(caller, "create")
+        await self._read()
         if self._first.version == 6:
             raise bad_request("this cluster is IPv6 only, and cannot become dual stack")
         current = dualstack.stored(self._context.store)
@@ -135,9 +134,8 @@ class PodRangeHandlers:
             reasons = ". ".join(f"{_names(names)}: {obstacle}" for obstacle, names in nodes.items())
             raise bad_request(f"some nodes cannot use IPv6, so nothing was changed. {reasons}")
 
-    async def _read(self, caller: Caller, verb: str) -> podranges.AddedRanges:
-        """Authorize the call, and return the added ranges after a read barrier. Raises ApiError."""
-        require(self._context.authorizer, caller, Access(verb, "cluster", RESOURCE))
+    async def _read(self) -> podranges.AddedRanges:
+        """Return the added ranges after a read barrier. Raises ApiError."""
         with as_api_errors():
             await self._context.barrier.wait()
             return await podranges.added(self._context.store)

@@ -42,9 +42,8 @@ class ClusterHandlers:
         self._version = version
         self._kubernetes_version = kubernetes_version
 
-    async def status(self, _request: cluster_pb2.ClusterStatusRequest, caller: Caller) -> cluster_pb2.ClusterStatus:
+    async def status(self, _request: cluster_pb2.ClusterStatusRequest, _caller: Caller) -> cluster_pb2.ClusterStatus:
         """Return the cluster as this member sees it."""
-        self._require(caller, "get", "members")
         status = self._raft.status()
         announced = self._members.announced
         return cluster_pb2.ClusterStatus(
@@ -66,9 +65,8 @@ class ClusterHandlers:
         self, request: cluster_pb2.CreateJoinTokenRequest, caller: Caller
     ) -> cluster_pb2.JoinToken:
         """Create a token; its secret is returned only this once."""
-        self._require(caller, "create", "jointokens")
         if request.control:  # its holder gets the CA's key
-            self._require(caller, "export", "keys")
+            require(self._context.authorizer, caller, Access("export", "cluster", "keys"))
         self._context.leadership.require_self()
         try:
             token = await self._tokens.create(
@@ -85,10 +83,9 @@ class ClusterHandlers:
         return self._token_message(token)
 
     async def list_join_tokens(
-        self, _request: cluster_pb2.ListJoinTokensRequest, caller: Caller
+        self, _request: cluster_pb2.ListJoinTokensRequest, _caller: Caller
     ) -> cluster_pb2.ListJoinTokensResponse:
         """Return the tokens that have not expired, without their secrets."""
-        self._require(caller, "list", "jointokens")
         self._context.leadership.require_self()
         return cluster_pb2.ListJoinTokensResponse(
             tokens=[self._token_message(token) for token in await self._tokens.list()]
@@ -98,7 +95,6 @@ class ClusterHandlers:
         self, request: cluster_pb2.RevokeJoinTokenRequest, caller: Caller
     ) -> cluster_pb2.RevokeJoinTokenResponse:
         """Revoke a token."""
-        self._require(caller, "delete", "jointokens")
         self._context.leadership.require_self()
         token_id = request.id.partition(".")[0]
         with as_api_errors():
@@ -110,7 +106,6 @@ class ClusterHandlers:
         self, request: cluster_pb2.TransferLeaderRequest, caller: Caller
     ) -> cluster_pb2.ClusterStatus:
         """Transfer leadership to another member, and wait until that member leads."""
-        self._require(caller, "update", "members")
         self._context.leadership.require_self()
         names = [member.name for member in self._raft.status().members]
         if request.member not in names:
@@ -153,6 +148,3 @@ class ClusterHandlers:
             description=token.description,
             control=token.control,
         )
-
-    def _require(self, caller: Caller, verb: str, resource: str) -> None:
-        require(self._context.authorizer, caller, Access(verb, "cluster", resource))

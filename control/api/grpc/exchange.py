@@ -23,8 +23,8 @@ from control.api.chain import Chain, Exchange, Operation
 from control.api.flowcontrol import Flow, FlowControl
 from control.api.grpc import stream_access
 from control.api.grpc.credentials import CallerResolver, Metadata, client_address
-from control.api.grpc.methods import Credentials, Method, method_of
 from control.api.limits import HEADER_BYTES
+from control.api.methods import GROUP, Check, Credentials, Method, method_of
 from control.api.requestinfo import RequestInfo
 from control.ca.identity import MASTERS, Caller, anonymous
 from control.registry import Registry
@@ -135,8 +135,8 @@ class _CallExchange(Exchange[Any]):
 
     def _describe(self, caller: Caller, **client: Any) -> Iterable[Operation]:
         """Describe the call as REST requests. The message of a caller who was refused is not read."""
-        if self._is_routed and self._method.has_resource:
-            operations = attributes_of(self._method.label, self._request, caller, self._registry, **client)
+        if self._is_routed and self._method.audited_as is not None:
+            operations = attributes_of(self._method, self._request, caller, self._registry, **client)
             if (first := next(operations, None)) is not None:
                 yield first
                 yield from operations
@@ -164,7 +164,10 @@ class _CallExchange(Exchange[Any]):
         return flows.of_resource(caller, attributes.verb, info)
 
     def access(self) -> Access | None:
-        return None
+        action = self._method.permission
+        if isinstance(action, Check):
+            return None
+        return Access(action.verb, GROUP, action.resource, name=action.name_in(self._request))
 
     def handle(self, caller: Caller) -> Awaitable[Any]:
         response: Awaitable[Any] = self._handler(self._request, self._context, caller)
@@ -212,7 +215,7 @@ class _StreamExchange(_CallExchange):
         metrics.STREAMS.labels(self._method.label).inc()
 
     def access(self) -> Access | None:
-        return self._access
+        return self._access if self._method.is_pod_stream else super().access()
 
     async def handle(self, caller: Caller) -> None:
         work = self._handler(self._request, self._context, caller)

@@ -44,8 +44,8 @@ class SimulationServicer:
         await self._simulations.serve(caller, receive, send)
 
     async def Report(  # noqa: N802
-        self, request: simulation_pb2.ReportRequest, _context: Any, caller: Caller
+        self, request: simulation_pb2.ReportRequest, _context: Any, _caller: Caller
     ) -> AsyncIterator[simulation_pb2.ReportPart]:
-        async with aclosing(self._reports.parts(request.since, caller)) as parts:
+        async with aclosing(self._reports.parts(request.since)) as parts:
             async for data in parts:
                 yield simulation_pb2.ReportPart(data=data)

@@ -14,13 +14,13 @@ import grpc
 import pytest
 from prometheus_client import REGISTRY
 
-from control.api.grpc.methods import method_of
 from control.api.grpc.stream_access import FIRST_FRAMES
 from control.api.limits import HEADER_BYTES
+from control.api.methods import Credentials, method_of
 from control.api.rest import bodies
 from control.api.rest.router import Router
+from steersman.v1 import node_pb2, objects_pb2_grpc
 from steersman.v1 import objects_pb2 as pb
-from steersman.v1 import objects_pb2_grpc
 from steersman.v1.streams_pb2 import StreamFrame
 from tests.support.objects import pod
 from tests.support.patience import PATIENCE_S, until
@@ -67,7 +67,29 @@ WITHOUT_SEAT = {
     "/control.sessions.SessionRelay/": "only members",
     "/control.api.Forwarding/": "the receiving member has classified the requests",
 }
+SECRET = {"type": pb.Type(api_version="v1", kind="Secret"), "namespace": "default"}
+SECRET_OBJECT = pb.Object(json=b'{"apiVersion":"v1","kind":"Secret","metadata":{"name":"a","namespace":"default"}}')
+REQUESTS = {  # an empty request would be invalid
+    "Get": pb.GetRequest(**SECRET, name="a"),
+    "List": pb.ListRequest(**SECRET),
+    "Watch": pb.WatchRequest(**SECRET),
+    "Create": pb.CreateRequest(object=SECRET_OBJECT),
+    "Update": pb.UpdateRequest(object=SECRET_OBJECT),
+    "Apply": pb.ApplyRequest(object=SECRET_OBJECT),
+    "Patch": pb.PatchRequest(**SECRET, name="a", format="MERGE", patch=b"{}"),
+    "Delete": pb.DeleteRequest(**SECRET, name="a"),
+    "DeleteCollection": pb.DeleteCollectionRequest(list=pb.ListRequest(**SECRET)),
+    "History": pb.HistoryRequest(**SECRET, name="a"),
+    "Trace": pb.TraceRequest(change=pb.ChangeName(**SECRET, name="a")),
+    "Undo": pb.UndoRequest(change=pb.ChangeName(**SECRET, name="a")),
+    "KeptLogs": pb.KeptLogsRequest(namespace="default"),
+    "ReadKeptLog": pb.ReadKeptLogRequest(namespace="default", pod="a"),
+    "Schema": pb.SchemaRequest(type=SECRET["type"]),
+    "Join": node_pb2.JoinRequest(node_name="new", token="abcdef.0123456789abcdef"),
+    "PrepareJoin": node_pb2.PrepareJoinRequest(name="new", token="abcdef.0123456789abcdef"),
+}
 WITHOUT_ROLE = {
+    "/steersman.v1.Objects/Schema": "discovery",
     "/apis/guarded.example.com/v1": "discovery",
     "/problems": "shows only what the caller may read",
     "/changes": "shows only what the caller may read",
@@ -160,7 +182,7 @@ async def channel(cluster, address, user, agent="tester"):
 
 async def outcome(opened, method, metadata=()):
     """Send the smallest valid request, and return the status. A stream is cancelled after its first response."""
-    request = b""
+    request = REQUESTS[method.label].SerializeToString() if method.label in REQUESTS else b""
     if method.is_pod_stream and method.label in FIRST_FRAMES:
         request = StreamFrame(**{FIRST_FRAMES[method.label]: {}}).SerializeToString()
     call = opened.stream_stream(method.path)(iter([request]), metadata=metadata, timeout=PATIENCE_S)
@@ -170,6 +192,16 @@ async def outcome(opened, method, metadata=()):
         return error.code()
     call.cancel()
     return grpc.StatusCode.OK
+
+
+def expected_without_role(method):
+    """Any other error could come from a handler that runs without authorization."""
+    if is_in(WITHOUT_ROLE, method.path):
+        return grpc.StatusCode.OK
+    if method.label == "RenewExpired":
+        return grpc.StatusCode.INVALID_ARGUMENT  # the message lacks the certificate that is its credential
+    is_bootstrap = method.credentials is Credentials.IN_MESSAGE
+    return grpc.StatusCode.UNAUTHENTICATED if is_bootstrap else grpc.StatusCode.PERMISSION_DENIED
 
 
 def calls_counted(label):
@@ -195,7 +227,7 @@ async def test_every_grpc_method_passes_the_guards(cluster, folder, port):
             await until(lambda label=method.label, before=counted: calls_counted(label) > before)
             if seats_given(member) - seats != (not is_in(WITHOUT_SEAT, method.path)):
                 wrong.append(f"{method.path}: seats")
-            if (code is grpc.StatusCode.OK) != is_in(WITHOUT_ROLE, method.path):
+            if code is not expected_without_role(method):
                 wrong.append(f"{method.path}: {code.name} without a role")
         for method in methods:
             event = await log.event(f'"requestURI":"{method.path}"')

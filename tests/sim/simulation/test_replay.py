@@ -45,7 +45,7 @@ async def eventful(clock: ManualClock, file: Path) -> None:
     await cluster.client.delete("deployments", "web", "default")
     await cluster.pause(20)
     with gzip.open(file, "wb") as stream:
-        async for part in Reports(cluster.context, Settings(), version="1").parts(since, cluster.caller):
+        async for part in Reports(cluster.context, Settings(), version="1").parts(since):
             stream.write(part)
     await cluster.stop()
 

@@ -6,9 +6,11 @@ import json
 from typing import Any
 
 import msgspec
+import pytest
 
 from control.api.audit import Attributes, Auditor, annotate, note_request, read_policy
-from control.api.audit.messages import attributes_of
+from control.api.audit.messages import OBJECT_METHODS, attributes_of
+from control.api.methods import Method, method_of
 from control.ca.identity import Caller
 from control.registry import REGISTRY
 from steersman.clock import ManualClock, SeededEntropy
@@ -115,19 +117,34 @@ def test_grpc_calls_are_logged_like_rest_requests() -> None:
     )
     audited = [
         (one.verb, one.group, one.combined, one.namespace, one.name)
-        for one, _ in attributes_of("Batch", batch, ANN, REGISTRY)
+        for one, _ in attributes_of(OBJECT_METHODS["Batch"], batch, ANN, REGISTRY)
     ]
     assert audited == [("create", "apps", "deployments", "a", "d"), ("delete", "", "pods", "a", "p")]
     patch = pb.PatchRequest(type=pb.Type(kind="Pod", api_version="v1"), namespace="a", name="p", subresource="status")
-    ((attributes, _),) = attributes_of("Patch", patch, ANN, REGISTRY)
+    ((attributes, _),) = attributes_of(OBJECT_METHODS["Patch"], patch, ANN, REGISTRY)
     assert (attributes.verb, attributes.combined) == ("patch", "pods/status")
-    ((attributes, _),) = attributes_of("AddMember", None, ANN, REGISTRY)
-    assert (attributes.verb, attributes.group, attributes.resource) == ("create", "cluster", "members")
+
+
+def cluster_method(name: str) -> Method:
+    return method_of(cluster_pb2.DESCRIPTOR.services_by_name["Cluster"].methods_by_name[name])
+
+
+@pytest.mark.parametrize(
+    ("method", "message", "expected"),
+    [
+        ("RemoveMember", cluster_pb2.RemoveMemberRequest(name="b"), ("delete", "members", "b")),
+        ("TransferLeader", cluster_pb2.TransferLeaderRequest(member="b"), ("update", "members", "b")),
+        ("RevokeJoinToken", cluster_pb2.RevokeJoinTokenRequest(id="abc123.secret"), ("delete", "jointokens", "abc123")),
+    ],
+)
+def test_a_call_about_the_cluster_is_logged_with_its_target(method, message, expected) -> None:
+    ((attributes, _),) = attributes_of(cluster_method(method), message, ANN, REGISTRY)
+    assert (attributes.verb, attributes.resource, attributes.name) == expected
 
 
 def test_a_recovery_is_logged_with_its_node_and_a_plan_as_a_dry_run() -> None:
     for dry_run in (False, True):
         request = cluster_pb2.RecoverNodeRequest(node="node-2", dry_run=dry_run)
-        ((attributes, _),) = attributes_of("RecoverNode", request, ANN, REGISTRY)
+        ((attributes, _),) = attributes_of(cluster_method("RecoverNode"), request, ANN, REGISTRY)
         assert (attributes.verb, attributes.resource, attributes.name) == ("create", "noderecoveries", "node-2")
         assert ("dryRun" in str(attributes)) == dry_run

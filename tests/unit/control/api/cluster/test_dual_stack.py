@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 
 from control.api.cluster.pod_ranges import PodRangeHandlers
-from control.ca.identity import Caller
 from control.config import networkflags
 from control.controllers.network.addresspool import parse_pool
 from control.ranges import dualstack
@@ -16,11 +15,9 @@ from steersman.v1.cluster_pb2 import Ipv6Ranges
 from tests.unit.control.api.conftest import node, with_network
 
 
-async def enable(
-    api: Any, obstacles: dict[str, str] | None = None, caller: Caller | None = None, **ranges: str
-) -> None:
+async def enable(api: Any, obstacles: dict[str, str] | None = None, **ranges: str) -> None:
     handlers = PodRangeHandlers(api.context, parse_pool("fd00:1::/64"), tuple, tuple, lambda: obstacles or {})
-    await handlers.enable_ipv6(Ipv6Ranges(**ranges), caller or api.admin)
+    await handlers.enable_ipv6(Ipv6Ranges(**ranges), api.admin)
 
 
 def service(name: str, **spec: Any) -> dict[str, Any]:
@@ -65,7 +62,6 @@ async def test_nodes_gain_a_range_and_services_only_when_their_policy_changes(ap
         ({"cluster_cidr": "fd00:2::/120"}, "prefix length from 40 to 104"),
         ({"cluster_cidr": "fd00:1::/48"}, "overlaps --load-balancer-addresses"),
         ({"service_cidr": "fd00:10:244::/112"}, "overlap"),
-        ({"caller": Caller("somebody", ())}, "forbidden"),
     ],
 )
 async def test_a_refusal_changes_nothing(api, arguments, message):

@@ -16,7 +16,7 @@ from control.api.cluster.encryption import (
     in_use,
 )
 from control.ca.certificates import CertificateError
-from control.ca.identity import Caller, member
+from control.ca.identity import member
 from control.raft.interface import MemberStatus, RaftStatus
 from control.store.encryption import MAGIC, EncryptionKey, key_ids_on_disk
 from control.store.interface import Put, Txn
@@ -144,8 +144,6 @@ async def test_a_rotation_is_refused_until_all_files_agree_and_members_speak_for
     for caller in (member("m2"), api.admin):
         with pytest.raises(ApiError, match="only members can report their state"):
             await handlers.report(pb.ReportEncryptionRequest(member=status), caller)
-    with pytest.raises(ApiError, match="cannot get"):
-        await handlers.status(pb.EncryptionStatusRequest(), Caller("eve"))
     other = pb.MemberEncryption(name="m2", keys=[NEW.id, OLD.id], seals_with=NEW.id)
     await handlers.report(pb.ReportEncryptionRequest(member=other), member("m2"))
     answer = await handlers.rotate(pb.RotateEncryptionRequest(), api.admin)

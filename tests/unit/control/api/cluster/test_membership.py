@@ -175,12 +175,6 @@ async def test_nonsense_is_refused_before_it_is_in_the_log(handlers, raft, name,
     assert (refused.value.reason, raft.done) == ("BadRequest", [])
 
 
-async def test_only_masters_change_members(handlers):
-    with pytest.raises(ApiError) as refused:
-        await handlers.remove_member(pb.RemoveMemberRequest(name="b"), Caller("alice", frozenset((AUTHENTICATED,))))
-    assert refused.value.reason == "Forbidden"
-
-
 async def test_the_leader_tests_the_ports_of_a_member(handlers, members, monkeypatch):
     monkeypatch.setattr("control.api.cluster.members.BOOTSTRAP_PORT_OFFSET", 0)
     with socket.create_server(("127.0.0.1", 0)) as listening, socket.socket() as closed:

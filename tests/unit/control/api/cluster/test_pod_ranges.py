@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from control.api.cluster.pod_ranges import PodRangeHandlers
-from control.ca.identity import Caller
 from control.controllers.network.addresspool import parse_pool
 from steersman import ApiError
 from steersman.v1.cluster_pb2 import ListPodRangesRequest, PodRangeRequest
@@ -83,10 +82,3 @@ async def test_no_range_is_added_while_an_agent_would_ignore_it(api, ranges, out
     outdated.append("b")
     with pytest.raises(ApiError, match=r"only one pod range: b\. Upgrade"):
         await ranges.add(ADDED, api.admin)
-
-
-async def test_ordinary_users_cannot_change_the_ranges(ranges):
-    for change in (ranges.add, ranges.remove):
-        with pytest.raises(ApiError) as refused:
-            await change(ADDED, Caller("jane", frozenset()))
-        assert refused.value.reason == "Forbidden"
