@@ -99,7 +99,8 @@ async def wait_for_repair(
     failed_at = started = clock.monotonic()
     while True:
         answer = await ask()
-        if answer.state != "fine" or (answer.cause and answer.cause == before.cause):  # a note is "fine" too
+        is_harmless = answer.state == "fine" or answer.reason == "NotUnderstood"  # such a status never becomes fine
+        if not is_harmless or (answer.cause and answer.cause == before.cause):  # a note is "fine" too
             failed_at = clock.monotonic()
             if failed_at - started >= timeout:
                 return False, answer

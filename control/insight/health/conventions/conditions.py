@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from control.insight.health.cluster import Cluster
 from control.insight.health.conventions.signs import NOT_UNDERSTOOD, Sign, message_of
-from control.insight.health.conventions.words import Meaning, meaning_of, stops_whole, words_of
+from control.insight.health.conventions.words import Meaning, meaning_of, reports_success, stops_whole, words_of
 from control.insight.health.result import HEALTHY, Health, Reason, fine, waiting, wrong
 
 SETTLE_S: Final = 60  # a controller gets this long to make its resource ready,
@@ -18,7 +18,7 @@ SUMMARIES: Final = ("Ready", "Available", "Healthy", "Succeeded", "Successful")
 SPEC_CONDITIONS: Final = ("Synced", "Reconciled", "Accepted", "Programmed", "Valid")
 WORK_CONDITIONS: Final = ("Reconciling", "Issuing")  # True while a controller works on the resource
 # These are False for as long as a task runs, or after it has ended.
-TASK_WORDS: Final = ("complete", "completed", "running")
+TASK_WORDS: Final = ("active", "complete", "completed", "running")
 
 
 def conditions_of(status: Any) -> list[dict[str, Any]]:
@@ -36,6 +36,14 @@ def is_ready(status: Any) -> bool | None:
     by_type = {str(condition.get("type")): condition for condition in conditions_of(status)}
     summary = next((by_type[name] for name in SUMMARIES if name in by_type), None)
     return None if summary is None else _status_of(summary) == "True"
+
+
+def is_accepted(status: Any) -> bool:
+    """Whether a controller has put the spec into effect. The Gateway API has these conditions in place of Ready."""
+    return any(
+        entry.get("type") in ("Accepted", "Programmed") and _status_of(entry) == "True"
+        for entry in conditions_of(status)
+    )
 
 
 def signs_of(status: Any, cluster: Cluster) -> Iterator[Sign]:
@@ -85,7 +93,7 @@ def _judge(name: str, condition: dict[str, Any], cluster: Cluster, *, is_working
     if status == "True":
         if name in WORK_CONDITIONS:
             return waiting(Reason.PROGRESSING, message)
-        return HEALTHY if Meaning.SUCCESS in (of_type, of_reason) else NOT_UNDERSTOOD
+        return HEALTHY if reports_success(name) else NOT_UNDERSTOOD
     if not is_wanted or words_of(name)[-1] in TASK_WORDS:
         return None if name in WORK_CONDITIONS else NOT_UNDERSTOOD
     has_completed = of_reason is Meaning.SUCCESS and "completed" in words_of(condition.get("reason"))

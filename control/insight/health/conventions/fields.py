@@ -9,7 +9,7 @@ from typing import Any, Final
 from control.insight.health.cluster import Cluster
 from control.insight.health.conventions import conditions
 from control.insight.health.conventions.signs import MAX_MESSAGE, NOT_UNDERSTOOD, Sign, message_of
-from control.insight.health.conventions.words import Meaning, meaning_of, words_of
+from control.insight.health.conventions.words import Meaning, meaning_of, reports_success, words_of
 from control.insight.health.result import HEALTHY, Health, Reason, fine, unknown, waiting, wrong
 
 MAX_DEPTH: Final = 3
@@ -42,7 +42,7 @@ def signs_of(status: dict[str, Any], changed: object, cluster: Cluster) -> Itera
 def is_ready(status: dict[str, Any]) -> bool:
     """Whether a phase or a flag says that the object as a whole works."""
     phases = (status.get(name) for name in PHASES)
-    return status.get("ready") is True or any(meaning_of(phase) is Meaning.SUCCESS for phase in phases)
+    return status.get("ready") is True or any(map(reports_success, phases))
 
 
 def of_replicas(spec: Any, status: dict[str, Any], changed: object, cluster: Cluster) -> Sign | None:
@@ -60,9 +60,8 @@ def of_replicas(spec: Any, status: dict[str, Any], changed: object, cluster: Clu
 
 
 def may_be_stopped(spec: Any, status: dict[str, Any]) -> bool:
-    """Whether an object has no replicas, and neither its spec nor a Ready condition says whether it should have any."""
-    types = (condition.get("type") for condition in conditions.conditions_of(status))
-    return status.get("replicas") == 0 and _total(spec) is None and "Ready" not in types
+    """Whether an object has no replicas, and does not say whether it should have any."""
+    return status.get("replicas") == 0 and _total(spec) is None and not _count(status, DESIRED)
 
 
 def _total(holder: Any) -> int | None:
@@ -121,7 +120,7 @@ def _of_field(
         return waiting(Reason.PROGRESSING, message)
     if value_words == ["unknown"]:
         return unknown(Reason.NO_STATUS, message)
-    return HEALTHY if meaning is Meaning.SUCCESS else NOT_UNDERSTOOD
+    return HEALTHY if reports_success(value) else NOT_UNDERSTOOD
 
 
 def _is_state(name: str) -> bool:

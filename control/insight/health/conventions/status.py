@@ -77,15 +77,18 @@ def _own_sign(document: Document, cluster: Cluster, *, has_subresource: bool) ->
         no_status = unknown(Reason.NO_STATUS, "no controller has reported its status")
         return Sign(no_status, "no status") if has_subresource else None
     changed = _last_change(document)
-    signs = [*conditions.signs_of(status, cluster), *fields.signs_of(status, changed, cluster)]
+    signs = []
+    if fields.may_be_stopped(spec, status):  # nothing is Available without replicas
+        others = [entry for entry in conditions.conditions_of(status) if entry.get("type") != "Available"]
+        status = {**status, "conditions": others}
+        signs.append(Sign(NOT_UNDERSTOOD, "0 replicas", is_partial=True))
+    signs += [*conditions.signs_of(status, cluster), *fields.signs_of(status, changed, cluster)]
     signs += filter(None, [fields.of_replicas(spec, status, changed, cluster), _of_suspension(spec)])
     signs = _counted(signs, status)
     for reason in (Reason.FAILED, Reason.STOPPED):
         matching = [sign for sign in signs if sign.health.reason is reason]
         if matching:
             return next((sign for sign in matching if sign.health.message), matching[0])
-    if fields.may_be_stopped(spec, status):
-        return Sign(NOT_UNDERSTOOD, "0 replicas")
     signs = signs or [Sign(NOT_UNDERSTOOD, "a status without a known condition, phase or count")]
     if has_subresource:  # without a status subresource, each report is a new generation
         signs = [*filter(None, [_of_generation(document, status, changed, cluster)]), *signs]
@@ -96,6 +99,8 @@ def _own_sign(document: Document, cluster: Cluster, *, has_subresource: bool) ->
 def _counted(signs: list[Sign], status: dict[str, Any]) -> list[Sign]:
     """Leave out the signs that the status outweighs by what it says about the whole object."""
     signs = [sign for sign in signs if not (sign.is_partial and sign.health.reason is Reason.STOPPED)]
+    if conditions.is_accepted(status):
+        signs = [sign for sign in signs if not (sign.is_partial and sign.health == NOT_UNDERSTOOD)]
     is_ready = conditions.is_ready(status)
     if is_ready is False or not (is_ready or fields.is_ready(status)):
         return signs

@@ -82,6 +82,7 @@ _PROGRESS_STEMS: Final = (
 _SUCCESS_WORDS: Final = frozenset(
     (
         "accepted",
+        "active",
         "admitted",
         "applied",
         "available",
@@ -164,6 +165,11 @@ def meaning_of(name: object) -> Meaning:
             meanings.add(_meaning_of_word(word))
             position += 1
     return min(meanings, key=lambda meaning: meaning.value)
+
+
+def reports_success(name: object) -> bool:
+    """Whether a name says that something works. NotFound is a failure, but DriftFound is no success."""
+    return meaning_of(name) is Meaning.SUCCESS and not {"found", "partial", "partially"}.intersection(words_of(name))
 
 
 def stops_whole(name: str) -> bool:

@@ -64,6 +64,8 @@ READY = condition("Ready", "True")
         {"error": {"message": "no such class"}, "readyToUse": False},
         {"failureMessage": "the quota is used up"},
         {"ready": False},
+        {"replicas": 0, "desiredReplicas": 3, "readyReplicas": 0},
+        conditions(condition("Synced", "False"), replicas=0),
         {"replicas": 3, "readyReplicas": 1},
         {"replicas": 3, "readyReplicas": 0, "notReadyReplicas": 3},
         conditions(condition("Ready", "False", "SecretMissing"), replicas=0),
@@ -90,6 +92,9 @@ def test_a_reported_failure_is_wrong(status):
         {"parents": [conditions(condition("Accepted", "True"), condition("ResolvedRefs", "True"))]},
         {"phase": "Running", "error": ""},
         {"readyToUse": True},
+        {"phase": "Active"},
+        conditions(condition("Programmed", "True"), condition("example.com/OwnAddress", "False")),
+        conditions(condition("Accepted", "True"), condition("SupportedVersion", "True")),
         conditions({"type": "OrphanedResourceWarning"}, health={"status": "Healthy"}),
         conditions(READY, condition("BackupReady", "False", "Disabled"), tlsStatus="Disabled"),
         {"replicas": 3, "readyReplicas": 3, "updatedReadyReplicas": 1},
@@ -116,6 +121,9 @@ def test_a_reported_success_is_fine(status):
         {"phase": "Running", "health": "amber"},
         {"backup": {"state": "Suspended"}},
         {"noMatchingInstances": True},
+        {"phase": "PartiallyReady"},
+        conditions(condition("VulnerabilitiesFound", "True")),
+        conditions(condition("Drifted", "True", "ScanCompleted")),
     ],
 )
 def test_a_status_that_reports_neither_success_nor_failure_is_unknown(status):
