@@ -45,6 +45,7 @@ from steersman_common.nodes.inspections import (
 
 T = TypeVar("T")
 MAX_CONCURRENT: Final = 16  # each question in progress uses a thread
+SEARCH_S: Final = 1.0  # how long a measurement waits for the search of a pod's volumes
 CHANGED: Final = "the proxy's configuration has just changed"
 
 
@@ -77,6 +78,7 @@ class InspectionServer:
         self._envoy = envoy
         self._meter = meter
         self._find_misplaced = find_misplaced
+        self._searches: dict[str, asyncio.Future[tuple[MisplacedData, ...]]] = {}  # by pod UID
         self._slots = asyncio.Semaphore(MAX_CONCURRENT)
 
     async def answer(self, encoded: bytes) -> bytes:
@@ -107,6 +109,15 @@ class InspectionServer:
         except OSError as error:
             raise InspectionError(f"it cannot read its kept logs: {error}") from error
 
+    async def _misplaced(self, pod: Pod, local: PodLocal) -> tuple[MisplacedData, ...]:
+        """A claim's file server may hang. That costs one thread for each pod, and none of the other measurements."""
+        search = self._searches.get(pod.uid)
+        if search is None:
+            search = self._searches[pod.uid] = asyncio.ensure_future(self._find_misplaced(pod, local))
+            search.add_done_callback(lambda _: self._searches.pop(pod.uid))
+        await asyncio.wait([search], timeout=SEARCH_S)
+        return search.result() if search.done() else ()
+
     def _count_backends(self, key: str) -> dict[str, int]:
         service = self._assignments.services.get(key)
         if service is None or not rules.is_proxied(service):
@@ -125,7 +136,7 @@ class InspectionServer:
         if isinstance(question, MeasurePod):
             searches = await asyncio.to_thread(names.search_domains, self._directory(pod.uid))
             load = await asyncio.to_thread(self._meter.pod, pod, local, self._cluster.dns_ip, searches)
-            return msgspec.structs.replace(load, misplaced=await self._find_misplaced(pod, local))
+            return msgspec.structs.replace(load, misplaced=await self._misplaced(pod, local))
         network = "" if pod.spec.host_network else local.netns
         if isinstance(question, Connect):
             return await _in_network(network, lambda: sockets.connect(question.targets))

@@ -5,15 +5,14 @@ A VOLUME without a mount is deleted with its container. Its owner has asked for 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from pathlib import PurePosixPath
 from typing import Final
 
 from node.host.filesearch import has_file
 from node.pods.host import PodHost
 from node.runtime import interface as rt
+from node.volumes.interface import VolumeError
 from steersman.types.core import Container, Pod
-from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import PodLocal
 from steersman_common.nodes.inspections import MisplacedData
 from steersman_common.pods.resources import sidecars
@@ -38,22 +37,29 @@ async def find(host: PodHost, pod: Pod, local: PodLocal) -> tuple[MisplacedData,
         except rt.NotFound:
             continue
         paths = tuple(path for path in written if not any(map(PurePosixPath(path).is_relative_to, TEMPORARY)))
-        if paths and (empty := await host.in_thread(next, _empty_claims(host, pod, container), None)):
+        if paths and (empty := await host.in_thread(_unused_claim, host, pod, container)):
             found.append(MisplacedData(container.name, paths, *empty))
     return tuple(found)
 
 
-def _empty_claims(host: PodHost, pod: Pod, container: Container) -> Iterator[tuple[str, str]]:
-    """Yield the name and the mount path of each empty claim that a container may write to. This blocks."""
+def _unused_claim(host: PodHost, pod: Pod, container: Container) -> tuple[str, str] | None:
+    """Return the name and mount path of a container's first writable claim, if all of them are empty. This blocks.
+
+    Beside a claim that is used, an empty one is no sign of a mistake.
+    """
     volumes = {volume.name: volume for volume in pod.spec.volumes}
+    empty = []
     for mount in container.volume_mounts:
         volume = volumes[mount.name]
         source = volume.persistent_volume_claim
         if source is None or source.get("readOnly") or mount.read_only:
             continue
         try:
-            directory = host.volumes.path(pod, volume)
-        except ConfigError:  # the pod is being torn down
-            continue
-        if has_file(directory) is False:
-            yield source["claimName"], mount.mount_path
+            top = host.volumes.path(pod, volume).resolve()
+            directory = (top / mount.sub_path).resolve()
+        except (VolumeError, OSError, RuntimeError):  # the pod is being torn down, or its links form a loop
+            return None
+        if not directory.is_relative_to(top) or has_file(directory) is not False:
+            return None
+        empty.append((source["claimName"], mount.mount_path))
+    return empty[0] if empty else None

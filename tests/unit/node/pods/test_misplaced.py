@@ -14,8 +14,8 @@ from steersman_common.nodes.inspections import MisplacedData
 
 @pytest.fixture
 def find(pod, tmp_path):
-    async def find(written, *, source=None, **mount):
-        container = {"name": "main", "volumeMounts": [{"name": "v", "mountPath": "/var/data", **mount}]}
+    async def find(written, *, source=None, more=(), **mount):
+        container = {"name": "main", "volumeMounts": [{"name": "v", "mountPath": "/var/data", **mount}, *more]}
         volume = {"name": "v", **(source or {"persistentVolumeClaim": {"claimName": "db"}})}
         host = SimpleNamespace(
             runtime=SimpleNamespace(written_volumes=AsyncMock(return_value=written)),
@@ -40,6 +40,18 @@ async def test_a_claim_that_is_used_is_not_reported(find, tmp_path):
     (tmp_path / "deep").mkdir()
     (tmp_path / "deep" / "rows").write_text("1")
     assert await find(["/srv/db"]) == ()
+
+
+async def test_only_the_mounted_part_of_a_shared_claim_counts(find, tmp_path):
+    (tmp_path / "other-application").write_text("1")
+    (tmp_path / "db").mkdir()
+    assert len(await find(["/srv/db"], subPath="db")) == 1
+
+
+async def test_an_empty_claim_beside_a_used_one_is_not_reported(find, tmp_path):
+    (tmp_path / "rows").write_text("1")
+    (tmp_path / "backups").mkdir()
+    assert await find(["/logs"], subPath="backups", more=[{"name": "v", "mountPath": "/srv/db"}]) == ()
 
 
 async def test_a_claim_that_is_too_large_to_search_is_not_called_empty(find, tmp_path, monkeypatch):
