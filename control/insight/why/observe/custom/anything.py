@@ -58,11 +58,7 @@ def _reported(view: View, key: graph.Key, sign: Sign) -> Explanation:
     if health.reason in (Reason.NO_STATUS, Reason.NOT_OBSERVED):
         return _unhandled(key, health)
     if health.reason is Reason.NOT_UNDERSTOOD:
-        cause = Cause(
-            "status-not-understood", "it has {source}, which does not tell whether it works", source=sign.source
-        )
-        remedy = f"read what its status means in the documentation of {key.resource.qualified}"
-        return Explanation(grade=Grade.PAST, state="", cause=cause, remedy=remedy, undecided=True)
+        return _not_understood(key, sign)
     if health.state is State.FINE:
         return note("", quoted("stopped", message))
     fields = mentions.quoted_in(view, key, message)
@@ -74,6 +70,12 @@ def _reported(view: View, key: graph.Key, sign: Sign) -> Explanation:
             failure, grade=Grade.WAITING, remedy="wait, or read the log of the controller that manages it"
         )
     return replace(failure, is_symptom=not message)
+
+
+def _not_understood(key: graph.Key, sign: Sign) -> Explanation:
+    cause = Cause("status-not-understood", "it has {source}, which does not tell whether it works", source=sign.source)
+    remedy = f"read what its status means in the documentation of {key.resource.qualified}"
+    return Explanation(grade=Grade.PAST, state="", cause=cause, remedy=remedy, undecided=True)
 
 
 def _unhandled(key: graph.Key, health: Health) -> Explanation:
