@@ -17,6 +17,9 @@ BY_LEASE: Final = "lease"
 ROLLBACK: Final = "steersman.io/rollback"
 ROLLED_BACK: Final = "steersman.io/rolled-back"
 
+# On a pod or its workload, "true": the pod may be unready or unscheduled on purpose, as a standby or a placeholder is.
+EXPECTED_UNREADY: Final = "steersman.io/expected-unready"
+
 # On a Service of type LoadBalancer: the node that announces its address on the network. Written by the control plane.
 ANNOUNCED_BY: Final = "steersman.io/announced-by"
 

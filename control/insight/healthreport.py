@@ -7,7 +7,7 @@ from typing import Any
 
 from control.insight.health import Cluster, judged_kinds, survey
 from control.insight.health.result import HEALTHY
-from control.insight.health.snapshot import Snapshot, name_of, needed_kinds
+from control.insight.health.snapshot import NAMED_KINDS, Snapshot, name_of, needed_kinds
 from control.insight.why.cluster.view import View
 
 
@@ -19,6 +19,8 @@ def report(view: View, own_namespace: str) -> dict[str, Any]:
     stored = []
     limited = set()
     for resource in needed_kinds(view.kinds()):
+        if resource.kind in NAMED_KINDS and not resource.is_custom:
+            continue  # listing Secrets is audited, and few of these objects are needed
         if resource.namespaced and not view.may_list(name_of(resource), ""):
             limited.add(name_of(resource))
         stored.append((resource, view.stored(resource, own_namespace if name_of(resource) in limited else "")))
@@ -27,7 +29,7 @@ def report(view: View, own_namespace: str) -> dict[str, Any]:
     def was_read(kind: str, namespace: str) -> bool:
         return (kind not in limited or namespace == own_namespace) and view.may_list(kind, namespace)
 
-    snapshot = Snapshot(stored, was_read)
+    snapshot = Snapshot(stored, was_read, view)
     cluster = Cluster(snapshot, view.now)
     kinds = []
     objects = []

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from installer.upgradecheck import (
     celrules,
     controllers,
+    health,
     metrics,
     network,
     nodes,
@@ -17,6 +18,7 @@ from installer.upgradecheck import (
     workloads,
 )
 from installer.upgradecheck.state import Affected, Cluster
+from steersman_common.annotations import EXPECTED_UNREADY
 
 # The kinds that the checks read, each with a field selector.
 KINDS: Final = dict.fromkeys(
@@ -323,6 +325,13 @@ CHECKS: Final = {
             metrics.external_prometheus,
             "A repeated `steer monitoring install` keeps --prometheus-url",
             "to switch to an installed Prometheus, pass `--prometheus-url none`",
+        ),
+    ),
+    (0, 7, 0): (
+        Check(
+            health.standby_pods,
+            "Health no longer guesses that these pods are unready or pending on purpose, so they can raise alerts",
+            f"if they are, run `steer annotate OBJECT {EXPECTED_UNREADY}=true`",
         ),
     ),
 }

@@ -1,46 +1,74 @@
-"""Judges a PersistentVolumeClaim."""
+"""Judges PersistentVolumeClaims and PersistentVolumes."""
 
 from __future__ import annotations
 
-from typing import Final
-
+from control.controllers.storage.provisioning import PROVISIONER_ANNOTATIONS
+from control.insight.health.bindings import of_binding
 from control.insight.health.cluster import Cluster
 from control.insight.health.pods import of_pod
+from control.insight.health.relations import users_of
 from control.insight.health.result import HEALTHY, Health, Reason, State, is_effect_of_node, waiting, wrong
-from control.scheduler.volumes import WAIT, class_of
-from steersman.types import Pod
-from steersman.types.storage import PersistentVolumeClaim, StorageClass
-from steersman_common.pods.references import claim_names
-from steersman_common.volumes.local import PROBLEMS
-
-FAILURES: Final = ("ProvisioningFailed", "CopyFailed")  # reasons of events
+from control.insight.ref import Ref
+from control.views.kinds import NODE_NOT_READY
+from steersman.types import Node
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
+from steersman_common.volumes.local import RESIZE_ERROR, SELECTED_NODE, node_of
 
 
 def of_claim(claim: PersistentVolumeClaim, cluster: Cluster) -> Health:
-    if claim.status.phase == "Lost":
-        return wrong(Reason.FAILED, f"PersistentVolume {claim.spec.volume_name} was deleted")
+    if claim.deleting:
+        users = [pod for pod in users_of(claim, cluster) if not (pod.finished or pod.deleting)]
+        return wrong(Reason.TERMINATING, f"pod {users[0].name} still uses it") if users else HEALTHY
+    health = of_binding(claim, cluster)
+    if (health.state, health.reason) == (State.WAITING, Reason.NOT_BOUND):
+        of_users = (of_pod(pod, cluster) for pod in users_of(claim, cluster))
+        return health._replace(origin=next(filter(is_effect_of_node, of_users), HEALTHY).origin)
+    if health != HEALTHY:
+        return health
+    if node := dead_node(claim, cluster):
+        return wrong(Reason.NODE_NOT_READY, f"its volume is on node {node}, which is not ready", Ref.node(node))
     for condition in claim.status.conditions:
-        if condition.type in PROBLEMS:
+        if condition.type == RESIZE_ERROR:
             return wrong(Reason.FAILED, condition.message)
-    if claim.status.phase == "Bound":
-        return HEALTHY
-    class_name = class_of(claim)
-    if class_name and cluster.objects.is_missing(StorageClass, "", class_name):
-        return wrong(Reason.NOT_BOUND, f"StorageClass {class_name} does not exist")
-    users = cluster.shared(_pods_by_claim, claim.namespace).get(claim.name, [])
-    storage_class = cluster.objects.get(StorageClass, "", class_name)
-    if storage_class is not None and storage_class.volume_binding_mode == WAIT and not users:
-        return waiting(Reason.NO_CONSUMER, "it waits for the first pod that uses it")
-    event = cluster.last_event(claim, (*FAILURES, "WaitForSharedStorage"))
-    if event is not None and event.reason in FAILURES:
-        return wrong(Reason.NOT_BOUND, event.message)
-    outages = (health for pod in users if is_effect_of_node(health := of_pod(pod, cluster)))
-    return Health(State.WAITING, Reason.NOT_BOUND, "it has no volume yet", next(outages, HEALTHY).origin)
+    return waiting(Reason.PROGRESSING, "its file system has not grown yet") if claim.status.grows_on_node else HEALTHY
 
 
-def _pods_by_claim(namespace: str, cluster: Cluster) -> dict[str, list[Pod]]:
-    pods: dict[str, list[Pod]] = {}
-    for pod in cluster.objects.list(Pod, namespace):
-        for name in claim_names(pod):
-            pods.setdefault(name, []).append(pod)
-    return pods
+def of_volume(volume: PersistentVolume, _cluster: Cluster) -> Health:
+    return wrong(Reason.FAILED, "it could not be reclaimed") if volume.status.phase == "Failed" else HEALTHY
+
+
+def dead_node(claim: PersistentVolumeClaim, cluster: Cluster) -> str:
+    """Return the only node with a claim's data, if it is down. A user who may not read volumes sees it from the pods."""
+    if cluster.objects.may_list(Node, ""):
+        down = cluster.shared(_unready_nodes)
+        if not down:
+            return ""
+        if volume := cluster.objects.get(PersistentVolume, "", claim.spec.volume_name):
+            return only_node(volume) if only_node(volume) in down else ""
+    annotations = claim.metadata.annotations
+    if annotations.keys() & PROVISIONER_ANNOTATIONS or "ReadWriteMany" in claim.spec.access_modes:
+        return ""  # an external provisioner's volume, or a shared one, need not be on the selected node
+    for pod in users_of(claim, cluster):
+        ready = pod.condition("Ready")
+        if annotations.get(SELECTED_NODE) == pod.spec.node_name and ready and ready.reason == NODE_NOT_READY:
+            return pod.spec.node_name
+    return ""
+
+
+def _unready_nodes(cluster: Cluster) -> set[str]:
+    return {node.name for node in cluster.objects.list(Node) if not node.ready}
+
+
+def only_node(volume: PersistentVolume) -> str:
+    """The node that a volume is tied to by name; "" if there is not exactly one."""
+    required = volume.spec.node_affinity.required if volume.spec.node_affinity is not None else None
+    if required is None:
+        return ""
+    names = {
+        value
+        for term in required.node_selector_terms
+        for expression in term.match_expressions
+        if (expression.key, expression.operator) == ("kubernetes.io/hostname", "In")
+        for value in expression.values
+    }
+    return node_of(volume) or (names.pop() if len(names) == 1 else "")

@@ -11,10 +11,14 @@ from steersman.clock import parse_time
 from steersman.document import Document
 from steersman.selectors import Selector
 from steersman.types import Event, KubeObject
+from steersman_common.nodes.conditionfields import PodNetworkProblem
+from steersman_common.pods.oomkills import PROCESS_EVENT
 
 K = TypeVar("K", bound=KubeObject)
 R = TypeVar("R")
 MAX_WAIT_S: Final = 10**9  # the settings of a probe can add up to more than a date can hold
+# Rare signs that concern healthy pods. Searching for their text keeps those from depending on every event and node.
+MARKERS: Final = {"v1/Event": PROCESS_EVENT, "v1/Node": PodNetworkProblem.TYPE}
 
 
 class Objects(Protocol):
@@ -25,10 +29,13 @@ class Objects(Protocol):
     @overload
     def get(self, kind: str, namespace: str, name: str) -> Document | None: ...
 
-    def is_missing(self, kind: type[KubeObject], namespace: str, name: str) -> bool:
+    def is_missing(self, kind: type[KubeObject] | str, namespace: str, name: str) -> bool:
         """Return whether an object is known not to exist, as opposed to being hidden."""
 
     def may_list(self, kind: type[KubeObject], namespace: str) -> bool: ...
+
+    def marked(self, kind: type[K], namespace: str) -> Sequence[K]:
+        """Return the objects whose JSON contains the text that MARKERS has for their kind."""
 
     def events(self, uid: str, namespace: str) -> Sequence[Event]:
         """Return an object's events, oldest first."""
@@ -42,8 +49,8 @@ class Objects(Protocol):
 class Cluster:
     """The objects at one time.
 
-    Rules ask about the time only through `has_passed`. Their results therefore hold until an object changes, or until
-    `next_deadline`.
+    Rules ask about the time only through `has_passed` and `has_come`. Their results therefore hold until an object
+    changes, or until `next_deadline`.
     """
 
     def __init__(self, objects: Objects, now: dt.datetime) -> None:
@@ -65,7 +72,9 @@ class Cluster:
         start = time_of(since)
         if start is None or is_future(start, self._now):
             return True
-        deadline = start + dt.timedelta(seconds=min(seconds, MAX_WAIT_S))
+        return self.has_come(start + dt.timedelta(seconds=min(seconds, MAX_WAIT_S)))
+
+    def has_come(self, deadline: dt.datetime) -> bool:
         if deadline <= self._now:
             return True
         self.next_deadline = min(deadline, self.next_deadline or deadline)

@@ -2,40 +2,57 @@
 
 from __future__ import annotations
 
-import datetime as dt
 import logging
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
-from control.insight.health import autoscalers, claims, conventions, nodes, pods, services, workloads
-from control.insight.health.cluster import Cluster, time_of
-from control.insight.health.result import HEALTHY, Health, Reason, State, unknown, waiting, wrong
+import msgspec
+
+from control.ingress.gateway.definitions import GROUP
+from control.insight.health import (
+    autoscalers,
+    claims,
+    conventions,
+    deletion,
+    foreignsettings,
+    gateways,
+    ingresses,
+    jobs,
+    nodes,
+    pods,
+    services,
+    workloads,
+)
+from control.insight.health.cluster import Cluster
+from control.insight.health.relations import workload_of
+from control.insight.health.result import HEALTHY, Health, Reason, State, unknown, worst
 from control.insight.ref import Ref
 from control.registry import Resource
 from steersman import types
-from steersman.clock import rfc3339
 from steersman.document import Document
 from steersman.types import KubeObject
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.ingress import Ingress
-from steersman.types.meta import ObjectMeta, PartialObject
-from steersman.types.storage import PersistentVolumeClaim
+from steersman.types.meta import PartialObject
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 
 log = logging.getLogger(__name__)
 
 RULES: Final[dict[type[KubeObject], Callable[[Any, Cluster], Health]]] = {
     types.Node: nodes.of_node,
+    types.Namespace: deletion.of_namespace,
     types.Pod: pods.of_pod,
     types.Deployment: workloads.of_replicated,
     types.ReplicaSet: workloads.of_replicated,
     types.ReplicationController: workloads.of_replicated,
     types.StatefulSet: workloads.of_replicated,
     types.DaemonSet: workloads.of_daemon_set,
-    types.Job: workloads.of_job,
-    types.CronJob: workloads.of_cron_job,
+    types.Job: jobs.of_job,
+    types.CronJob: jobs.of_cron_job,
     types.Service: services.of_service,
-    Ingress: services.of_ingress,
+    Ingress: ingresses.of_ingress,
     PersistentVolumeClaim: claims.of_claim,
+    PersistentVolume: claims.of_volume,
     HorizontalPodAutoscaler: autoscalers.of_autoscaler,
 }
 WEBHOOK_KINDS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
@@ -47,8 +64,8 @@ CONVENTIONAL_KINDS: Final = (
     "FlowSchema",
     "ServiceCIDR",
 )
-COLLECTOR_FINALIZERS: Final = ("foregroundDeletion", "orphan")
-FINALIZER_S: Final = 60  # most controllers clean up within seconds. A longer wait delays the report of a missing one.
+# Their only possible fault is a setting for another project.
+SETTING_KINDS: Final = ("NetworkPolicy", "StorageClass")
 _VIEWS: Final = {(view.API_VERSION, view.KIND): view for view in RULES}
 
 
@@ -57,13 +74,17 @@ def health_of(resource: Resource, document: Document, cluster: Cluster) -> Healt
     view = _VIEWS.get((resource.api_version, resource.kind))
     if view is not None:
         return _of_view(view.from_dict(document), cluster)
-    if is_conventional(resource):
+    if resource.group == GROUP:
+        health = gateways.of_resource(resource, document, cluster)
+    elif is_conventional(resource):
         health = conventions.of_resource(resource, document, cluster)
     elif resource.kind in WEBHOOK_KINDS:
         health = services.of_webhooks(document, cluster)
     else:
         health = HEALTHY
-    return _with_deletion(PartialObject.from_dict(document).metadata, health, cluster)
+    if resource.is_custom or resource.kind in SETTING_KINDS:
+        health = worst([health, foreignsettings.of_settings(document, cluster)])
+    return deletion.with_deletion(PartialObject.from_dict(document).metadata, health, cluster)
 
 
 def is_conventional(resource: Resource) -> bool:
@@ -78,7 +99,7 @@ def judged_kinds(resources: Iterable[Resource]) -> list[Resource]:
         for resource in resources
         if is_conventional(resource)
         or (resource.api_version, resource.kind) in _VIEWS
-        or resource.kind in WEBHOOK_KINDS
+        or resource.kind in (*WEBHOOK_KINDS, *SETTING_KINDS)
     ]
 
 
@@ -105,27 +126,11 @@ def _guarded(subject: Ref, judge: Callable[..., Health], *arguments: object) -> 
 
 
 def _of_view(obj: KubeObject, cluster: Cluster) -> Health:
-    health = _with_deletion(obj.metadata, RULES[type(obj)](obj, cluster), cluster)
+    health = RULES[type(obj)](obj, cluster)
+    if isinstance(obj, types.Service | Ingress):
+        health = worst([health, foreignsettings.of_settings(msgspec.json.decode(obj.encode()), cluster)])
+    health = deletion.with_deletion(obj.metadata, health, cluster)
     is_part = isinstance(obj, types.Job | types.ReplicaSet) and obj.metadata.controller is not None
     if is_part and health.state is not State.FINE and health.origin is None:
-        return health._replace(origin=pods.workload_of(obj, cluster))
+        return health._replace(origin=workload_of(obj, cluster))
     return health
-
-
-def _with_deletion(metadata: ObjectMeta, health: Health, cluster: Cluster) -> Health:
-    """A terminating object is waiting, unless it has long depended on a controller that may no longer exist."""
-    if metadata.deletion_timestamp is None or health.reason is Reason.NODE_NOT_READY:
-        return health
-    for name in metadata.finalizers:
-        is_built_in = name in COLLECTOR_FINALIZERS or name.startswith(("kubernetes.io/", "batch.kubernetes.io/"))
-        if not is_built_in and is_overdue(metadata, cluster):
-            return wrong(Reason.TERMINATING, f"its finalizer {name} has not been removed")
-    return waiting(Reason.TERMINATING, "it is terminating")
-
-
-def is_overdue(metadata: ObjectMeta, cluster: Cluster) -> bool:
-    """Whether the controllers of a terminating object have had enough time to remove their finalizers."""
-    deadline = time_of(metadata.deletion_timestamp)  # the end of the grace period, which may be in the future
-    grace_s = metadata.deletion_grace_period_seconds or 0
-    requested = rfc3339(deadline - dt.timedelta(seconds=grace_s)) if deadline else None
-    return cluster.has_passed(grace_s + FINALIZER_S, requested)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import datetime as dt
+from collections.abc import Iterable
 from typing import Final
 
 from control.insight.health.cluster import Cluster, time_of
 from control.insight.health.result import HEALTHY, Health, Reason, fine, wrong
-from steersman.types import Node
+from control.insight.ref import Ref
+from steersman.types import Node, Pod
 from steersman.types.meta import Condition
 from steersman_common.nodes.conditionfields import PodNetworkProblem
 
@@ -48,3 +50,22 @@ def _failure(node: Node) -> Condition | None:
 def is_pressure(condition: Condition) -> bool:
     """Whether a condition says that its node is low on one of the PRESSURES."""
     return condition.type in PRESSURES and condition.status == "True"
+
+
+def of_networks(pods: Iterable[Pod], cluster: Cluster, *, partial: bool = False) -> Health:
+    """Judge the pod network on the nodes of some pods.
+
+    A fault of only some paths counts with `partial`, as for a Service, whose clients may be on any node.
+    """
+    problems = cluster.shared(_network_problems)
+    for pod in pods:
+        problem = None if pod.spec.host_network else problems.get(pod.spec.node_name)
+        if problem is not None and (partial or not problem.partial):
+            return wrong(Reason.FAILED, f"on node {pod.spec.node_name}, {problem.cause}", Ref.node(pod.spec.node_name))
+    return HEALTHY
+
+
+def _network_problems(cluster: Cluster) -> dict[str, PodNetworkProblem]:
+    """The report of a node that is not ready may be out of date."""
+    reporting = cluster.objects.marked(Node, "")
+    return {node.name: problem for node in reporting if node.ready and (problem := PodNetworkProblem.of(node))}

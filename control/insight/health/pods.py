@@ -2,27 +2,26 @@
 
 from __future__ import annotations
 
-import re
-from typing import Final, NamedTuple
+from typing import Final
 
-from control.insight.health import nodes
+from control.insight.health import nodes, standby
+from control.insight.health.bindings import of_binding, write_failure
 from control.insight.health.cluster import Cluster, time_of
-from control.insight.health.containers import of_container
+from control.insight.health.containers import STARTING, of_container
+from control.insight.health.relations import workload_of
 from control.insight.health.result import HEALTHY, Health, Reason, State, fine, unknown, waiting, worst, wrong
 from control.insight.ref import Ref
 from control.views.kinds import NODE_NOT_READY
-from steersman.selectors import Selector, from_labels
-from steersman.types import Event, Job, KubeObject, Node, Pod, ReplicaSet, Service
-from steersman.types.meta import OwnerReference
-from steersman_common.pods.references import claim_names
-
-Template = tuple[OwnerReference | None, str | None]  # a pod's controller, and the hash of its revision
+from steersman.types import Event, Node, Pod
+from steersman.types.core import ContainerStatus
+from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.pods.references import claim_name, claim_names
 
 MAX_START_S: Final = 120  # without an event that explains it, a longer start is not normal
 SETUP_FAILURES: Final = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")  # reasons of events
 STEPS_AFTER_SETUP: Final = ("Pulling", "Pulled", "Started")
-# The words with which a probe or a log line speaks of a role.
-ROLE: Final = re.compile(r"\b(?:standby|leader|lease|lock|passive|follower|secondary|primary|sealed)", re.IGNORECASE)
+SCHEDULER_S: Final = 10  # a scheduler that runs has placed a pod by then, or has said why it cannot
+BUILT_IN_SCHEDULERS: Final = ("", "default-scheduler")
 
 
 def of_pod(pod: Pod, cluster: Cluster) -> Health:
@@ -31,24 +30,6 @@ def of_pod(pod: Pod, cluster: Cluster) -> Health:
     if health.state is State.FINE or health.origin is not None:
         return health
     return health._replace(origin=workload_of(pod, cluster))
-
-
-def workload_of(obj: KubeObject, cluster: Cluster) -> Ref:
-    """Return the workload whose template defines a pod or Job, or else the object itself."""
-    owner = obj.metadata.controller
-    if owner is None:
-        return Ref.of(obj)
-    for kind in (ReplicaSet, Job):
-        is_of_kind = (owner.api_version, owner.kind) == (kind.API_VERSION, kind.KIND)
-        if is_of_kind and (parent := cluster.objects.get(kind, obj.namespace, owner.name)):
-            owner = parent.metadata.controller or owner
-            break
-    return Ref.to(owner.api_version, owner.kind, obj.namespace, owner.name)
-
-
-def selects(service: Service, pod: Pod) -> bool:
-    selector = service.spec.selector
-    return bool(selector) and service.namespace == pod.namespace and selector.items() <= pod.metadata.labels.items()
 
 
 def _of_pod(pod: Pod, cluster: Cluster) -> Health:
@@ -62,23 +43,34 @@ def _of_pod(pod: Pod, cluster: Cluster) -> Health:
         return waiting(Reason.TERMINATING, "it is terminating")
     if not pod.spec.node_name:
         return _of_unscheduled(pod, cluster)
+    if not pod.status.container_statuses and cluster.objects.is_missing(Node, "", pod.spec.node_name):
+        return wrong(Reason.CANNOT_START, f"its node {pod.spec.node_name} does not exist")
+    if failure := setup_failure(pod, cluster):
+        return wrong(Reason.CANNOT_START, failure.message)
     results = _of_containers(pod, cluster)
     health = worst(results)
-    if (health.state, health.reason) == (State.WRONG, Reason.NOT_READY):
-        return _as_standby(pod, health, cluster)
     if health.state is not State.FINE:
-        return health
+        return worst([health, nodes.of_networks([pod], cluster)])
     if pod.ready:
-        return HEALTHY
-    return next((result for result in results if result.reason is Reason.STOPPED), None) or _of_starting(pod, cluster)
+        return _of_surroundings(pod, cluster)
+    return next((result for result in results if result != HEALTHY), None) or _of_starting(pod, cluster)
 
 
 def _of_containers(pod: Pod, cluster: Cluster) -> list[Health]:
     containers = {container.name: container for container in (*pod.spec.init_containers, *pod.spec.containers)}
-    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
-    return [
-        of_container(pod, containers[status.name], status, cluster) for status in statuses if status.name in containers
-    ]
+    results = []
+    for status in _statuses(pod):
+        if status.name in containers:
+            results.append(_excused(pod, status, of_container(pod, containers[status.name], status, cluster), cluster))
+    return results
+
+
+def _excused(pod: Pod, status: ContainerStatus, health: Health, cluster: Cluster) -> Health:
+    """Accept an unready container if its owner expects that. A failing startup probe is never meant."""
+    is_starting = status.state.running is not None and status.started is False
+    if health.reason is Reason.NOT_READY and not is_starting and standby.is_standby(pod, cluster):
+        return fine(Reason.STANDBY, f"{health.message}, which is expected")
+    return health
 
 
 def _of_failed(pod: Pod, cluster: Cluster) -> Health:
@@ -107,11 +99,25 @@ def _node_outage(pod: Pod, cluster: Cluster) -> Health | None:
 
 def _of_unscheduled(pod: Pod, cluster: Cluster) -> Health:
     scheduled = pod.condition("PodScheduled")
-    if scheduled is None or scheduled.reason != "Unschedulable" or pod.status.nominated_node_name:
-        return waiting(Reason.PROGRESSING, "it is not scheduled yet")
-    if pod.spec.priority < 0:
-        return fine(Reason.STANDBY, "its priority is negative, so it is meant to wait for spare capacity")
-    return wrong(Reason.UNSCHEDULABLE, scheduled.message, _node_before(pod, cluster))
+    if scheduled is not None and scheduled.reason == "SchedulingGated":
+        return waiting(Reason.PROGRESSING, "it has a scheduling gate")
+    if scheduled is not None and scheduled.reason == "Unschedulable" and not pod.status.nominated_node_name:
+        return _of_unschedulable(pod, scheduled.message, cluster)
+    if unusable := _of_claims(pod, cluster):
+        return wrong(Reason.UNSCHEDULABLE, unusable)
+    is_foreign = pod.spec.scheduler_name not in BUILT_IN_SCHEDULERS and not pod.status.nominated_node_name
+    if is_foreign and cluster.has_passed(SCHEDULER_S, pod.metadata.creation_timestamp):
+        return wrong(Reason.UNSCHEDULABLE, f"the scheduler {pod.spec.scheduler_name} has not placed it")
+    return waiting(Reason.PROGRESSING, "it is not scheduled yet")
+
+
+def _of_unschedulable(pod: Pod, message: str, cluster: Cluster) -> Health:
+    """A pod with a negative priority may be a placeholder. No other pod is meant to find no node."""
+    if pod.spec.priority >= 0 or _of_claims(pod, cluster):
+        return wrong(Reason.UNSCHEDULABLE, message, _node_before(pod, cluster))
+    if standby.is_declared(pod, cluster):
+        return fine(Reason.STANDBY, "it waits for spare capacity, which is expected")
+    return unknown(Reason.UNSCHEDULABLE, "its priority is negative, so it may be meant to wait for spare capacity")
 
 
 def _node_before(pod: Pod, cluster: Cluster) -> Ref | None:
@@ -133,65 +139,64 @@ def _failing_nodes(cluster: Cluster) -> list[Node]:
 
 def _of_starting(pod: Pod, cluster: Cluster) -> Health:
     """Judge an unready pod whose containers show no problem."""
-    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
-    if any(status.state.running is not None for status in statuses):
+    if any(status.state.running is not None for status in _statuses(pod)):
         return waiting(Reason.NOT_READY, "it is not ready yet")
-    step = cluster.last_event(pod, (*SETUP_FAILURES, *STEPS_AFTER_SETUP))
-    if step is not None and step.reason in SETUP_FAILURES:
-        return wrong(Reason.CANNOT_START, step.message)
-    is_silent = step is None and cluster.objects.may_list(Event, pod.namespace)
+    if unusable := _of_claims(pod, cluster):
+        return wrong(Reason.CANNOT_START, unusable)
+    if rejection := delayed_rejection(pod, cluster):
+        return wrong(Reason.CANNOT_START, rejection.message)
+    is_silent = cluster.last_event(pod, STEPS_AFTER_SETUP) is None and cluster.objects.may_list(Event, pod.namespace)
     if is_silent and cluster.has_passed(MAX_START_S, pod.status.start_time or pod.metadata.creation_timestamp):
         return wrong(Reason.CANNOT_START, "its containers have not started")
     return waiting(Reason.PROGRESSING, "its containers are starting")
 
 
-def _as_standby(pod: Pod, failure: Health, cluster: Cluster) -> Health:
-    """Judge a pod that fails its readiness probe. It may do so by design, as long as its Service answers."""
-    if active_peer(pod, cluster) is None:
-        return failure
-    if probes_role(pod):
-        return fine(Reason.STANDBY, f"{failure.message}, as a standby does, while its Service answers")
-    return unknown(Reason.NOT_READY, f"{failure.message}, while its Service answers")
-
-
-def probes_role(pod: Pod) -> bool:
-    """Whether a pod's readiness probes speak of a role."""
-    probes = (container.readiness_probe for container in pod.spec.containers)
-    return any(ROLE.search(str(probe.to_dict())) for probe in probes if probe is not None)
-
-
-class Peer(NamedTuple):
-    """A ready pod behind one of another pod's Services. A twin has the same template as that pod."""
-
-    service: Service
-    pod: Pod
-    is_twin: bool
-
-
-def active_peer(pod: Pod, cluster: Cluster) -> Peer | None:
-    """Return a pod that answers for one of this pod's Services. An older version does not count: that is a rollout."""
-    peers = []
-    for service in cluster.objects.list(Service, pod.namespace):
-        if not selects(service, pod):
-            continue
-        ready = cluster.shared(_ready_by_template, pod.namespace, from_labels(service.spec.selector))
-        if pod.metadata.controller and (twin := ready.get(template_of(pod))):
-            return Peer(service, twin, is_twin=True)
-        peers += [Peer(service, other, is_twin=False) for other in ready.values()]
-    workload = workload_of(pod, cluster)
-    if not peers or any(workload_of(peer.pod, cluster) == workload for peer in peers):
+def setup_failure(pod: Pod, cluster: Cluster) -> Event | None:
+    """Return the report that a pod lacks its volumes or its sandbox. After a reboot, one that has run before can too."""
+    if pod.ready or pod.finished or any(status.state.running is not None for status in _statuses(pod)):
         return None
-    return peers[0]
+    has_run = any(status.state.terminated or status.last_state.terminated for status in _statuses(pod))
+    if not has_run and any(
+        status.state.waiting and status.state.waiting.reason not in STARTING for status in _statuses(pod)
+    ):
+        return None  # the node has reached its containers
+    step = cluster.last_event(pod, (*SETUP_FAILURES, *STEPS_AFTER_SETUP, "Failed", "BackOff"))
+    return step if step is not None and step.reason in SETUP_FAILURES else None
 
 
-def _ready_by_template(namespace: str, selector: Selector, cluster: Cluster) -> dict[Template, Pod]:
-    """Return one ready pod for each template of the selected pods."""
-    ready: dict[Template, Pod] = {}
-    for pod in cluster.objects.list(Pod, namespace, selector):
-        if pod.ready and not pod.deleting:
-            ready.setdefault(template_of(pod), pod)
-    return ready
+def delayed_rejection(pod: Pod, cluster: Cluster) -> Event | None:
+    """Return the report that a pod stays Pending, because its node backs off after rejecting its predecessors."""
+    events = cluster.objects.events(pod.uid, pod.namespace)
+    if any(event.reason in STEPS_AFTER_SETUP for event in events):
+        return None
+    return next((event for event in events if event.reason == "BackOff" and not event.involved_object.field_path), None)
 
 
-def template_of(pod: Pod) -> Template:
-    return pod.metadata.controller, pod.metadata.labels.get("controller-revision-hash")
+def _of_claims(pod: Pod, cluster: Cluster) -> str:
+    """Return why a pod that has not started cannot use one of its claims, or ""."""
+    generated = {claim_name(pod.name, volume) for volume in pod.spec.volumes if not volume.persistent_volume_claim}
+    for name in sorted(claim_names(pod)):
+        claim = cluster.objects.get(PersistentVolumeClaim, pod.namespace, name)
+        if claim is None:
+            if name not in generated and cluster.objects.is_missing(PersistentVolumeClaim, pod.namespace, name):
+                return f"PersistentVolumeClaim {name} does not exist"
+        elif claim.deleting:
+            return f"PersistentVolumeClaim {name} is being deleted"
+        elif (binding := of_binding(claim, cluster)).state is State.WRONG:
+            return f"it cannot use PersistentVolumeClaim {name}: {binding.message}"
+    return ""
+
+
+def _of_surroundings(pod: Pod, cluster: Cluster) -> Health:
+    """Judge what a ready pod needs from its node: a network, and volumes that it can write to."""
+    for name in sorted(claim_names(pod)):
+        claim = cluster.objects.get(PersistentVolumeClaim, pod.namespace, name)
+        if claim is not None and (problem := write_failure(claim)):
+            return wrong(
+                Reason.FAILED, f"PersistentVolumeClaim {name} is not writable: {problem.message}", Ref.of(claim)
+            )
+    return nodes.of_networks([pod], cluster)
+
+
+def _statuses(pod: Pod) -> tuple[ContainerStatus, ...]:
+    return (*pod.status.init_container_statuses, *pod.status.container_statuses)

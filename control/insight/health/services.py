@@ -1,4 +1,4 @@
-"""Judges Services, and the Ingresses and admission webhooks that send requests to them."""
+"""Judges Services, also as the backends of Ingresses, routes and admission webhooks."""
 
 from __future__ import annotations
 
@@ -6,34 +6,90 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from control.insight.health import conventions
+from control.controllers.network.endpointslice import target_port
+from control.insight.health import conventions, demand, loadbalancers, nodes, policies
 from control.insight.health.cluster import Cluster
 from control.insight.health.pods import of_pod
+from control.insight.health.relations import endpoints, selected_pods
 from control.insight.health.result import HEALTHY, Health, Reason, State, fine, unknown, worst, wrong
 from control.insight.health.workloads import of_daemon_set, of_replicated
 from control.insight.ref import Ref
 from steersman.document import Document
 from steersman.selectors import from_labels
 from steersman.types import CronJob, DaemonSet, Deployment, EndpointSlice, Job, Pod, Service, StatefulSet
-from steersman.types.ingress import Ingress
+from steersman.types.core import ServicePort
+from steersman_common.network.ipfamilies import IPV6, Family, families_of
 
 CLUSTER_DNS: Final = ("kube-system", "kube-dns")  # has no endpoints, because each node answers queries itself
-_HOST: Final = re.compile(r"(?<![\w.-])(?<![^/]/)(?<!^/)[a-z][a-z0-9-]*(?![\w-])")  # the first label of a host name
+_IPV4: Final = re.compile(r"\d{1,3}(\.\d{1,3}){3}")
 
 
 def of_service(service: Service, cluster: Cluster) -> Health:
+    health = _of_endpoints(service, service.spec.ports, cluster)
+    if health != HEALTHY:
+        return health
+    if fault := loadbalancers.fault_of(service, cluster):
+        return fault.health
+    if pod := without_ipv6(service, cluster):
+        return wrong(Reason.NO_BACKENDS, f"it has an IPv6 address, and pod {pod.name} has none")
+    return HEALTHY
+
+
+def of_backend(namespace: str, name: str, port_name: str, cluster: Cluster) -> Health:
+    """Judge a Service for a proxy, which bypasses its load balancer. `port_name` is a name, a number, or "" for all."""
+    service = cluster.objects.get(Service, namespace, name)
+    if service is None:
+        if cluster.objects.is_missing(Service, namespace, name):
+            return wrong(Reason.NO_BACKENDS, f"Service {name} does not exist")
+        return HEALTHY
+    port = port_of(service, port_name)
+    if port_name and port is None and service.spec.type != "ExternalName":
+        return wrong(Reason.NO_BACKENDS, f"Service {name} has no port {port_name}")
+    health = _of_endpoints(service, [port] if port else service.spec.ports, cluster)
+    if health == HEALTHY or health.reason is Reason.FORBIDDEN:
+        return HEALTHY
+    message = f"Service {name} is unreachable: {health.message}"
+    origin = health.origin or Ref(Service.KIND, namespace, name)
+    if health.reason is Reason.UNUSED:  # a client in another namespace needs it
+        return wrong(Reason.NO_BACKENDS, message, origin)
+    return health._replace(message=message, origin=origin)
+
+
+def port_of(service: Service, name: str) -> ServicePort | None:
+    """Return a Service's port with this name or number."""
+    return next((port for port in service.spec.ports if name and name in (port.name, str(port.port))), None)
+
+
+def has_address_as_name(service: Service) -> bool:
+    """Whether an externalName is an IP address, which DNS treats as a host name."""
+    return service.spec.type == "ExternalName" and bool(_IPV4.fullmatch(service.spec.external_name))
+
+
+def address_of(pod: Pod, family: Family) -> str:
+    """Return a pod's address of a family, or an empty string."""
+    return family.first((pod.status.pod_ip, *(entry.ip for entry in pod.status.pod_ips)))
+
+
+def without_ipv6(service: Service, cluster: Cluster) -> Pod | None:
+    """Return one of a Service's pods, if the Service has an IPv6 address and none of them has one."""
+    if service.headless or not service.spec.selector or IPV6 not in families_of(service):
+        return None
+    serving = endpoints(service, cluster)
+    return serving[0] if serving and not any(address_of(pod, IPV6) for pod in serving) else None
+
+
+def _of_endpoints(service: Service, ports: Sequence[ServicePort], cluster: Cluster) -> Health:
+    if has_address_as_name(service):
+        return _if_needed(service, "its externalName is an IP address, which does not resolve", cluster)
     if service.spec.type == "ExternalName" or (service.namespace, service.name) == CLUSTER_DNS:
         return HEALTHY
     if not service.spec.selector:
         return _without_selector(service, cluster)
     if not cluster.objects.may_list(Pod, service.namespace):
         return unknown(Reason.FORBIDDEN, f"you may not list pods in namespace {service.namespace}")
-    selected = cluster.objects.list(Pod, service.namespace, from_labels(service.spec.selector))
-    pods = [pod for pod in selected if not pod.finished and not pod.deleting]
-    serving = [pod for pod in pods if pod.ready or (service.spec.publish_not_ready_addresses and pod.status.pod_ip)]
-    if serving:
-        return _of_ports(service, serving)
-    if pods:
+    if serving := endpoints(service, cluster):
+        return worst([_of_ports(service, ports, serving, cluster), nodes.of_networks(serving, cluster, partial=True)])
+    if pods := selected_pods(service, cluster):
         return _without_backends(worst(of_pod(pod, cluster) for pod in pods), "none of its pods is ready")
     if workload := _workload(service, cluster):
         health = (
@@ -41,6 +97,7 @@ def of_service(service: Service, cluster: Cluster) -> Health:
         )
         origin = health.origin or Ref.of(workload)
         return _without_backends(health._replace(origin=origin), f"{workload.KIND} {workload.name} has no pods")
+    selected = cluster.objects.list(Pod, service.namespace, from_labels(service.spec.selector))
     if any(pod.status.phase == "Succeeded" for pod in selected) or _is_for_jobs(service, cluster):
         return fine(Reason.STOPPED, "its pods run only until they have completed")
     labels = ",".join(f"{key}={value}" for key, value in service.spec.selector.items())
@@ -48,14 +105,10 @@ def of_service(service: Service, cluster: Cluster) -> Health:
     return _of_operator(service, message, cluster) or _if_needed(service, message, cluster)
 
 
-def of_ingress(ingress: Ingress, cluster: Cluster) -> Health:
-    return worst(_of_backend(ingress.namespace, name, cluster) for name in _backends(ingress))
-
-
 def of_webhooks(configuration: Document, cluster: Cluster) -> Health:
     """Judge a webhook configuration. A webhook that fails closed, and has no backend, rejects every request it matches."""
     for name, service in required_backends(configuration):
-        backend = _of_backend(service.namespace, service.name, cluster)
+        backend = of_backend(service.namespace, service.name, "", cluster)
         if backend != HEALTHY:
             message = (
                 f"webhook {name} rejects every request, because in namespace {service.namespace}, {backend.message}"
@@ -71,27 +124,6 @@ def required_backends(configuration: Document) -> Iterator[tuple[str, Ref]]:
         service = webhook.get("clientConfig", {}).get("service")
         if service and webhook.get("rules") and webhook.get("failurePolicy") != "Ignore":
             yield webhook["name"], Ref(Service.KIND, service["namespace"], service["name"])
-
-
-def _of_backend(namespace: str, name: str, cluster: Cluster) -> Health:
-    service = cluster.objects.get(Service, namespace, name)
-    if service is None:
-        if cluster.objects.is_missing(Service, namespace, name):
-            return wrong(Reason.NO_BACKENDS, f"Service {name} does not exist")
-        return HEALTHY
-    health = of_service(service, cluster)
-    if health == HEALTHY or health.reason is Reason.FORBIDDEN:
-        return HEALTHY
-    origin = health.origin or Ref(Service.KIND, namespace, name)
-    return health._replace(message=f"Service {name} is unreachable: {health.message}", origin=origin)
-
-
-def _backends(ingress: Ingress) -> list[str]:
-    backends = [ingress.spec.default_backend]
-    for rule in ingress.spec.rules:
-        if rule.http is not None:
-            backends += [path.backend for path in rule.http.paths]
-    return list(dict.fromkeys(backend.service.name for backend in backends if backend and backend.service))
 
 
 def _without_backends(of_pods: Health, message: str) -> Health:
@@ -123,16 +155,23 @@ def _is_for_jobs(service: Service, cluster: Cluster) -> bool:
     return any(selector.matches(template.metadata.labels) for template in templates)
 
 
-def _of_ports(service: Service, serving: Sequence[Pod]) -> Health:
-    """A port that refers to a name that no pod declares gets no endpoints. A chart may declare a spare one."""
-    targets = [port.target_port for port in service.spec.ports]
-    if service.headless or not targets or not all(isinstance(target, str) for target in targets):
+def _of_ports(service: Service, ports: Sequence[ServicePort], serving: Sequence[Pod], cluster: Cluster) -> Health:
+    """A Service works while one port does. A chart may declare a spare one, or open its metrics only to some clients."""
+    if not ports:
         return HEALTHY
-    for pod in serving:
-        for container in (*pod.spec.containers, *pod.spec.init_containers):
-            if any(port.name in targets for port in container.ports):
-                return HEALTHY
-    return wrong(Reason.NO_BACKENDS, f"none of its pods has a port with the name {targets[0]}")
+    closed = None
+    for port in ports:
+        pod = next((pod for pod in serving if target_port(port, pod)), None)
+        if pod is None:
+            continue
+        closed = policies.access_to(pod, port.protocol, target_port(port, pod) or 0, cluster)
+        if not closed.is_closed:
+            return HEALTHY
+    if closed is not None and demand.is_needed(service, cluster):
+        return wrong(Reason.BLOCKED, f"NetworkPolicy {closed.policies[0].key} blocks all traffic to its pods")
+    if closed is not None or service.headless:
+        return HEALTHY
+    return wrong(Reason.NO_BACKENDS, f"none of its pods has a port with the name {ports[0].target_port}")
 
 
 def _of_operator(service: Service, message: str, cluster: Cluster) -> Health | None:
@@ -154,47 +193,16 @@ def _without_selector(service: Service, cluster: Cluster) -> Health:
         return unknown(Reason.FORBIDDEN, f"you may not list EndpointSlices in namespace {service.namespace}")
     selector = from_labels({"kubernetes.io/service-name": service.name})
     slices = cluster.objects.list(EndpointSlice, service.namespace, selector)
-    endpoints = [endpoint for endpoint_slice in slices for endpoint in endpoint_slice.endpoints]
-    if not endpoints:
+    entries = [endpoint for endpoint_slice in slices for endpoint in endpoint_slice.endpoints]
+    if not entries:
         return _if_needed(service, "it has no selector and no endpoints", cluster)
-    if service.headless or any(endpoint.conditions.ready is not False for endpoint in endpoints):
+    if service.headless or any(endpoint.conditions.ready is not False for endpoint in entries):
         return HEALTHY
     return wrong(Reason.NO_BACKENDS, "none of its endpoints is ready")
 
 
 def _if_needed(service: Service, message: str, cluster: Cluster) -> Health:
     """A Service without endpoints does no harm, unless something uses it or its selector has missed its pods."""
-    is_named = service.name in cluster.shared(_named_hosts, service.namespace)
-    has_candidates = service.spec.selector.keys() & cluster.shared(_unserved_label_keys, service.namespace)
-    return (
-        wrong(Reason.NO_BACKENDS, message)
-        if is_named or (has_candidates and not service.metadata.controller)
-        else fine(Reason.UNUSED, message)
-    )
-
-
-def _named_hosts(namespace: str, cluster: Cluster) -> set[str]:
-    """Return the backends of Ingresses, and whatever may be a host in the arguments and variables of pods."""
-    texts: set[str] = set()
-    for pod in cluster.objects.list(Pod, namespace):
-        if pod.finished:
-            continue
-        for container in (*pod.spec.init_containers, *pod.spec.containers):
-            texts.update(container.command, container.args, (variable.value for variable in container.env))
-    hosts = {host for text in texts for host in _HOST.findall(text or "")}
-    for ingress in cluster.objects.list(Ingress, namespace):
-        hosts.update(_backends(ingress))
-    return hosts
-
-
-def _unserved_label_keys(namespace: str, cluster: Cluster) -> set[str]:
-    return {key for pod in cluster.shared(unserved_pods, namespace) for key in pod.metadata.labels}
-
-
-def unserved_pods(namespace: str, cluster: Cluster) -> list[Pod]:
-    """Return the unfinished pods that no Service with an address selects."""
-    served: set[str] = set()
-    for service in cluster.objects.list(Service, namespace):
-        if service.spec.selector and not service.headless:
-            served.update(pod.name for pod in cluster.objects.list(Pod, namespace, from_labels(service.spec.selector)))
-    return [pod for pod in cluster.objects.list(Pod, namespace) if not pod.finished and pod.name not in served]
+    if demand.has_missed_pods(service, cluster) or demand.is_needed(service, cluster):
+        return wrong(Reason.NO_BACKENDS, message)
+    return fine(Reason.UNUSED, message)

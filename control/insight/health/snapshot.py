@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
-from control.insight.health.cluster import last_seen
+from control.insight.health.cluster import MARKERS, Objects, last_seen
 from control.insight.health.judge import judged_kinds
 from control.registry import Resource
 from control.store.interface import KeyValue
@@ -23,7 +23,9 @@ Stamp = tuple[int, int]
 
 Stored = Sequence[tuple[Resource, Sequence[KeyValue]]]
 
-SUPPORTING_KINDS: Final = ("Event", "EndpointSlice", "StorageClass")  # the rules read them, but do not judge them
+NAMED_KINDS: Final = ("ClusterRole", "ConfigMap", "Secret")  # the rules read these only by name. They can be large.
+SUPPORTING_KINDS: Final = ("Event", "EndpointSlice", "IngressClass", *NAMED_KINDS)  # read, but not judged
+SEARCH: Final = "?"  # in a scope, "group/version/Kind?" stands for the objects that have their kind's marker
 _revision = attrgetter("mod_revision")
 
 
@@ -40,6 +42,14 @@ def needed_kinds(resources: Iterable[Resource]) -> list[Resource]:
     return [*judged_kinds(resources), *supporting]
 
 
+def scopes_of(resource: Resource, namespace: str, values: Iterable[bytes]) -> list[Scope]:
+    """Return the scopes that a write changes. `values` are the object before and after it."""
+    kind = name_of(resource)
+    marker = MARKERS.get(kind)
+    is_match = marker is not None and any(marker.encode() in value for value in values)
+    return [(kind, namespace), (f"{kind}{SEARCH}", namespace)] if is_match else [(kind, namespace)]
+
+
 def stamp_of(stored: Sequence[KeyValue]) -> Stamp:
     return len(stored), max(map(_revision, stored), default=0)
 
@@ -49,12 +59,21 @@ class Snapshot:
 
     Args:
         may_list: whether the objects of a scope are complete, because the reader may list them.
+        others: looks up single objects of the kinds that are not `stored`. Without it, those do not exist.
 
     Attributes:
         reads: the scopes that were read. The caller may replace the set.
     """
 
-    def __init__(self, stored: Stored, may_list: Callable[[str, str], bool] = lambda _kind, _namespace: True) -> None:
+    def __init__(
+        self,
+        stored: Stored,
+        may_list: Callable[[str, str], bool] = lambda _kind, _namespace: True,
+        others: Objects | None = None,
+    ) -> None:
+        self._others = others
+        self._named: dict[Scope, dict[str, KeyValue]] = {}
+        self._matches: dict[Scope, Sequence[KeyValue]] = {}
         self._may_list = may_list
         self.reads: set[Scope] = set()
         self._stored = {name_of(resource): (resource, kvs) for resource, kvs in stored}
@@ -79,28 +98,50 @@ class Snapshot:
         return self.by_namespace(kind).get(namespace, ())
 
     def forget_decoded(self) -> None:
-        """Free the memory of the decoded objects."""
-        self._decoded.clear()
+        """Free the memory of the decoded objects, except for the cluster-scoped ones, which each namespace may need."""
+        self._decoded = {key: objects for key, objects in self._decoded.items() if not key[1]}
         self._by_label.clear()
         self._events.clear()
 
     def get(self, kind: Kind, namespace: str, name: str) -> Any:
-        if isinstance(kind, str):  # from an owner reference, which may name any kind, in any version
-            resource = self._in_any_version(kind)
-            if resource is None:
-                return None
-            return self._objects(name_of(resource), namespace if resource.namespaced else "").get(name)
-        return self._objects(kind, namespace).get(name)
+        resource = self._in_any_version(name_of(kind))  # an owner reference may name any kind, in any version
+        if resource is None:
+            return self._others.get(kind, namespace, name) if self._others else None
+        namespace = namespace if resource.namespaced else ""
+        kind = name_of(resource) if isinstance(kind, str) else kind
+        if resource.kind not in NAMED_KINDS:
+            return self._objects(kind, namespace).get(name)
+        scope = name_of(kind), namespace
+        self.reads.add(scope)
+        if scope not in self._named:
+            self._named[scope] = self._by_name(*scope)
+        kv = self._named[scope].get(name)
+        return _decoded(kind, kv) if kv is not None else None
 
     def _in_any_version(self, kind: str) -> Resource | None:
         api_version, _, kind_name = kind.rpartition("/")
         return self._resources.get((api_version.rpartition("/")[0], kind_name))
 
     def is_missing(self, kind: Kind, namespace: str, name: str) -> bool:
+        if self._in_any_version(name_of(kind)) is None:
+            return self._others is not None and self._others.is_missing(kind, namespace, name)
         return self.get(kind, namespace, name) is None and self.may_list(kind, namespace)
 
     def may_list(self, kind: Kind, namespace: str) -> bool:
         return self._may_list(name_of(kind), namespace)
+
+    def marked(self, kind: Kind, namespace: str) -> Any:
+        scope = f"{name_of(kind)}{SEARCH}", namespace
+        self.reads.add(scope)
+        return [_decoded(kind, kv) for kv in self.matches(scope)]
+
+    def matches(self, scope: Scope) -> Sequence[KeyValue]:
+        """Return the stored objects in the scope of a search."""
+        if scope not in self._matches:
+            kind = scope[0].removesuffix(SEARCH)
+            marker = MARKERS[kind].encode()
+            self._matches[scope] = [kv for kv in self.stored_in(kind, scope[1]) if marker in kv.value]
+        return self._matches[scope]
 
     def events(self, uid: str, namespace: str) -> Sequence[Event]:
         events = self._objects(Event, namespace or "default")
@@ -112,8 +153,11 @@ class Snapshot:
         return self._events[namespace].get(uid, ())
 
     def list(self, kind: Kind, namespace: str = "", selector: Selector | None = None) -> Any:
+        resource = self._in_any_version(name_of(kind))
+        if resource is None:
+            return []
         if isinstance(kind, str):  # a stored document keeps the version in which it was last written
-            kind = name_of(self._in_any_version(kind) or kind)
+            kind = name_of(resource)
         objects = self._objects(kind, namespace)
         if selector is None:
             return [*objects.values()]
@@ -127,10 +171,13 @@ class Snapshot:
         """Return the objects of a scope by their names."""
         self.reads.add((name_of(kind), namespace))
         if (kind, namespace) not in self._decoded:
-            decode = msgspec.json.decode if isinstance(kind, str) else kind.decode
-            stored = self.stored_in(name_of(kind), namespace)
-            self._decoded[kind, namespace] = {kv.key.rpartition("/")[2]: decode(kv.value) for kv in stored}
+            self._decoded[kind, namespace] = {
+                name: _decoded(kind, kv) for name, kv in self._by_name(name_of(kind), namespace).items()
+            }
         return self._decoded[kind, namespace]
+
+    def _by_name(self, kind: str, namespace: str) -> dict[str, KeyValue]:
+        return {kv.key.rpartition("/")[2]: kv for kv in self.stored_in(kind, namespace)}
 
     def _label_index(self, kind: Kind, namespace: str) -> Mapping[tuple[str, str], Sequence[Any]]:
         if (kind, namespace) not in self._by_label:
@@ -140,3 +187,7 @@ class Snapshot:
                     index[label].append(obj)
             self._by_label[kind, namespace] = index
         return self._by_label[kind, namespace]
+
+
+def _decoded(kind: Kind, kv: KeyValue) -> Any:
+    return msgspec.json.decode(kv.value) if isinstance(kind, str) else kind.decode(kv.value)

@@ -1,12 +1,14 @@
-"""Judges the built-in workloads from their pods, and from what their controllers report."""
+"""Judges the workloads that keep running from their pods, and from what their controllers report."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any, Final
+from typing import Final
 
 from control.insight.health.cluster import Cluster
+from control.insight.health.containers import CRASH_LOOP_RESET_S
 from control.insight.health.pods import of_pod
+from control.insight.health.relations import controlled
 from control.insight.health.result import HEALTHY, Health, Reason, State, fine, waiting, worst, wrong
 from steersman.selectors import Selector, from_label_selector, from_labels
 from steersman.types import (
@@ -15,7 +17,7 @@ from steersman.types import (
     Deployment,
     Event,
     Job,
-    KubeObject,
+    Node,
     Pod,
     ReplicaSet,
     ReplicationController,
@@ -27,8 +29,7 @@ from steersman_common.pods import exits, failover
 Replicated = Deployment | ReplicaSet | ReplicationController | StatefulSet
 PodOwner = Replicated | DaemonSet | Job
 FAILED_CREATE: Final = "FailedCreate"
-START_DELAY_S: Final = 10  # a run counts as late only after this delay
-RECENT_JOBS: Final = 3  # of a CronJob. A Job that has just started says nothing yet, so the ones before it count.
+OF_NODE: Final = "The node "  # starts the message of an eviction that is not about the pod's own limits
 
 
 def of_replicated(workload: Replicated, cluster: Cluster) -> Health:
@@ -36,21 +37,26 @@ def of_replicated(workload: Replicated, cluster: Cluster) -> Health:
     desired = workload.spec.replicas
     if not desired:
         return fine(Reason.STOPPED, "it is scaled to 0")
-    owners: Sequence[Replicated] = (workload,)
-    if isinstance(workload, Deployment):
-        owners = cluster.shared(_by_controller, ReplicaSet, workload.namespace).get(workload.uid, [])
-    pods = _active_pods(workload, owners, cluster)
+    owners = pod_owners(workload, cluster)
+    pods, failed = own_pods(workload, owners, cluster)
     results = [of_pod(pod, cluster) for pod in pods]
-    exited = _exited(owners, pods)
+    has_standby = any(health.reason is Reason.STANDBY for health in results)
+    exited = exit_codes(owners, pods).values()
     if any(exited):
         results.append(wrong(Reason.FAILED, f"a container has exited with code {max(exited, key=abs)}"))
     elif exited:
         results.append(fine(Reason.STOPPED, "a container has exited, and is not restarted"))
     for owner in owners:
-        if owner.status.replicas < owner.spec.replicas and (refused := _refusal(owner, cluster)):
+        if owner.status.replicas < owner.spec.replicas and (refused := refusal(owner, cluster)):
             results.append(refused)
-    if isinstance(workload, Deployment):
-        results += _of_rollout(workload)
+    results += _of_evictions(owners, pods, failed, cluster)
+    # A Deployment with standbys never has all pods available, so it always misses its deadline.
+    if isinstance(workload, Deployment) and not (
+        has_standby and workload.status.updated_replicas == len(pods) == desired
+    ):
+        results += _of_rollout(workload, owners)
+    if absent := absent_node(workload, cluster):
+        results.append(wrong(Reason.CANNOT_START, f"its nodeName is {absent}, and that node does not exist"))
     if len(pods) + len(exited) < desired:
         results += _of_missing_pods(workload, workload.status.ready_replicas, desired)
     return _summary(results)
@@ -58,62 +64,37 @@ def of_replicated(workload: Replicated, cluster: Cluster) -> Health:
 
 def of_daemon_set(daemon_set: DaemonSet, cluster: Cluster) -> Health:
     desired = daemon_set.status.desired_number_scheduled
-    pods = _active_pods(daemon_set, (daemon_set,), cluster)
+    pods, _ = own_pods(daemon_set, (daemon_set,), cluster)
     results = [of_pod(pod, cluster) for pod in pods]
     if len(pods) < desired:
-        results += filter(None, [_refusal(daemon_set, cluster)])
+        results += filter(None, [refusal(daemon_set, cluster)])
         results += _of_missing_pods(daemon_set, daemon_set.status.number_ready, desired)
     return _summary(results) if results or desired else fine(Reason.UNUSED, "no node meets its constraints")
 
 
-def of_job(job: Job, cluster: Cluster) -> Health:
-    if job.status.holds("Complete"):
-        return fine(Reason.COMPLETED)
-    for condition in job.status.conditions:
-        if (condition.type, condition.status) == ("Failed", "True"):
-            if _is_superseded(job, cluster):
-                return fine(Reason.COMPLETED, "it has failed, but a later Job of its CronJob has succeeded")
-            return wrong(Reason.FAILED, condition.message or condition.reason)
-    if job.spec.suspend or job.spec.parallelism == 0:
-        return fine(Reason.STOPPED, "it is suspended" if job.spec.suspend else "its parallelism is 0")
-    pods = _active_pods(job, (job,), cluster)
-    results = [of_pod(pod, cluster) for pod in pods]
-    if len(pods) < (job.spec.parallelism or 1):
-        results += filter(None, [_refusal(job, cluster)])
-    if not any(pod.ready for pod in pods):  # a failed attempt counts until a later one runs
-        attempts = cluster.objects.list(Pod, job.namespace, _selector(job))
-        results += [of_pod(pod, cluster) for pod in attempts if pod.status.phase == "Failed"]
-    failures = [health for health in results if health.state is State.WRONG]
-    return worst(failures) if failures else waiting(Reason.PROGRESSING, "it has not completed yet")
+def pod_owners(workload: Replicated, cluster: Cluster) -> Sequence[Replicated]:
+    """Return the direct owners of a workload's pods: a Deployment's ReplicaSets, or else the workload itself."""
+    return controlled(ReplicaSet, workload, cluster) if isinstance(workload, Deployment) else (workload,)
 
 
-def of_cron_job(cron_job: CronJob, cluster: Cluster) -> Health:
-    if cron_job.spec.suspend:
-        return fine(Reason.STOPPED, "it is suspended")
-    if refused := _refusal(cron_job, cluster):
-        return refused
-    jobs = cluster.shared(_by_controller, Job, cron_job.namespace).get(cron_job.uid, [])
-    jobs = sorted(jobs, key=lambda job: job.metadata.creation_timestamp, reverse=True)
-    results = []
-    for position, job in enumerate(jobs[:RECENT_JOBS]):
-        health = of_job(job, cluster)
-        if health.state is State.FINE:
-            break
-        is_late = not job.status.ready and cluster.has_passed(START_DELAY_S, job.metadata.creation_timestamp)
-        if health.state is State.WRONG or is_late or position:
-            results.append(health)
-        if job.status.finished:
-            break
-    return worst(results)
+def absent_node(workload: Replicated, cluster: Cluster) -> str:
+    """Return a template's nodeName if that node does not exist. Such pods are deleted, so there may be none to judge."""
+    name = workload.spec.template.spec.node_name
+    return name if name and cluster.objects.is_missing(Node, "", name) else ""
 
 
-def _by_controller(kind: type[KubeObject], namespace: str, cluster: Cluster) -> dict[str, list[Any]]:
-    """Group the objects of a kind by the UID of their controller."""
-    groups: dict[str, list[Any]] = {}
-    for obj in cluster.objects.list(kind, namespace):
-        if obj.metadata.controller is not None:
-            groups.setdefault(obj.metadata.controller.uid, []).append(obj)
-    return groups
+def _of_evictions(
+    owners: Sequence[Replicated], pods: Sequence[Pod], failed: Sequence[Pod], cluster: Cluster
+) -> list[Health]:
+    """A pod that exceeded its own limit will be followed by others, until its template changes or one of them lasts."""
+    current = {owner.uid for owner in owners if owner.spec.replicas}
+    for pod in failed:
+        is_own_fault = pod.status.reason == "Evicted" and not pod.status.message.startswith(OF_NODE)
+        if is_own_fault and pod.metadata.controller and pod.metadata.controller.uid in current:
+            replaced = max((other.metadata.creation_timestamp for other in pods), default="")
+            if not replaced or not cluster.has_passed(CRASH_LOOP_RESET_S, replaced):
+                return [wrong(Reason.FAILED, pod.status.message)]
+    return []
 
 
 def _summary(results: Sequence[Health]) -> Health:
@@ -124,36 +105,40 @@ def _summary(results: Sequence[Health]) -> Health:
     return health
 
 
-def _selector(workload: PodOwner) -> Selector:
+def selector_of(workload: PodOwner) -> Selector:
     if isinstance(workload, ReplicationController):
         return from_labels(workload.spec.selector)
     return from_label_selector(workload.spec.selector)
 
 
-def _active_pods(workload: PodOwner, owners: Sequence[PodOwner], cluster: Cluster) -> list[Pod]:
-    """Return a workload's pods, without those that it has replaced or will replace."""
+def own_pods(workload: PodOwner, owners: Sequence[PodOwner], cluster: Cluster) -> tuple[list[Pod], list[Pod]]:
+    """Return a workload's active pods, without those that it has replaced or will replace, and its failed pods."""
     waits_for_termination = isinstance(workload, StatefulSet | DaemonSet)
     uids = {owner.uid for owner in owners}
-    pods = []
-    for pod in cluster.objects.list(Pod, workload.namespace, _selector(workload)):
-        is_own = pod.metadata.controller is not None and pod.metadata.controller.uid in uids
+    active = []
+    failed = []
+    for pod in cluster.objects.list(Pod, workload.namespace, selector_of(workload)):
+        if pod.metadata.controller is None or pod.metadata.controller.uid not in uids:
+            continue
         is_leaving = pod.deleting or failover.is_superseded(pod)
-        if is_own and not pod.finished and (waits_for_termination or not is_leaving):
-            pods.append(pod)
-    return pods
+        if pod.status.phase == "Failed":
+            failed.append(pod)
+        elif not pod.finished and (waits_for_termination or not is_leaving):
+            active.append(pod)
+    return active, failed
 
 
-def _exited(owners: Iterable[PodOwner], pods: Sequence[Pod]) -> list[int]:
-    """Return the exit codes of the Compose containers whose pods are gone, and will not be replaced."""
+def exit_codes(owners: Iterable[PodOwner], active: Sequence[Pod]) -> dict[str, int]:
+    """Return the exit codes of the Compose containers whose pods are gone and will not be replaced, by pod name."""
     codes: dict[str, int] = {}
     for owner in owners:
         codes |= exits.recorded(owner.metadata.annotations)
-    for pod in pods if codes else ():
+    for pod in active:
         codes.pop(pod.name, None)
-    return list(codes.values())
+    return codes
 
 
-def _refusal(owner: PodOwner | CronJob, cluster: Cluster) -> Health | None:
+def refusal(owner: PodOwner | CronJob, cluster: Cluster) -> Health | None:
     report = failed_create(owner, cluster)
     return wrong(Reason.CANNOT_CREATE_PODS, report.message) if report is not None else None
 
@@ -167,13 +152,14 @@ def failed_create(owner: PodOwner | CronJob, cluster: Cluster) -> Event | Condit
     return next((entry for entry in conditions if (entry.type, entry.status) == ("ReplicaFailure", "True")), None)
 
 
-def _of_rollout(deployment: Deployment) -> list[Health]:
+def _of_rollout(deployment: Deployment, owners: Sequence[Replicated]) -> list[Health]:
     if deployment.spec.paused:
         return []
     for condition in deployment.status.conditions:
         if (condition.type, condition.reason) == ("Progressing", "ProgressDeadlineExceeded"):
             return [wrong(Reason.ROLLOUT_STUCK, condition.message)]
-    return []
+    is_rolling = sum(bool(owner.spec.replicas) for owner in owners) > 1
+    return [waiting(Reason.PROGRESSING, "it is rolling out")] if is_rolling else []
 
 
 def _of_missing_pods(workload: PodOwner, ready: int, desired: int) -> list[Health]:
@@ -183,12 +169,3 @@ def _of_missing_pods(workload: PodOwner, ready: int, desired: int) -> list[Healt
     if ready >= desired:
         return []
     return [waiting(Reason.PROGRESSING, f"it has {ready} of {desired} pods ready")]
-
-
-def _is_superseded(job: Job, cluster: Cluster) -> bool:
-    """Whether a Job's CronJob has succeeded since. A CronJob keeps its last failed Job."""
-    owner = job.metadata.controller
-    if owner is None or owner.kind != CronJob.KIND:
-        return False
-    cron_job = cluster.objects.get(CronJob, job.namespace, owner.name)
-    return cron_job is not None and (cron_job.status.last_successful_time or "") > job.metadata.creation_timestamp

@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from control.insight.health import judged_kinds
-from control.insight.health.snapshot import Scope, name_of, needed_kinds
+from control.insight.health.snapshot import Scope, name_of, needed_kinds, scopes_of
 from control.insight.problems import bounds, signs
 from control.insight.problems.episodes import Episodes
 from control.insight.problems.record import (
@@ -107,7 +107,9 @@ class Recorder:
             self._schedule(name, DELAY_S)
         if resource.prefix not in self._kinds and not resource.is_custom:
             return
-        self._mark((name_of(resource), namespace))
+        versions = (write.value or b"", write.previous.value if write.previous is not None else b"")
+        for scope in scopes_of(resource, namespace, versions):
+            self._mark(scope)
         failures = self._namespaces[namespace].failures
         if (len(failures) < MAX_FAILURES or write.key in failures) and signs.may_report_failure(resource, write):
             failures[write.key] = write.revision

@@ -19,7 +19,7 @@ import msgspec
 
 from control.insight.health import Cluster, Health, Reason, State, survey
 from control.insight.health.cluster import last_seen, time_of
-from control.insight.health.pods import workload_of
+from control.insight.health.relations import workload_of
 from control.insight.health.snapshot import name_of
 from control.insight.problems.record import Container, Subject, milliseconds
 from control.insight.ref import Ref

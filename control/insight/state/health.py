@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from control.insight.health import Cluster, Health, Reason, State, judged_kinds, survey
-from control.insight.health.snapshot import Scope, Snapshot, Stamp, Stored, name_of, needed_kinds, stamp_of
+from control.insight.health.snapshot import SEARCH, Scope, Snapshot, Stamp, Stored, name_of, needed_kinds, stamp_of
 from control.insight.ref import Ref
 from control.insight.state.families import GAUGE, format_labels
 from control.registry import Registry, Resource
@@ -113,19 +113,21 @@ class _Round:
             for resource in resources:
                 scope = name_of(resource), namespace
                 results = last.results.get(scope)
-                if results is None or not self._is_current(results):
+                if results is None or not self._is_current(results, snapshot):
                     results = self._judge_kind(resource, namespace, snapshot)
                 self.results[scope] = results
             snapshot.forget_decoded()
 
-    def _stamp(self, scope: Scope) -> Stamp:
+    def _stamp(self, scope: Scope, snapshot: Snapshot) -> Stamp:
         kind, namespace = scope
+        if SEARCH in kind:
+            return stamp_of(snapshot.matches(scope))
         return self._stamps[kind].get(namespace, NO_OBJECTS)
 
-    def _is_current(self, results: _Results) -> bool:
+    def _is_current(self, results: _Results, snapshot: Snapshot) -> bool:
         if results.deadline is not None and results.deadline <= self.now:
             return False
-        return all(self._stamp(scope) == stamp for scope, stamp in results.stamps.items())
+        return all(self._stamp(scope, snapshot) == stamp for scope, stamp in results.stamps.items())
 
     def _judge_kind(self, resource: Resource, namespace: str, snapshot: Snapshot) -> _Results:
         snapshot.reads = set()
@@ -140,7 +142,7 @@ class _Round:
         except Exception:
             # A malformed object must not break the whole page.
             log.exception("cannot judge the health of %s in namespace %r", resource.qualified, namespace)
-        stamps = {scope: self._stamp(scope) for scope in snapshot.reads}
+        stamps = {scope: self._stamp(scope, snapshot) for scope in snapshot.reads}
         return _Results(counts, _representatives(problems), stamps, cluster.next_deadline)
 
 

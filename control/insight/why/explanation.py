@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from enum import IntEnum
 from typing import Final, NamedTuple
 
-from control.insight.health import State
+from control.insight.health import Health, State
 from control.insight.ref import Ref
 from control.insight.why.cause import NO_CAUSE, Cause
 from control.insight.why.cluster.view import View
@@ -71,8 +71,7 @@ class Explanation:
         fields: the settings that the cause is about.
         error: what a program reported. The settings that it mentions are evidence.
         rule: the name of a hazard, with which users can turn it off.
-        if_needed: a Service's fault that is only a note, unless something needs the Service.
-        is_unready: the container runs, and fails its readiness or startup probe.
+        if_needed: a fault that is harm only if something needs its Service. Health knows that, except from the history.
         is_logged: the only evidence is a line in a log.
         has_recovered: the container that failed is ready again.
         also: other causes, each of which would stop the object by itself.
@@ -93,7 +92,6 @@ class Explanation:
     is_symptom: bool = False
     rule: str = ""
     if_needed: bool = False
-    is_unready: bool = False
     is_logged: bool = False
     has_recovered: bool = False
     also: tuple[Cause, ...] = ()
@@ -109,6 +107,17 @@ class Explanation:
         if self.grade <= Grade.DEGRADED:
             return State.WRONG
         return State.WAITING if self.grade is Grade.WAITING else State.FINE
+
+    def explaining(self, health: Health) -> Explanation:
+        """Take the state that health has decided."""
+        if self.health is health.state:
+            return self
+        grade = {State.WRONG: Grade.WRONG, State.WAITING: Grade.WAITING}.get(health.state, max(self.grade, Grade.NOTE))
+        return replace(self, grade=grade, undecided=health.state is State.UNKNOWN)
+
+    def within(self, health: Health) -> Explanation:
+        """Limit what was concluded from objects alone to the state that health has decided from them."""
+        return self.explaining(health) if self.health.is_worse_than(health.state) else self
 
     def about(self, obj: Ref) -> Explanation:
         """Record the object whose examiner found the cause."""

@@ -15,6 +15,7 @@ from steersman.answers import LogReference
 from steersman.document import Document
 from steersman.types import KubeObject, Pod
 from steersman.types.core import Container
+from steersman_common.annotations import EXPECTED_UNREADY
 from steersman_common.text.shell import shell_command
 
 
@@ -98,6 +99,14 @@ def fix_container(text: str, workload: str, pod: Pod, container: Container, **fi
 def scale_up(workload: str, namespace: str) -> Fix:
     return Fix(
         "scale it up", workload, namespace=namespace, command=shell_command("steer scale {} --replicas 1", workload)
+    )
+
+
+def expect_unready(text: str, workload: str, namespace: str) -> Advice:
+    """Continue an instruction with the way to declare that a workload's pods are unready on purpose."""
+    template = "steer annotate {} {}=true"
+    return advise(
+        f"{text} set the annotation that allows this", template, workload, EXPECTED_UNREADY, namespace=namespace
     )
 
 

@@ -130,7 +130,7 @@ groups:
             "object", "hpa/$1", "object", "horizontalpodautoscaler/(.*)"
           )
           unless on (origin) last_over_time(
-            steersman_object_health{job="kube-state-metrics", group="", kind="Node", reason=~"NodeNotReady|Pressure"}[1m]
+            steersman_object_health{job="kube-state-metrics", group="", kind="Node", reason=~"NodeNotReady|Pressure|Failed"}[1m]
           )
           unless on (group, namespace, object) (
             label_replace(

@@ -54,8 +54,6 @@ class Judges:
             resource = self.cluster.context.registry.find(kind=kind)
             for kv in self.cluster.store.present(resource.namespace_prefix("default")).kvs:
                 key = kind, kv.key.rpartition("/")[2]
-                if key == ("Service", "kubernetes"):
-                    continue  # a simulation has no API address
                 result = dashboard.get(key, ("fine", "Healthy"))
                 answer = await client.why(resource.qualified, key[1], "default" if resource.namespaced else None)
                 assert (answer.state, answer.reason) == result, answer.answer

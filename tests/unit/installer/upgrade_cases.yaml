@@ -3,6 +3,9 @@ unaffected:
   - {kind: Pod, metadata: {name: plain}, spec: {containers: &containers [{name: app, image: "registry.lab/library/busybox:1.36", command: [sleep, "3600"]}]}}
   - {kind: Pod, metadata: {name: for-windows}, spec: {containers: *containers, os: {name: windows}, nodeSelector: {kubernetes.io/os: windows}}}
   - {kind: Pod, metadata: {name: sidecar}, spec: {containers: *containers, initContainers: [{name: side, image: registry.lab/none, restartPolicy: Always}]}}
+  - kind: Pod
+    metadata: {name: declared, annotations: {steersman.io/expected-unready: "true"}}
+    spec: {containers: [{name: app, image: registry.lab/none, readinessProbe: {exec: {command: [is-leader]}}}]}
   - {kind: Service, metadata: {name: web}, spec: {ports: [{port: 80}]}}
   - {kind: Service, metadata: {name: unused}, spec: {type: ExternalName, externalName: localhost}}
   - {kind: Service, metadata: {name: traces, namespace: kube-system, labels: {steersman.io/collects-traces: "true"}}, spec: {ports: [{port: 4317}]}}
@@ -103,6 +106,8 @@ custom-dns:
   - {kind: ConfigMap, metadata: {name: coredns-custom, namespace: kube-system}, data: {a.override: "rewrite name a.test b.test"}}
 named-escalation:
   - {kind: Role, metadata: {name: granter}, rules: [{apiGroups: [rbac.authorization.k8s.io], resources: [roles], verbs: [escalate], resourceNames: [app]}]}
+standby-pods:
+  - {kind: Pod, metadata: {name: follower}, spec: {containers: [{name: app, image: registry.lab/none, readinessProbe: {exec: {command: [is-leader]}}}]}}
 webhook-paths:
   - kind: ValidatingWebhookConfiguration
     metadata: {name: slash}

@@ -10,9 +10,10 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
 
+from control.insight import health
 from control.insight.ref import Ref
 from control.insight.why.clues.story import is_person
-from control.insight.why.cluster.view import View, per_view
+from control.insight.why.cluster.view import View, cluster_of, per_view
 from control.registry import Resource
 from control.store.interface import Cause
 from steersman.document import Document
@@ -336,3 +337,11 @@ def pod_spec_patch(kind: str, patch: Document) -> Document:
     for step in reversed(pod_spec_path(kind).split(".")):
         patch = {step: patch}
     return patch
+
+
+def health_of(view: View, subject: Key, document: Document) -> health.Health:
+    """Judge an object, once for each view. A caller who may only list it could not get its document by the key."""
+    if (health_of, subject) not in view.results:
+        view.results[health_of, subject] = health.health_of(subject.resource, document, cluster_of(view))
+    verdict: health.Health = view.results[health_of, subject]
+    return verdict

@@ -15,7 +15,7 @@ from typing import Any, Concatenate, ParamSpec, TypeVar, cast, overload
 
 import msgspec
 
-from control.insight.health.cluster import Cluster, last_seen
+from control.insight.health.cluster import MARKERS, Cluster, last_seen
 from control.insight.why.cluster.inspector import Inspector
 from control.insight.why.cluster.source import PAGE, RevisionFilter, Source, Written
 from control.registry import Registry, Resource
@@ -138,6 +138,13 @@ class View:
         for kv in self._load_all(resource, namespace, None):
             if any(marker in kv.value for marker in markers):
                 yield msgspec.json.decode(kv.value)
+
+    def marked(self, kind: type[K], namespace: str) -> Sequence[K]:
+        """Return the objects with a rare sign that health looks for, without decoding the others."""
+        resource = self.resource(kind)
+        marker = MARKERS[f"{kind.API_VERSION}/{kind.KIND}"]
+        documents = self.search_kind(resource, namespace, [marker.encode()]) if resource else ()
+        return [kind.from_dict(document) for document in documents]
 
     def stored(self, resource: Resource, namespace: str) -> Sequence[KeyValue]:
         """Return the objects of a kind without decoding them. Hidden objects are omitted."""

@@ -15,7 +15,7 @@ from control.insight.why.cause import Cause, with_quote
 from control.insight.why.clues import errors, graph, mentions, places, story, timeline
 from control.insight.why.clues.graph import Key
 from control.insight.why.clues.timeline import Edit
-from control.insight.why.cluster.view import View, per_view
+from control.insight.why.cluster.view import View
 from control.insight.why.explanation import NOT_STARTED, Explanation, Field, Grade, context, label, several
 from control.insight.why.fixes import Advice, Fix, Purpose, Remedy, in_namespace, reworded
 from control.insight.why.investigate import reasoning, replicas
@@ -274,20 +274,9 @@ def _remedy(
     return remedy
 
 
-def is_needed(view: View, service: Key, problem: Explanation) -> bool:
-    """Whether a ConfigMap or the history shows a need for a Service, which its health rule cannot see."""
-    settings = places.located(view, service, problem.fields)
-    return service in _needed(view, service.namespace) or bool(Suspects(view, service, problem, settings).likely)
-
-
-@per_view
-def _needed(view: View, namespace: str) -> set[Key]:
-    return {
-        service
-        for workload in graph.pod_labels(view, namespace)
-        for service in graph.related(view, [workload])
-        if service.resource.kind == "Service" and workload not in graph.neighbours(view, service)
-    }
+def follows_change(view: View, subject: Key, problem: Explanation) -> bool:
+    """Whether the history has a change that probably caused a problem."""
+    return bool(Suspects(view, subject, problem, places.located(view, subject, problem.fields)).likely)
 
 
 def recent_changes(view: View, subject: Key, healthy: Explanation) -> list[Finding]:

@@ -1,16 +1,20 @@
-"""Examines an object, and investigates the most severe result. Single answers and the list of problems share this."""
+"""Examines an object, and investigates the most severe result. Single answers and the list of problems share this.
+
+An answer has the state of the object's health. Only evidence from the nodes, the logs or the history makes it worse.
+"""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
-from control.insight.health import State
+from control.insight.health import Health, Reason, State
+from control.insight.health.result import is_effect_of_node
+from control.insight.why.cause import quoted
 from control.insight.why.clues import graph
 from control.insight.why.cluster.view import View
-from control.insight.why.explanation import Explanation, Grade
-from control.insight.why.investigate import evidence, health, operators, quiet
+from control.insight.why.explanation import Explanation, Grade, as_clause
+from control.insight.why.investigate import evidence, operators, quiet
 from control.insight.why.observe import examiners
-from control.insight.why.observe.pods import standby
 from control.insight.why.ranking import by_severity
 from steersman.document import Document
 
@@ -21,13 +25,17 @@ def examination(view: View, key: graph.Key, document: Document, *, thorough: boo
     Without `thorough`, the logs and dependencies of ready pods are left out, because they need the nodes.
     """
     results = completed(view, key, explanations(view, key, document), thorough=thorough)
-    results[0] = with_producer(view, key, results[0])
-    return health.judged(view, key, document, results)
+    first = with_producer(view, key, results[0])
+    health = graph.health_of(view, key, document)
+    if first.grade <= Grade.WAITING and first.health.is_worse_than(health.state):
+        return [replace(first, reason=Reason.DIAGNOSED.value), *results[1:]]
+    origin = health.origin if is_effect_of_node(health) else first.origin or health.origin
+    return [replace(first.explaining(health), reason=health.reason.value, origin=origin), *results[1:]]
 
 
 def completed(view: View, key: graph.Key, results: list[Explanation], *, thorough: bool = True) -> list[Explanation]:
     first, *others = results
-    explained = standby.excused(view, first, investigated(view, key, first))
+    explained = investigated(view, key, first)
     if others and others[0].grade < explained.grade:
         return [*completed(view, key, others, thorough=thorough), explained]
     if thorough and explained.grade >= Grade.WAITING:
@@ -39,15 +47,21 @@ def completed(view: View, key: graph.Key, results: list[Explanation], *, thoroug
 
 def explanations(view: View, key: graph.Key, document: Document, depth: int = 0) -> list[Explanation]:
     """The explanations of an object, the most severe first. There is at least one."""
-    observed = [
-        _unless_unneeded(view, key, document, result) for result in examiners.examine(view, key.resource, document)
-    ]
-    results = by_severity(result.about(key.ref) for result in observed) or [
-        Explanation(grade=Grade.FINE, state="exists")
-    ]
+    health = graph.health_of(view, key, document)
+    observed = (result.about(key.ref) for result in examiners.examine(view, key.resource, document, health))
+    results = by_severity(_if_needed(view, key, result, health) for result in observed)
+    results = results or [Explanation(grade=Grade.FINE, state="exists")]
     if depth < evidence.MAX_DEPTH and (fault := operators.failing_part(view, key, results[0], _deeper(view, depth))):
         results.insert(0, fault)
-    return health.judged(view, key, document, results)
+    first = results[0]
+    if health.state.is_worse_than(first.health):
+        if first.grade > Grade.WAITING:  # no examiner knows more than the health rule
+            state = "is failing" if health.state is State.WRONG else "is not ready"
+            cause = quoted("unhealthy", as_clause(health.message)).about(key.ref)
+            results.insert(0, Explanation(grade=Grade.NOTE, state=state, cause=cause))
+        results[0] = results[0].explaining(health)
+    results[0] = replace(results[0], origin=results[0].origin or health.origin)
+    return results
 
 
 def with_producer(view: View, key: graph.Key, result: Explanation) -> Explanation:
@@ -59,11 +73,11 @@ def _deeper(view: View, depth: int) -> operators.Explain:
     return lambda key, document: explanations(view, key, document, depth + 1)[0]
 
 
-def _unless_unneeded(view: View, key: graph.Key, document: Document, result: Explanation) -> Explanation:
-    """Lower a Service's fault to a note if nothing needs the Service."""
-    if not result.if_needed or key.kind != "v1/Service" or health.of(view, key, document).state is State.WRONG:
+def _if_needed(view: View, key: graph.Key, result: Explanation, health: Health) -> Explanation:
+    """Count the fault of a Service that seems unused as harm if a recent change has caused it."""
+    if not result.if_needed or not result.health.is_worse_than(health.state):
         return result
-    return result if evidence.is_needed(view, key, result) else replace(result, grade=Grade.NOTE)
+    return result if key.kind == "v1/Service" and evidence.follows_change(view, key, result) else result.within(health)
 
 
 def investigated(view: View, key: graph.Key, result: Explanation) -> Explanation:

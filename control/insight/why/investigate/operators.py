@@ -18,7 +18,6 @@ from control.insight.why.clues.graph import Key
 from control.insight.why.cluster.view import View, per_view
 from control.insight.why.explanation import Explanation, Grade, label
 from control.insight.why.fixes import Fix, Remedy, advise_check
-from control.insight.why.investigate import health
 from control.insight.why.observe.objects import missing
 from steersman.document import Document
 from steersman_common.backups.savedobjects import controller_of
@@ -43,7 +42,7 @@ def failing_part(view: View, key: Key, own: Explanation, explain: Explain) -> Ex
     if fails:
         if dangling := _dangling_reference(view, key, own):
             return dangling
-        report = health.of(view, key, graph.last_state(view, key)).message
+        report = graph.health_of(view, key, graph.last_state(view, key)).message
         named = [*(use.target for use in graph.uses(view, key)), *graph.named_in(view, report, key.namespace)]
         related += [other for other in named if other.resource.is_custom]
     parts = [part for part in dict.fromkeys(related) if part != key and _existing_part(view, part)]
@@ -92,7 +91,7 @@ def _existing_part(view: View, part: Key) -> Document:
 @per_view
 def _urgency(view: View, part: Key) -> tuple[bool, bool]:
     document = _existing_part(view, part)
-    return health.of(view, part, document).state is not State.WRONG, _is_over(document)
+    return graph.health_of(view, part, document).state is not State.WRONG, _is_over(document)
 
 
 def _is_over(document: Document) -> bool:
@@ -200,5 +199,5 @@ def _writes(view: View, candidate: Key, target: Key) -> bool:
 
 def _misses(view: View, candidate: Key, target: Key) -> bool:
     """Whether a resource reports that it cannot find an object, which is then its input."""
-    message = health.of(view, candidate, graph.last_state(view, candidate)).message
+    message = graph.health_of(view, candidate, graph.last_state(view, candidate)).message
     return f'"{target.name}" not found' in message  # the API's wording

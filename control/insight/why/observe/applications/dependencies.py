@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from control.insight.health.pods import selects
+from control.insight.health.relations import selects
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.clues import errors, graph, mentions

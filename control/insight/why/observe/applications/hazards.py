@@ -11,6 +11,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Final
 
+from control.insight.health.services import has_address_as_name
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.clues import graph
@@ -268,7 +269,7 @@ def _of_node(node: str, load: NodeLoad) -> Iterator[Explanation]:
 def _of_service(view: View, service: Service) -> Iterator[Explanation]:
     spec = service.spec
     backends = services.endpoints(view, service) if service.spec.selector else []
-    if spec.type == "ExternalName" and re.fullmatch(r"\d+(\.\d+){3}", spec.external_name):
+    if has_address_as_name(service):
         cause = Cause(
             "external-name-address",
             "its externalName {external_name} is an IP address, which DNS treats as a host name",

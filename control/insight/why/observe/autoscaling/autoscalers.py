@@ -12,6 +12,7 @@ from control.autoscale.proposals import source_of
 from control.autoscale.reasons import choice_of
 from control.autoscale.replicas import MissingRequestError, UnusableMetricError, request_of
 from control.controllers.workloads.podautoscaler import kind_of, metrics_info
+from control.insight.health.autoscalers import lacks_pods
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import graph
@@ -49,7 +50,7 @@ def examine(view: View, autoscaler: HorizontalPodAutoscaler) -> Iterator[Explana
 
 
 def of_target(view: View, document: Document) -> Iterator[Explanation]:
-    """Explain that the autoscaler of a workload cannot scale it."""
+    """Note that the autoscaler of a workload cannot scale it. That is the autoscaler's problem."""
     if document["kind"] not in ("Deployment", "StatefulSet"):
         return
     for autoscaler in view.list(HorizontalPodAutoscaler, document["metadata"]["namespace"]):
@@ -58,7 +59,7 @@ def of_target(view: View, document: Document) -> Iterator[Explanation]:
             continue
         if (decision := _decision(view, autoscaler)).grade is Grade.WRONG:
             state = f"is not scaled by its autoscaler {autoscaler.name}"
-            yield replace(decision, grade=Grade.DEGRADED, state=state, origin=Ref.of(autoscaler))
+            yield replace(decision, grade=Grade.NOTE, state=state, origin=Ref.of(autoscaler))
 
 
 def _decision(view: View, autoscaler: HorizontalPodAutoscaler) -> Explanation:
@@ -114,7 +115,7 @@ def _metric_problem(view: View, autoscaler: HorizontalPodAutoscaler) -> Explanat
     active = _condition(autoscaler, "ScalingActive")
     failed_step = _condition(autoscaler, steps.CONDITION)
     if active is None or active.status != "False":
-        if failed_step is None or custommetrics.lacks_pods(autoscaler, failed_step):
+        if failed_step is None or lacks_pods(autoscaler, failed_step):
             return None
         return custommetrics.explain(view, autoscaler, failed_step, "can only scale up, by its other metrics")
     error = _error_behind(view, autoscaler, active)

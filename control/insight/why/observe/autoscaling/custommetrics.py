@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Final
 
 from control.autoscale.proposals import custom_metric_names
 from control.autoscale.steps import SCRAPE, Step
 from control.controllers.workloads.podautoscaler import kind_of
+from control.insight.health import State
+from control.insight.health.autoscalers import FIRST_SCRAPE_S, lacks_pods, of_autoscaler
 from control.insight.why.cause import Cause, quoted
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, context, label, waiting, wrong
 from control.insight.why.fixes import Fix, advise, advise_check
 from control.insight.why.observe.pods import pods
@@ -19,14 +20,7 @@ from control.promql.annotations import PREFIX, queries_in
 from steersman.types import Pod, Service
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.meta import Condition
-from steersman_common import prometheusconnection, scaledtozero
-
-FIRST_SCRAPE_S: Final = 90.0  # how long Prometheus may take to discover and scrape a new pod
-
-
-def lacks_pods(autoscaler: HorizontalPodAutoscaler, failed: Condition) -> bool:
-    """Return whether the target is at zero, and nothing exports the metric. Its own pods may be the only source."""
-    return scaledtozero.is_at_zero(autoscaler) and failed.reason in (Step.NOT_SCRAPED, Step.NO_SUCH_NAME)
+from steersman_common import prometheusconnection
 
 
 def _misnamed_query(autoscaler: HorizontalPodAutoscaler) -> tuple[str, str] | None:
@@ -84,7 +78,7 @@ def explain(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, 
             return wrong(
                 state, quoted("metric-selector-matches-nothing", message), Fix("correct the metric's selector", own)
             )
-        case Step.NO_VALUE if view.seconds_since(failed.last_transition_time) < 2 * FIRST_SCRAPE_S:
+        case Step.NO_VALUE if of_autoscaler(autoscaler, cluster_of(view)).state is State.WAITING:
             return waiting(state, quoted("metric-has-no-value", message), "wait for the next scrape")
         case Step.NO_VALUE:
             cause = quoted("metric-has-no-value", message)

@@ -74,8 +74,8 @@ def _reported(view: View, key: graph.Key, sign: Sign) -> Explanation:
 
 def _not_understood(key: graph.Key, sign: Sign) -> Explanation:
     cause = Cause("status-not-understood", "it has {source}, which does not tell whether it works", source=sign.source)
-    remedy = f"read what its status means in the documentation of {key.resource.qualified}"
-    return Explanation(grade=Grade.PAST, state="", cause=cause, remedy=remedy, undecided=True)
+    advice = f"read what its status means in the documentation of {key.resource.qualified}"
+    return Explanation(grade=Grade.PAST, state="", cause=cause, remedy=advice, undecided=True)
 
 
 def _unhandled(key: graph.Key, health: Health) -> Explanation:

@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
-from control.insight.health import State
-from control.insight.health.services import of_webhooks, required_backends
-from control.insight.why.cluster.view import View, cluster_of
-from control.insight.why.explanation import Explanation, Grade
+from control.insight.health import Health, State
+from control.insight.health.services import required_backends
+from control.insight.why.cluster.view import View
+from control.insight.why.explanation import Explanation
 from control.insight.why.observe.network import services
 from control.insight.why.ranking import by_severity
 from steersman.document import Document
 
 
-def examine(view: View, configuration: Document) -> Iterator[Explanation]:
+def examine(view: View, configuration: Document, health: Health) -> Iterator[Explanation]:
     """Explain the first webhook whose Service has no backend. Stopping its pods on purpose is harm too."""
-    health = of_webhooks(configuration, cluster_of(view))
     if health.state is State.FINE:
         return
     outages = []
@@ -24,4 +22,4 @@ def examine(view: View, configuration: Document) -> Iterator[Explanation]:
         if problem := services.backend_problem(view, service.namespace, service.name):
             outages.append(problem.behind(f"rejects every request that webhook {name} matches"))
     for outage in by_severity(outages)[:1]:
-        yield replace(outage, grade=Grade.WRONG if health.state is State.WRONG else Grade.WAITING, if_needed=False)
+        yield outage.explaining(health)

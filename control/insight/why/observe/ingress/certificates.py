@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Final
 
-from control.ingress.acme.secrets import URGENT_AT, certificate_in, is_foreign
-from control.ingress.acme.settings import ISSUED, ORDERED
+from msgspec.structs import replace
+
+from control.insight.health.certificates import Case, Fault
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.cluster.view import View
-from control.insight.why.explanation import Explanation, Grade, finding_of, listed, wrong
+from control.insight.why.explanation import Explanation, Grade, finding_of, listed, waiting, wrong
 from control.insight.why.fixes import Advice, Remedy
 from steersman.answers import Finding
 from steersman.clock import rfc3339
-from steersman.types import Event, Secret
-from steersman_common.annotations import EVENT_SECRET
+from steersman.types import Secret
 from steersman_common.nodes.inspections import Certificate
 from steersman_common.text.shell import shell_command
 
@@ -34,42 +33,28 @@ def is_invalid(fault: Explanation) -> bool:
     )
 
 
-def latest_events(view: View, namespace: str, uid: str) -> dict[str, Event]:
-    """Return the ACME issuer's latest event for each of an object's TLS Secrets.
-
-    A leader of version 0.4 does not name the Secret, so its events appear only among the object's warnings.
-    """
-    events = view.events(uid, namespace)
-    return {name: event for event in events if (name := event.metadata.annotations.get(EVENT_SECRET))}
-
-
-def examine(view: View, namespace: str, uid: str) -> Iterator[Explanation]:
-    """Explain pending and failed certificate orders. Skip Secrets that the issuer no longer manages."""
-    for name, event in latest_events(view, namespace, uid).items():
-        secret = view.get(Secret, namespace, name)
-        if event.reason == ISSUED or is_foreign(secret):
-            continue
-        if event.reason == ORDERED:
-            state = f"is waiting for the certificate in Secret {name}"
-            yield Explanation(
-                grade=Grade.WAITING, state=state, cause=Cause("certificate-ordered"), findings=(finding_of(event),)
-            )
-        else:
-            state = f"cannot {'get' if secret is None else 'update'} the certificate in Secret {name}"
-            remedy = "make the host name resolve to the cluster and open port 80 to the CA (docs/guides/https.md)"
-            cause = Cause("certificate-order-failed", "the order fails for {message}", message=event.message)
-            yield wrong(state, cause, remedy)
-
-
-def overdue(view: View, namespace: str, name: str) -> Iterator[Explanation]:
-    """Explain an automatic certificate whose renewal is overdue."""
-    secret = view.get(Secret, namespace, name)
-    certificate = None if is_foreign(secret) else certificate_in(secret)
-    if certificate is not None and certificate.at(URGENT_AT) < view.tls_time:
-        state = f"has a certificate that is valid only until {rfc3339(certificate.not_after)}"
+def explain(view: View, namespace: str, fault: Fault) -> Explanation:
+    """Explain what health has found in a TLS Secret, or in its order."""
+    name = fault.secret
+    if fault.order is not None and fault.case is Case.ORDERED:
+        state = f"is waiting for the certificate in Secret {name}"
+        return waiting(state, Cause("certificate-ordered")).behind(state, finding_of(fault.order))
+    if fault.order is not None:
+        state = f"cannot {'update' if view.get(Secret, namespace, name) else 'get'} the certificate in Secret {name}"
+        remedy = "make the host name resolve to the cluster and open port 80 to the CA (docs/guides/https.md)"
+        cause = Cause("certificate-order-failed", "the order fails for {message}", message=fault.order.message)
+        return wrong(state, cause, remedy)
+    stored = Certificate(f"{namespace}/{name}", exists=fault.case is not Case.MISSING)
+    if fault.certificate is not None and fault.case is Case.NOT_RENEWED:
+        state = f"has a certificate that is valid only until {rfc3339(fault.certificate.not_after)}"
         remedy = "check that every member runs with --acme-email"
         cause = Cause("certificate-not-renewed", "{object} was not renewed", object=Ref("Secret", namespace, name))
-        yield Explanation(grade=Grade.DEGRADED, state=state, cause=cause, remedy=remedy)
+        return Explanation(grade=Grade.DEGRADED, state=state, cause=cause, remedy=remedy)
+    if fault.certificate is not None:
+        validity = fault.certificate
+        stored = replace(stored, usable=True, not_before=validity.not_before, not_after=validity.not_after)
+    guide = Finding(text="docs/guides/https.md explains when the cluster obtains a certificate itself")
+    return presented(view, stored, "", namespace).behind(INVALID if stored.exists else "has no TLS certificate", guide)
 
 
 def presented(view: View, certificate: Certificate, host: str, namespace: str) -> Explanation:

@@ -2,26 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from control.ingress.gateway.addresses import SHARED_ADDRESS
 from control.ingress.gateway.definitions import CONTROLLER, GROUP
 from control.ingress.gateway.gatewaystatus import ROUTES_SHARED
-from control.ingress.statuswriter import STATUS_NOT_WRITTEN
+from control.insight.health import certificates as tls
+from control.insight.health import gateways as rules
 from control.insight.health.conventions.conditions import conditions_of
+from control.insight.health.demand import route_backends
+from control.insight.health.gateways import GATEWAY, Listener
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
-from control.insight.why.cluster.view import View
-from control.insight.why.explanation import Explanation, finding_of, note, waiting, wrong
+from control.insight.why.cluster.view import View, cluster_of
+from control.insight.why.explanation import Explanation, Grade, finding_of, note, waiting, wrong
 from control.insight.why.fixes import Fix
-from control.insight.why.observe.ingress import requests
+from control.insight.why.observe.custom import anything
+from control.insight.why.observe.ingress import certificates, requests
 from control.insight.why.observe.network import services
+from control.registry import Resource
 from steersman.answers import Finding
 from steersman.document import Document
+from steersman.types.meta import PartialObject
 from steersman_common.nodes.inspections import Url
 
-GATEWAY: Final = f"{GROUP}/v1/Gateway"
 MAX_LISTENERS: Final = 8  # the most listeners whose ports and certificates are checked
 ROUTE_ADVICE: Final = {  # by the reason of a route's condition
     "NotAllowedByListeners": "allow this namespace and kind in the listener's allowedRoutes, or choose another parent",
@@ -33,25 +38,30 @@ ROUTE_ADVICE: Final = {  # by the reason of a route's condition
 }
 
 
-def unwritten_status(view: View, document: Document) -> Explanation | None:
-    """Explain an outdated status that the controller cannot write. The event remains after the status is written."""
-    metadata = document["metadata"]
-    status = document.get("status") or {}
-    holders = (status, *(status.get("parents") or ()), *(status.get("ancestors") or ()))
-    observed = {condition.get("observedGeneration") for holder in holders for condition in conditions_of(holder)}
-    if metadata.get("generation") in observed:
-        return None
-    for event in reversed(view.events(metadata["uid"], metadata.get("namespace", ""))):
-        if event.reason == STATUS_NOT_WRITTEN:
-            cause = Cause("status-not-written", "its status cannot be written")
-            remedy = "check the kind's definition, and the admission policies and webhooks that apply to it"
-            return wrong("", cause, remedy).behind("has an outdated status", finding_of(event))
-    return None
+def examine(view: View, resource: Resource, document: Document) -> Iterator[Explanation]:
+    """Explain an object of the Gateway API."""
+    if event := rules.unwritten_status(document, cluster_of(view)):
+        cause = Cause("status-not-written", "its status cannot be written")
+        remedy = "check the kind's definition, and the admission policies and webhooks that apply to it"
+        yield wrong("", cause, remedy).behind("has an outdated status", finding_of(event))
+    if resource.kind.endswith("Route"):
+        yield from _examine_route(view, document)
+        return
+    if resource.kind in rules.LISTENING_KINDS:
+        obj = PartialObject.from_dict(document)
+        faults = tls.faults(obj, rules.secret_names(document), cluster_of(view))
+        of_secrets = [certificates.explain(view, obj.namespace, fault) for fault in faults]
+        yield from of_secrets
+        if any(explanation.grade is Grade.WAITING for explanation in of_secrets):
+            return  # its listener is invalid until the certificate exists
+        yield from _invalid_listeners(document, rules.invalid_listeners(document))
+    if resource.kind == "Gateway":
+        yield from _examine_gateway(view, document)
+    yield from anything.examine(view, resource, document)
 
 
-def examine_gateway(view: View, gateway: Document) -> Iterator[Explanation]:
-    """Explain listeners that are invalid, cannot open their port on a node, or have an unacceptable certificate."""
-    yield from _invalid_listeners(gateway)
+def _examine_gateway(view: View, gateway: Document) -> Iterator[Explanation]:
+    """Explain listeners that cannot open their port on a node, or have an unacceptable certificate."""
     if not _uses_builtin_proxies(view, gateway):
         return
     for condition in conditions_of(gateway.get("status") or {}):
@@ -70,29 +80,25 @@ def examine_gateway(view: View, gateway: Document) -> Iterator[Explanation]:
                 yield from request.certificate_faults(gateway["metadata"]["namespace"])
 
 
-def examine_route(view: View, route: Document) -> Iterator[Explanation]:
-    """Why an HTTPRoute is not attached, or does not answer."""
+def _examine_route(view: View, route: Document) -> Iterator[Explanation]:
+    """Why a route is not attached, or does not answer."""
     namespace = route["metadata"]["namespace"]
     name = route["metadata"]["name"]
     faults = list(route_faults(view, route))
     yield from faults
-    if faults:
+    if any(fault.grade is Grade.WRONG for fault in faults):
         return
-    for rule in route["spec"].get("rules") or ():
-        for backend in rule.get("backendRefs") or ():
-            backend_namespace = backend.get("namespace") or namespace
-            if backend.get("weight", 1) and (
-                problem := services.backend_problem(
-                    view, backend_namespace, backend["name"], str(backend.get("port", ""))
-                )
-            ):
-                faults.append(
-                    problem.behind("has a failing backend", Finding(text=f"it routes to Service {backend['name']}"))
-                )
+    for backend in route_backends(route):
+        if problem := services.backend_problem(view, *backend):
+            faults.append(problem)
+            yield problem.behind("has a failing backend", Finding(text=f"it routes to Service {backend[1]}"))
+    if route["kind"] != "HTTPRoute":
+        yield Explanation(grade=Grade.FINE, state="has no known problems")
+        return
     request_faults, tried = requests.of_object(
         view, f"httproute/{namespace}/{name}", list(_urls(view, route)), send=not faults
     )
-    yield from (*faults, *request_faults)
+    yield from request_faults
     yield requests.summary(tried, "is served")
 
 
@@ -102,28 +108,24 @@ def route_faults(view: View, route: Document) -> Iterator[Explanation]:
     name = route["metadata"]["name"]
     parents = (route.get("status") or {}).get("parents") or ()
     target = f"{route['kind'].lower()}/{name}"
-    for parent in parents:
-        reference = parent["parentRef"]
-        states = {
-            "Accepted": f"is not accepted by {reference.get('kind', 'Gateway')} {reference['name']}",
-            "ResolvedRefs": "has an invalid backend",
-        }
-        for condition in conditions_of(parent):
-            if condition["status"] == "False" and condition["type"] in states:
-                message = condition.get("message") or condition.get("reason", "")
-                is_refused = condition["type"] == "Accepted"
-                cause = (
-                    quoted("route-not-accepted", message) if is_refused else quoted("route-backend-invalid", message)
-                )
-                text = ROUTE_ADVICE.get(condition.get("reason", ""), "change the route's rules")
-                yield wrong(states[condition["type"]], cause, Fix(text, target, namespace=namespace))
-    for reference, gateway in _gateways(view, route):
+    for reference, condition in rules.refusals(route):
+        message = condition.get("message") or condition.get("reason", "")
+        fix = Fix(
+            ROUTE_ADVICE.get(condition.get("reason", ""), "change the route's rules"), target, namespace=namespace
+        )
+        if condition["type"] == "Accepted":
+            state = f"is not accepted by {reference.get('kind', 'Gateway')} {reference['name']}"
+            yield wrong(state, quoted("route-not-accepted", message), fix)
+        else:
+            yield wrong("has an invalid backend", quoted("route-backend-invalid", message), fix)
+    for reference, gateway in rules.gateways_of(route, cluster_of(view)):
         gateway_namespace = reference.get("namespace") or namespace
         if gateway is not None:
-            yield from (fault.behind("is not served") for fault in _missing_address(gateway))
-            invalid = list(_invalid_listeners(gateway, reference.get("sectionName", "")))
-            if reference.get("sectionName") or len(invalid) == len(gateway["spec"]["listeners"]):
-                yield from (listener.behind("is not served") for listener in invalid)
+            faults = (
+                *_missing_address(gateway),
+                *_invalid_listeners(gateway, rules.closed_listeners(reference, gateway)),
+            )
+            yield from (fault.behind("is not served") for fault in faults)
         elif view.is_missing(GATEWAY, gateway_namespace, reference["name"]):
             cause = Cause(
                 "not-found",
@@ -139,7 +141,7 @@ def route_faults(view: View, route: Document) -> Iterator[Explanation]:
 
 def listener_faults(view: View, route: Document, url: Url) -> Iterator[Explanation]:
     """Why the Gateways of a route do not serve a URL's scheme and port."""
-    gateways = [gateway for _, gateway in _gateways(view, route)]
+    gateways = [gateway for _, gateway in rules.gateways_of(route, cluster_of(view))]
     if not gateways or None in gateways:
         return
     listeners = [(gateway, listener) for gateway in filter(None, gateways) for listener in _http_listeners(gateway)]
@@ -147,7 +149,7 @@ def listener_faults(view: View, route: Document, url: Url) -> Iterator[Explanati
         entry for entry in listeners if (entry[1]["protocol"].lower(), entry[1]["port"]) == (url.scheme, url.port)
     ]
     for gateway, listener in matching:
-        yield from _invalid_listeners(gateway, listener["name"])
+        yield from _invalid_listeners(gateway, rules.invalid_listeners(gateway, listener["name"]))
     if not matching:
         offered = ", ".join(f"{listener['protocol']} on {listener['port']}" for _, listener in listeners) or "none"
         cause = Cause(
@@ -169,49 +171,27 @@ def _shares_on_purpose(gateway: Document) -> bool:
 
 
 def _missing_address(gateway: Document) -> Iterator[Explanation]:
-    for condition in conditions_of(gateway.get("status") or {}):
-        if condition["type"] == "Programmed" and condition.get("reason") in ("AddressNotAssigned", "AddressNotUsable"):
-            ref = Ref("Gateway", gateway["metadata"]["namespace"], gateway["metadata"]["name"])
-            cause = Cause(
-                "gateway-address-unusable",
-                "{object} reports: {message}",
-                object=ref,
-                message=condition.get("message", ""),
-            )
-            yield wrong(
-                "has no usable address",
-                cause,
-                "check the Gateway's addresses, and the address pool (docs/reference/gateway-api.md)",
-            )
+    if condition := rules.address_failure(gateway):
+        ref = Ref("Gateway", gateway["metadata"]["namespace"], gateway["metadata"]["name"])
+        message = condition.get("message", "")
+        cause = Cause("gateway-address-unusable", "{object} reports: {message}", object=ref, message=message)
+        remedy = "check the Gateway's addresses, and the address pool (docs/reference/gateway-api.md)"
+        yield wrong("has no usable address", cause, remedy)
 
 
-def _invalid_listeners(gateway: Document, name: str = "") -> Iterator[Explanation]:
+def _invalid_listeners(gateway: Document, listeners: Iterable[Listener]) -> Iterator[Explanation]:
     metadata = gateway["metadata"]
-    for listener in (gateway.get("status") or {}).get("listeners") or ():
-        # Conflicted is a failure when it is True. Other conditions are failures when they are not True.
-        failed = [
-            entry for entry in conditions_of(listener) if (entry["status"] == "True") == (entry["type"] == "Conflicted")
-        ]
-        messages = [
-            entry["message"] for entry in failed if entry.get("message") and entry["type"] != "OverlappingTLSConfig"
-        ]
-        if messages and name in ("", listener["name"]):
-            cause = Cause(
-                "listener-invalid",
-                "listener {listener} of Gateway {gateway} reports: {message}",
-                listener=listener["name"],
-                gateway=metadata["name"],
-                message=messages[0],
-            )
-            yield wrong(
-                "has an invalid listener",
-                cause,
-                Fix(
-                    "change the listener's port, protocol, hostname or certificateRefs",
-                    f"gateway/{metadata['name']}",
-                    namespace=metadata["namespace"],
-                ),
-            )
+    text = "change the listener's port, protocol, hostname or certificateRefs"
+    fix = Fix(text, f"{gateway['kind'].lower()}/{metadata['name']}", namespace=metadata["namespace"])
+    for listener in listeners:
+        cause = Cause(
+            "listener-invalid",
+            "listener {listener} of Gateway {gateway} reports: {message}",
+            listener=listener.name,
+            gateway=metadata["name"],
+            message=listener.message,
+        )
+        yield wrong("has an invalid listener", cause, fix)
 
 
 def _uses_builtin_proxies(view: View, gateway: Document) -> bool:
@@ -219,16 +199,6 @@ def _uses_builtin_proxies(view: View, gateway: Document) -> bool:
     name = gateway["spec"]["gatewayClassName"]
     gateway_class = view.get(f"{GROUP}/v1/GatewayClass", "", name)
     return name == "steersman" if gateway_class is None else bool(gateway_class["spec"]["controllerName"] == CONTROLLER)
-
-
-def _gateways(view: View, route: Document) -> Iterator[tuple[Document, Document | None]]:
-    """Each reference to a Gateway, and that Gateway unless it is missing or hidden."""
-    for reference in route["spec"].get("parentRefs") or ():
-        if reference.get("kind", "Gateway") == "Gateway":
-            yield (
-                reference,
-                view.get(GATEWAY, reference.get("namespace") or route["metadata"]["namespace"], reference["name"]),
-            )
 
 
 def _http_listeners(gateway: Document) -> list[Document]:
@@ -249,7 +219,7 @@ def route_paths(route: Document) -> list[tuple[str, str]]:
 def _urls(view: View, route: Document) -> Iterator[tuple[Url, str]]:
     """Sample URLs of a route, each with the key of its Gateway."""
     for _, path in route_paths(route):
-        for reference, gateway in _gateways(view, route):
+        for reference, gateway in rules.gateways_of(route, cluster_of(view)):
             if gateway is None:
                 continue
             for listener in _http_listeners(gateway):

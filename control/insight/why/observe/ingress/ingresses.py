@@ -7,14 +7,16 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from control.ingress.acme.settings import ISSUED
-from control.ingress.ingressclass import ADOPTED, CLASS_ANNOTATION, CONTROLLER, served
-from control.ingress.nginx.values import PREFIX
+import msgspec
+
+from control.ingress.ingressclass import ADOPTED, CONTROLLER, class_of
 from control.ingress.reports import HOST_CONFLICT, NOT_SERVED, PORT_CONFLICT
+from control.insight.health import ingresses
+from control.insight.health.ingresses import Server
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import graph, spelling
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Grade, label, listed, note, warnings, wrong
 from control.insight.why.fixes import Fix, Remedy, advise
 from control.insight.why.observe.ingress import certificates, requests
@@ -25,17 +27,17 @@ from steersman._mergepatch import without_null_fields
 from steersman.answers import Finding
 from steersman.document import Document
 from steersman.types import Service
-from steersman.types.meta import PartialObject
-from steersman_common.foreign.values import TRAEFIK_CLASS, entry_points
-from steersman_common.network import nodebalancer
-from steersman_common.nodes.inspections import Certificate, Url
+from steersman.types.ingress import Ingress
+from steersman_common.foreign.values import entry_points
+from steersman_common.nodes.inspections import Url
 
 UNREACHABLE: Final = "is unreachable"
 INGRESS_CLASS: Final = "networking.k8s.io/v1/IngressClass"
 
 
-def examine(view: View, ingress: Document) -> Iterator[Explanation]:
+def examine(view: View, obj: Ingress) -> Iterator[Explanation]:
     """Check an Ingress's class, backends, certificates and address, and send test requests through it."""
+    ingress = msgspec.json.decode(obj.encode())
     metadata = ingress["metadata"]
     spec = ingress["spec"]
     namespace = metadata["namespace"]
@@ -56,45 +58,26 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
             faults.append(
                 problem.behind(UNREACHABLE, Finding(text=f"{host or '*'}{path} routes to Service {service['name']}"))
             )
-        if service and (target := view.get(Service, namespace, service["name"])) is not None:
-            faults += foreignsettings.closed_backend(view, target) if is_builtin else ()
+        if service and is_builtin and (target := view.get(Service, namespace, service["name"])) is not None:
+            faults += foreignsettings.closed_backend(view, target)
             faults += connections.blocks_proxies(view, target, port_name)
-    faults += _basic_auth(view, metadata) if is_builtin else ()
+    faults += _basic_auth(view, obj) if is_builtin else ()
     yield from faults
-    issuer_events = certificates.latest_events(view, namespace, metadata["uid"])
-    for tls in spec.get("tls") or ():
-        secret = tls.get("secretName")
-        if not secret or (secret in issuer_events and issuer_events[secret].reason != ISSUED):
-            continue  # `certificates.examine` explains it
-        yield from certificates.overdue(view, namespace, secret)
-        if view.is_missing("Secret", namespace, secret):
-            absent = Certificate(secret=f"{namespace}/{secret}")
-            guide = Finding(text="docs/guides/https.md explains when the cluster obtains a certificate itself")
-            yield certificates.presented(view, absent, "", namespace).behind("has no TLS certificate", guide)
-    proxies_namespace, proxies_name = nodebalancer.PROXY_SERVICE.split("/")
-    proxies = view.get(Service, proxies_namespace, proxies_name)
-    if (
-        is_builtin
-        and proxies is not None
-        and (on_nodes := nodebalancer.condition_of(proxies))
-        and on_nodes.reason == nodebalancer.PORT_CONFLICT
-    ):
+    of_secrets = ingresses.tls_faults(obj, cluster_of(view))
+    yield from (certificates.explain(view, namespace, fault) for fault in of_secrets)
+    if is_builtin and (on_nodes := ingresses.port_conflict(cluster_of(view))):
         remedy = "give that Service another port, or the type ClusterIP"
         yield wrong("may be unreachable", quoted("load-balancer-port-conflict", on_nodes.message), remedy)
     hosts = [rule["host"] for rule in spec.get("rules") or () if rule.get("host")]
     hint = Finding(text=f"it serves only requests for {listed(hosts)}; other hosts return 404") if hosts else None
-    addresses = [
-        address.get("ip") or address.get("hostname")
-        for address in (ingress.get("status") or {}).get("loadBalancer", {}).get("ingress") or ()
-    ]
-    obj = PartialObject.from_dict(ingress)
+    addresses = [address.ip or address.hostname for address in obj.status.load_balancer.ingress]
     if is_builtin and not addresses:
         yield Explanation(grade=Grade.WAITING, state="has no address yet", cause=Cause("awaiting-address"))
     route_name = f"ingress/{namespace}/{name}"
     request_faults, tried = requests.of_object(
         view, route_name, [(url, "") for url in _urls(spec, metadata)] if is_builtin else (), send=not faults
     )
-    has_open_order = any(event.reason != ISSUED for event in issuer_events.values())
+    has_open_order = any(fault.order for fault in of_secrets)
     yield from (fault for fault in request_faults if not (has_open_order and certificates.is_invalid(fault)))
     lacks_route = any(
         request.answered and (request.route is None or request.route.name != route_name) for request in tried
@@ -131,15 +114,11 @@ def _backend_correction(view: View, ingress: Document, backend: Document, cause:
     return Fix(text, label("Ingress", ingress["metadata"]["name"]), {"spec": spec}, namespace=key.namespace)
 
 
-def _basic_auth(view: View, metadata: Document) -> Iterator[Explanation]:
+def _basic_auth(view: View, ingress: Ingress) -> Iterator[Explanation]:
     """Explain a basic authentication Secret that is missing, or lacks the key `auth`."""
-    annotations = metadata.get("annotations") or {}
-    namespace = metadata["namespace"]
-    name = annotations.get(f"{PREFIX}auth-secret", "").removeprefix(f"{namespace}/")
-    if annotations.get(f"{PREFIX}auth-type") != "basic" or not name or "/" in name:
-        return
-    secret = view.get("Secret", namespace, name)
-    if view.is_missing("Secret", namespace, name):
+    namespace = ingress.namespace
+    name = ingresses.unusable_password_secret(ingress, cluster_of(view))
+    if name and view.is_missing("Secret", namespace, name):
         template = "steer create secret generic {} --from-file auth=HTPASSWD_FILE"
         cause = Cause(
             "not-found",
@@ -148,7 +127,7 @@ def _basic_auth(view: View, metadata: Document) -> Iterator[Explanation]:
             namespace=namespace,
         )
         yield wrong("answers 503", cause, advise("create it", template, name, namespace=namespace))
-    elif secret and annotations.get(f"{PREFIX}auth-secret-type") != "auth-map" and "auth" not in secret.get("data", {}):
+    elif name:
         yield wrong(
             "refuses every password",
             Cause(
@@ -162,57 +141,43 @@ def _basic_auth(view: View, metadata: Document) -> Iterator[Explanation]:
 
 def class_faults(view: View, ingress: Document) -> Iterator[Explanation]:
     """Explain an Ingress whose class the built-in proxies do not serve."""
-    metadata = ingress["metadata"]
-    spec = ingress["spec"]
-    controllers = {obj["metadata"]["name"]: obj["spec"].get("controller", "") for obj in view.list(INGRESS_CLASS)}
-    annotations = metadata.get("annotations") or {}
-    chosen = spec.get("ingressClassName") or annotations.get(CLASS_ANNOTATION) or ""
-    k3s = chosen == TRAEFIK_CLASS and foreignsettings.is_enabled(view)
-    if served(spec.get("ingressClassName"), annotations, controllers, k3s=k3s):
+    obj = Ingress.from_dict(ingress)
+    server = ingresses.server_of(obj, cluster_of(view))
+    if server is Server.BUILT_IN:
         return
-    has_address = bool((ingress.get("status") or {}).get("loadBalancer", {}).get("ingress"))
-    if chosen in controllers and has_address:
+    chosen = class_of(obj)
+    controllers = ingresses.controllers(cluster_of(view))
+    if server is Server.HIDDEN:
+        cause = Cause(
+            "hidden",
+            "no controller of its class {name} has given it one, and you may not list IngressClasses",
+            name=chosen,
+        )
+        yield replace(note("has no address", cause), undecided=True)
+        return
+    if server is not Server.NOBODY:
         cause = Cause(
             "ingress-class-foreign",
-            "its class {name} belongs to the controller {controller}, which has given it an address",
+            "its class {name} belongs to {controller}, not to the built-in one",
             name=chosen,
-            controller=controllers[chosen],
+            controller=f"the controller {controllers[chosen]}" if chosen in controllers else "another controller",
         )
-        yield Explanation(grade=Grade.PAST, state="was not checked", cause=cause, undecided=True)
-    elif not view.may_list(INGRESS_CLASS, ""):
-        if not has_address:
-            cause = Cause(
-                "hidden",
-                "no controller of its class {name} has given it one, and you may not list IngressClasses",
-                name=chosen,
-            )
-            yield Explanation(grade=Grade.WAITING, state="has no address", cause=cause, undecided=True)
+    elif chosen:
+        cause = Cause("ingress-class-not-found", "its class {name} does not exist", name=chosen)
     else:
-        builtin_classes = [name for name, controller in controllers.items() if controller == CONTROLLER] or sorted(
-            ADOPTED
-        )
-        if not chosen:
-            cause = Cause(
-                "no-ingress-class", "it has no ingressClassName, and the cluster has other Ingress controllers"
-            )
-        elif chosen in controllers:
-            cause = Cause(
-                "ingress-class-foreign",
-                "its class {name} belongs to the controller {controller}, not to the built-in one",
-                name=chosen,
-                controller=controllers[chosen],
-            )
-        else:
-            cause = Cause("ingress-class-not-found", "its class {name} does not exist", name=chosen)
-        remedy: Remedy = f"check that a controller for it is running, or set ingressClassName: {builtin_classes[0]}"
-        if spec.get("ingressClassName") and (meant := spelling.meant(chosen, {*controllers, *ADOPTED})):
-            patch = {"spec": {"ingressClassName": meant}}
-            remedy = Fix(f"change ingressClassName to {meant}", label("Ingress", metadata["name"]), patch)
-        yield (note if chosen in controllers else wrong)(
-            "may not be served" if chosen in controllers else "is not served",
-            cause,
-            remedy,
-        )
+        cause = Cause("no-ingress-class", "it has no ingressClassName, and the cluster has other Ingress controllers")
+    if server is Server.OTHER:
+        yield Explanation(grade=Grade.PAST, state="has an address, and was not checked", cause=cause, undecided=True)
+        return
+    builtin_classes = [name for name, controller in controllers.items() if controller == CONTROLLER] or sorted(ADOPTED)
+    remedy: Remedy = f"check that a controller for it is running, or set ingressClassName: {builtin_classes[0]}"
+    if obj.spec.ingress_class_name and (meant := spelling.meant(chosen, {*controllers, *ADOPTED})):
+        patch = {"spec": {"ingressClassName": meant}}
+        remedy = Fix(f"change ingressClassName to {meant}", label("Ingress", obj.name), patch)
+    if server is Server.NOBODY:
+        yield wrong("is not served", cause, remedy)
+    else:
+        yield replace(note("may not be served", cause, remedy), undecided=True)
 
 
 def refusal(view: View, document: Document) -> Explanation | None:

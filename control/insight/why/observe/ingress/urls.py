@@ -13,9 +13,10 @@ from typing import Final
 from msgspec.structs import replace as changed
 
 from control.ingress.gateway.definitions import GROUP
+from control.insight.health.ingresses import tls_faults
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Grade, label, listed, symptom, warnings, wrong
 from control.insight.why.fixes import Fix
 from control.insight.why.observe.ingress import certificates, gateways, ingresses
@@ -25,6 +26,7 @@ from control.insight.why.ranking import by_severity
 from steersman.answers import Finding
 from steersman.document import Document
 from steersman.types import Service
+from steersman.types.ingress import Ingress
 from steersman.types.meta import PartialObject
 from steersman.types.proxy import Route
 from steersman_common.nodes.inspections import DEFAULT_PORTS, Url
@@ -55,7 +57,11 @@ def follow(view: View, url: Url, namespace: str) -> tuple[Document | None, list[
     )
     faults = list(request.proxy_faults(metadata["namespace"]))
     if owner["kind"] == "Ingress" and url.scheme == "https":
-        orders = list(certificates.examine(view, metadata["namespace"], metadata["uid"]))
+        orders = [
+            certificates.explain(view, metadata["namespace"], fault)
+            for fault in tls_faults(Ingress.from_dict(owner), cluster_of(view))
+            if fault.order
+        ]
         faults = [orders[0] if orders and certificates.is_invalid(fault) else fault for fault in faults]
     if route.redirect is not None and not faults and _upgrades(url, route):
         secure = changed(url, scheme="https", port=route.redirect.port or DEFAULT_PORTS["https"])

@@ -7,19 +7,20 @@ from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
+from control.insight.health.policies import access_to, blocking_proxies, in_namespace, namespace_labels, party_of
+from control.insight.health.services import port_of
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Field, Grade, listed, note, wrong
 from control.insight.why.fixes import Fix
 from control.insight.why.observe.network.peers import missing_label
 from control.insight.why.observe.pods.listeners import target_port
 from steersman.answers import Finding
 from steersman.selectors import from_labels
-from steersman.types import EndpointSlice, Namespace, Node, Pod, Service
+from steersman.types import EndpointSlice, Namespace, Pod, Service
 from steersman.types.core import ServicePort
 from steersman.types.networking import NetworkPolicy
-from steersman_common.network import ingressproxy
 from steersman_common.network import networkpolicies as rules
 from steersman_common.network.ipfamilies import family_of
 from steersman_common.newdefaults import INTERNAL_NETWORKS, is_on
@@ -29,12 +30,12 @@ UNREACHABLE = "is unreachable"
 
 def blocked(view: View, ports: Sequence[ServicePort], pods: Sequence[Pod]) -> Iterator[Explanation]:
     """Explain the NetworkPolicies that block a Service's ports for some or all clients."""
-    if not pods or pods[0].spec.host_network:
+    if not pods:
         return
     pod = pods[0]
     for port in ports:
         number = target_port(pod, port)
-        policies, allowing_rules = _ingress_rules_for_port(view, pod, port.protocol, number)
+        policies, allowing_rules = access_to(pod, port.protocol, number, cluster_of(view))
         if not policies:
             continue
         names = listed(policy.key.partition("/")[2] for policy in policies)
@@ -46,7 +47,7 @@ def blocked(view: View, ports: Sequence[ServicePort], pods: Sequence[Pod]) -> It
                 port=number,
             )
             remedy = "allow the traffic in spec.ingress of a NetworkPolicy, or delete the policy that blocks it"
-            if _ingress_rules_for_port(view, pod, port.protocol, port.port)[1]:
+            if access_to(pod, port.protocol, port.port, cluster_of(view)).allowing:
                 cause = Cause(
                     "network-policy-wrong-port",
                     "NetworkPolicy {policies} allows the Service's port {port}, but must allow the pods' port {target_port}",
@@ -70,30 +71,21 @@ def blocked(view: View, ports: Sequence[ServicePort], pods: Sequence[Pod]) -> It
 
 def blocks_proxies(view: View, service: Service, port_name: str) -> Iterator[Explanation]:
     """Explain a policy that blocks other nodes' proxies from a Service's port. `port_name` may be a number."""
-    policies = _policies(view, service.namespace)
-    port = next((port for port in service.spec.ports if port_name in (str(port.port), port.name)), None)
-    if not policies or port is None or not service.spec.selector:
-        return
-    namespaces = {namespace.name: namespace.metadata.labels for namespace in view.list(Namespace)}
-    sources = [ingressproxy.address(node.spec.pod_cidr) for node in view.list(Node) if node.spec.pod_cidr]
-    if len(sources) > 1:
-        for pod in view.list(Pod, service.namespace, from_labels(service.spec.selector))[:1]:
-            destination = port.protocol, target_port(pod, port), _party(pod)
-            decision = ingressproxy.decide(policies, sources[0], destination, namespaces)
-            if not decision.allowed:
-                name = decision.policy.partition("/")[2]
-                cause = Cause(
-                    "network-policy-blocks-proxies",
-                    "{object} does not admit the other nodes' proxies to port {port}",
-                    object=Ref("NetworkPolicy", service.namespace, name),
-                    port=destination[1],
-                )
-                yield wrong(
-                    "is served only at the nodes that run its pods",
-                    cause,
-                    "add a rule with the namespaceSelector kubernetes.io/metadata.name: ingress-nginx",
-                    Field("spec.ingress", "NetworkPolicy", name),
-                )
+    port = port_of(service, port_name)
+    if port is not None and (blocking := blocking_proxies(service, port, cluster_of(view))):
+        name, number = blocking
+        cause = Cause(
+            "network-policy-blocks-proxies",
+            "{object} does not admit the other nodes' proxies to port {port}",
+            object=Ref("NetworkPolicy", service.namespace, name),
+            port=number,
+        )
+        yield wrong(
+            "is served only at the nodes that run its pods",
+            cause,
+            "add a rule with the namespaceSelector kubernetes.io/metadata.name: ingress-nginx",
+            Field("spec.ingress", "NetworkPolicy", name),
+        )
 
 
 class Verdict(NamedTuple):
@@ -117,16 +109,16 @@ def between(view: View, client: Pod, server: Pod, protocol: str, port: int) -> V
     if client.uid == server.uid or (on_host and same_node):
         return Verdict("none applies within a pod, or between a node and its pods")
     namespaces = dict.fromkeys((client.namespace, server.namespace))
-    policies = [policy for namespace in namespaces for policy in _policies(view, namespace)]
+    policies = [policy for namespace in namespaces for policy in in_namespace(namespace, cluster_of(view))]
     doubts = []
 
     def labels_of(namespace: str) -> Mapping[str, str]:
         if view.get(Namespace, "", namespace) is None:
             doubts.append(f"you may not read the labels of namespace {namespace}")
-        return _labels_of(view, namespace)
+        return namespace_labels(namespace, cluster_of(view))
 
     source, destination = (
-        rules.Party(pod.status.pod_ip) if pod.spec.host_network else _party(pod) for pod in (client, server)
+        rules.Party(pod.status.pod_ip) if pod.spec.host_network else party_of(pod) for pod in (client, server)
     )
     decision = rules.decide(policies, source, destination, protocol, port, labels_of)
     if decision.allowed:
@@ -179,7 +171,7 @@ def internal_network(view: View, pod: Pod) -> Ref | None:
     """Return the NetworkPolicy that keeps a pod on an internal Compose network from its node and from outside names."""
     if pod.spec.host_network:
         return None
-    for policy in _policies(view, pod.namespace):
+    for policy in in_namespace(pod.namespace, cluster_of(view)):
         is_confined = policy.is_internal and policy.subjects.pods.matches(pod.metadata.labels)
         if is_confined and is_on(view.get(Namespace, "", "kube-system"), INTERNAL_NETWORKS):
             return Ref("NetworkPolicy", pod.namespace, policy.key.partition("/")[2])
@@ -205,11 +197,11 @@ def _with_missing_label(
     view: View, cause: Cause, decision: rules.Decision, subject: Pod, peer: Pod, at: tuple[str, int, rules.Party]
 ) -> Cause:
     """Add the label with which a policy of `subject` would admit `peer`. `at` is (protocol, port, destination)."""
-    for policy in _policies(view, subject.namespace):
+    for policy in in_namespace(subject.namespace, cluster_of(view)):
         if not policy.subjects.pods.matches(subject.metadata.labels):
             continue
         opening = (rule for rule in policy.rules.get(decision.direction, ()) if rules.opens(rule, *at))
-        if lack := missing_label(opening, peer, _labels_of(view, peer.namespace)):
+        if lack := missing_label(opening, peer, namespace_labels(peer.namespace, cluster_of(view))):
             owner, label = lack
             if policy.key == decision.policy:
                 return cause.wrapped("{cause}, as {owner} lacks the label {label}", owner=owner, label=label)
@@ -220,29 +212,6 @@ def _with_missing_label(
                 policy=policy.key.partition("/")[2],
             )
     return cause
-
-
-def _ingress_rules_for_port(
-    view: View, pod: Pod, protocol: str, port: int
-) -> tuple[list[rules.ParsedNetworkPolicy], list[rules.Rule]]:
-    """Return the ingress policies that select a pod, and their rules that allow a port."""
-    selecting = [
-        policy
-        for policy in _policies(view, pod.namespace)
-        if rules.INGRESS in policy.rules
-        and policy.subjects.holds(pod.namespace, pod.metadata.labels, lambda name: _labels_of(view, name))
-    ]
-    ingress_rules = [rule for policy in selecting for rule in policy.rules[rules.INGRESS]]
-    return selecting, [rule for rule in ingress_rules if rules.opens(rule, protocol, port, _party(pod))]
-
-
-def _policies(view: View, namespace: str = "") -> list[rules.ParsedNetworkPolicy]:
-    return [rules.read(policy) for policy in view.list(NetworkPolicy, namespace)]
-
-
-def _labels_of(view: View, namespace: str) -> Mapping[str, str]:
-    stored = view.get(Namespace, "", namespace)
-    return stored.metadata.labels if stored is not None else {"kubernetes.io/metadata.name": namespace}
 
 
 def _fields(policy: rules.ParsedNetworkPolicy, direction: str, part: str) -> list[Field]:
@@ -265,11 +234,18 @@ def isolating(view: View, pod: Pod, owners: Sequence[Service], address: str, por
         port = next((str(entry.port) for part in slices for entry in part.ports), "")
     if not address or pod.spec.host_network or address == pod.status.host_ip:
         return ""
-    policies = _policies(view, pod.namespace)
+    policies = in_namespace(pod.namespace, cluster_of(view))
     egress = (rule for policy in policies for rule in policy.rules.get(rules.EGRESS, ()))
     numbers = [int(port)] if port.isdecimal() else [1, *(ports.first for rule in egress for ports in rule.ports or ())]
     decisions = [
-        rules.decide(policies, _party(pod), rules.Party(address), "TCP", number, partial(_labels_of, view))
+        rules.decide(
+            policies,
+            party_of(pod),
+            rules.Party(address),
+            "TCP",
+            number,
+            partial(namespace_labels, cluster=cluster_of(view)),
+        )
         for number in numbers
     ]
     return "" if any(decision.allowed for decision in decisions) else decisions[0].policy.partition("/")[2]
@@ -277,15 +253,6 @@ def isolating(view: View, pod: Pod, owners: Sequence[Service], address: str, por
 
 def egress_limits(view: View, pod: Pod) -> Iterator[Field]:
     """Yield the rules that limit a pod's outgoing connections."""
-    for policy in _policies(view, pod.namespace):
+    for policy in in_namespace(pod.namespace, cluster_of(view)):
         if rules.EGRESS in policy.rules and policy.subjects.pods.matches(pod.metadata.labels):
             yield Field("spec.egress", "NetworkPolicy", policy.key.partition("/")[2], if_unset=True)
-
-
-def _party(pod: Pod) -> rules.Party:
-    ports: dict[tuple[str, str], list[int]] = {}
-    for container in pod.spec.containers:
-        for port in container.ports:
-            if port.name:
-                ports.setdefault((port.protocol, port.name), []).append(port.container_port)
-    return rules.Party(pod.status.pod_ip, pod.name, pod.namespace, pod.metadata.labels, ports)

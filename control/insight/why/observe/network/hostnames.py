@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from control.insight.health.pods import selects
+from control.insight.health.relations import selects
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.clues import graph

@@ -7,13 +7,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from control.insight.health import State
-from control.insight.health.services import of_service, unserved_pods
+from control.insight.health.demand import unserved_pods
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.clues import graph, spelling
 from control.insight.why.cluster.view import View, cluster_of
-from control.insight.why.explanation import Explanation, Field, Grade, label, listed, wrong
+from control.insight.why.explanation import Explanation, Field, label, listed, wrong
 from control.insight.why.fixes import advise_check, fix_spec
 from control.insight.why.observe.pods import listeners
 from steersman.selectors import from_labels
@@ -58,7 +57,7 @@ def unmatched(view: View, service: Service) -> Explanation:
         )
     fields = [field for pod in nearest[:MAX_CANDIDATES] for field in Field.labels(pod, selector)]
     problem = wrong(UNREACHABLE, cause, fix, *fields[:2], Field("spec.selector", "Service", service.name))
-    return replace(problem, if_needed=not labels)
+    return replace(problem, if_needed=True)
 
 
 def _of_operator(view: View, service: Service, cause: Cause) -> Explanation:
@@ -71,9 +70,7 @@ def _of_operator(view: View, service: Service, cause: Cause) -> Explanation:
     remedy = advise_check(
         f"check {origin}, which provides the pods", "steer why {}", target, namespace=service.namespace
     )
-    grades = {State.WRONG: Grade.WRONG, State.WAITING: Grade.WAITING}
-    grade = grades.get(of_service(service, cluster_of(view)).state, Grade.NOTE)
-    return Explanation(grade=grade, state="has no pods", cause=cause, remedy=remedy, origin=origin)
+    return replace(wrong("has no pods", cause, remedy), origin=origin)
 
 
 def meant(view: View, service: Service) -> dict[str, str]:

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from control.controllers.network.endpoints import API
 from control.controllers.network.endpointslice import MANAGED_BY_LABEL
-from control.insight.health import Reason
-from control.insight.health.pods import selects
-from control.insight.health.services import of_service
+from control.insight.health import Reason, relations
+from control.insight.health.relations import selected_pods, selects
+from control.insight.health.services import CLUSTER_DNS, address_of, of_service, port_of, without_ipv6
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import graph
@@ -58,6 +58,7 @@ def examine(view: View, service: Service, only_port: str = "") -> Iterator[Expla
     ports = [port for port in spec.ports if only_port in ("", str(port.port), port.name)]
     if not spec.selector:
         yield _without_selector(view, service, ports)
+        yield from loadbalancers.examine(view, service)
         return
     if not view.may_list(Pod, service.namespace):
         cause = Cause("hidden", "you may not list pods in namespace {namespace}", namespace=service.namespace)
@@ -65,23 +66,25 @@ def examine(view: View, service: Service, only_port: str = "") -> Iterator[Expla
         return
     ready = endpoints(view, service)
     if not ready:
-        yield without_endpoints(view, service)
-        yield from podnetwork.of_pods(view, _running_pods(view, service), UNREACHABLE)
+        health = of_service(service, cluster_of(view))
+        problem = without_endpoints(view, service)
+        yield problem if problem.if_needed else problem.within(health)
+        running = selected_pods(service, cluster_of(view))
+        yield from (fault.within(health) for fault in podnetwork.of_pods(view, running, UNREACHABLE))
         return
     yield from podnetwork.of_pods(view, ready, "may be unreachable", partial=True)
     verdicts = [_of_port(view, service, port, ready) for port in ports[: listeners.MAX_PORTS]]
     faults = [verdict for verdict in verdicts if verdict.grade is not Grade.FINE]
     # A headless Service's ports may be placeholders, and a chart may declare a port for a feature that is turned off.
     is_spare = service.headless or len(faults) < len(verdicts)
-    yield from (
-        dataclasses.replace(fault, grade=Grade.NOTE) if is_spare and _is_unused(view, service, fault) else fault
-        for fault in faults
-    )
+    for fault in faults:
+        is_harmless = fault.undecided or (is_spare and _is_unused(view, service, fault))
+        yield dataclasses.replace(fault, grade=Grade.NOTE) if is_harmless else fault
     if not any(fault.grade is Grade.WRONG for fault in faults):
         yield from connections.blocked(view, ports, ready)
         yield from loadbalancers.examine(view, service)
-    if not service.headless and IPV6 in families_of(service) and not any(address_of(pod, IPV6) for pod in ready):
-        yield without_address(ready[0], IPV6, f"{UNREACHABLE} over IPv6")
+    if lacking := without_ipv6(service, cluster_of(view)):
+        yield without_address(lacking, IPV6, f"{UNREACHABLE} over IPv6")
     elif not (service.headless or faults) and len(families_of(service)) > 1:
         yield from _over_ipv6(view, service, ports, ready)
     unchecked = any(verdict.undecided for verdict in verdicts)
@@ -127,11 +130,6 @@ def _is_unused(view: View, service: Service, fault: Explanation) -> bool:
     return isinstance(reply, Unchecked) or (
         not fault.origin and all(port in targets for _, port in listeners.open_ports(reply))
     )
-
-
-def address_of(pod: Pod, family: Family) -> str:
-    """A pod's address of a family, or an empty string."""
-    return family.first((pod.status.pod_ip, *(entry.ip for entry in pod.status.pod_ips)))
 
 
 def with_address(pod: Pod, family: Family) -> Pod:
@@ -187,8 +185,7 @@ def _of_port(
 
 def endpoints(view: View, service: Service) -> list[Pod]:
     """The pods that receive a Service's traffic."""
-    unready_too = service.spec.publish_not_ready_addresses
-    return [pod for pod in _running_pods(view, service) if pod.ready or (unready_too and pod.status.pod_ip)]
+    return relations.endpoints(service, cluster_of(view))
 
 
 def usable_from(service: Service, client: Pod, servers: Sequence[Pod]) -> Sequence[Pod]:
@@ -209,7 +206,7 @@ def no_local_endpoint(service: Service, client: Pod) -> Explanation:
 
 def without_endpoints(view: View, service: Service) -> Explanation:
     """Why a Service with a selector has no endpoints."""
-    running = _running_pods(view, service)
+    running = selected_pods(service, cluster_of(view))
     if not running:
         return _no_matching_pods(view, service)
     reason = Cause("no-ready-pods", "none of its {pods} is ready", pods=several(len(running), "pod"))
@@ -220,11 +217,6 @@ def without_endpoints(view: View, service: Service) -> Explanation:
     if problem.grade is Grade.WRONG:  # a program that is still starting may open its port later
         problem = with_others(problem, (verdict for verdict in ports if not verdict.is_symptom))
     return problem.behind(UNREACHABLE, Finding(text=str(reason)))
-
-
-def _running_pods(view: View, service: Service) -> list[Pod]:
-    selected = view.list(Pod, service.namespace, from_labels(service.spec.selector))
-    return [pod for pod in selected if not pod.finished and not pod.deleting]
 
 
 def of_workload(view: View, document: dict[str, Any]) -> Iterator[Explanation]:
@@ -264,7 +256,7 @@ def _of_ready_pods(view: View, ready: Sequence[Pod], state: str) -> Iterator[Exp
 
 def _without_selector(view: View, service: Service, ports: Sequence[ServicePort]) -> Explanation:
     """Explain a Service whose endpoints are managed manually, or by the cluster."""
-    if (service.namespace, service.name) == ("kube-system", "kube-dns"):
+    if (service.namespace, service.name) == CLUSTER_DNS:
         return Explanation(grade=Grade.FINE, state="needs no endpoints, because each node answers DNS queries itself")
     if not view.may_list(EndpointSlice, service.namespace):
         cause = Cause("hidden", "you may not list EndpointSlices in namespace {namespace}", namespace=service.namespace)
@@ -277,7 +269,8 @@ def _without_selector(view: View, service: Service, ports: Sequence[ServicePort]
     port = _unrouted(ports, backends)
     if is_built_in and (port or not count):
         cause = Cause("no-endpoints", "it has no ready endpoint")
-        return symptom(UNREACHABLE, cause, advise("check the cluster", "steer cluster status"))
+        outage = symptom(UNREACHABLE, cause, advise("check the cluster", "steer cluster status"))
+        return dataclasses.replace(outage, if_needed=not count)
     if not count:
         selector = Field("spec.selector", "Service", service.name, if_unset=True)
         remedy = advise(
@@ -349,7 +342,7 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
                     ).about(ref),
                     remedy,
                 )
-                idle = dataclasses.replace(idle, origin=ref, if_needed=kind == "DaemonSet")
+                idle = dataclasses.replace(idle, origin=ref)
                 return with_others(idle, _undeclared_ports(view, service, workload))
     if (health := of_service(service, cluster_of(view))).reason is Reason.STOPPED:
         return Explanation(grade=Grade.PAST, state="has no pods", cause=quoted("stopped", health.message))
@@ -378,8 +371,7 @@ def backend_problem(view: View, namespace: str, name: str, port: str = "") -> Ex
         meant = missing.meant(view, graph.key(view, "Service", namespace, name))
         behind = backend_problem(view, namespace, meant, port) if meant else None
         return with_others(absent, filter(None, [behind]))
-    known = {str(entry.port) for entry in service.spec.ports} | {entry.name for entry in service.spec.ports}
-    if port and port not in known and service.spec.type != "ExternalName":
+    if port and port_of(service, port) is None and service.spec.type != "ExternalName":
         numbers = [str(entry.port) for entry in service.spec.ports]
         cause = Cause(
             "service-lacks-port",
@@ -399,4 +391,4 @@ def backend_problem(view: View, namespace: str, name: str, port: str = "") -> Ex
         service = replace(service, spec=replace(service.spec, type="ClusterIP"))
     service = replace(service, spec=replace(service.spec, ip_families=service.spec.ip_families[:1]))  # as proxies do
     faults = (fault for fault in examine(view, service, port) if fault.grade < Grade.PAST)
-    return strongest(fault.about(Ref.of(service)) for fault in faults)
+    return strongest(dataclasses.replace(fault, if_needed=False).about(Ref.of(service)) for fault in faults)

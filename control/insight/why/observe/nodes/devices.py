@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from typing import Final
 
+from control.insight.health.containers import failed_devices
 from control.insight.why.cause import Cause
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, listed, wrong
 from control.insight.why.fixes import Reason, Remedy, advise_check, reworded
 from steersman import quantity
 from steersman.types import Node, Pod
+from steersman.types.core import ContainerStatus
 
 PLUGIN_DIRECTORY: Final = "/device-plugins"  # the end of the hostPath through which a plug-in registers
 
@@ -41,29 +43,18 @@ def not_offered(view: View, resource: str, eligible: Collection[str]) -> Reason 
     return None
 
 
-def unhealthy(view: View, pod: Pod) -> Iterator[Explanation]:
-    """The running containers whose devices have failed. Such a container keeps its devices until its pod is deleted."""
-    for status in (*pod.status.init_container_statuses, *pod.status.container_statuses):
-        if status.state.running is None:
-            continue
-        for allocated in status.allocated_resources_status or ():
-            devices = allocated.get("resources") or ()
-            if failed := [device["resourceID"] for device in devices if device.get("health") == "Unhealthy"]:
-                cause = Cause(
-                    "device-unhealthy",
-                    "the device plug-in reports {resource} {devices} of container {container} as unhealthy",
-                    resource=allocated["name"],
-                    devices=listed(failed),
-                    container=status.name,
-                )
-                yield wrong(
-                    "has an unhealthy device",
-                    cause,
-                    reworded(
-                        check_plugin(view, pod.spec.node_name),
-                        "recreate the pod so that it gets a healthy device, and {}",
-                    ),
-                )
+def unhealthy(view: View, pod: Pod, status: ContainerStatus) -> Explanation:
+    """Explain a running container whose devices have failed. It keeps them until its pod is deleted."""
+    resource, failed = min(failed_devices(status).items())
+    cause = Cause(
+        "device-unhealthy",
+        "the device plug-in reports {resource} {devices} of container {container} as unhealthy",
+        resource=resource,
+        devices=listed(failed),
+        container=status.name,
+    )
+    text = "recreate the pod so that it gets a healthy device, and {}"
+    return wrong("has an unhealthy device", cause, reworded(check_plugin(view, pod.spec.node_name), text))
 
 
 def check_plugin(view: View, node: str) -> Remedy:

@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 
 from control.insight.health.conventions.conditions import conditions_of
-from control.insight.health.judge import is_overdue
+from control.insight.health.deletion import is_overdue
 from control.insight.ref import Ref
 from control.insight.why.cause import NO_CAUSE, Cause, quoted
 from control.insight.why.clues import pastpods

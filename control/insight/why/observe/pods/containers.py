@@ -10,14 +10,16 @@ from typing import Final
 from msgspec import UNSET
 
 from control.admission import limitranger
+from control.insight.health import Reason, State
 from control.insight.health.cluster import last_seen
 from control.insight.health.containers import (
-    CRASH_LOOP_RESET_S,
+    EVENT_DELAY_S,
     STABLE_AFTER_S,
-    STARTING,
-    allowed_s,
-    is_in_crash_loop,
+    is_about,
+    killing_probe,
+    of_container,
     probe_kill,
+    process_kill,
 )
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import errors, mentions
@@ -27,6 +29,7 @@ from control.insight.why.explanation import (
     Explanation,
     Field,
     Grade,
+    context,
     finding_of,
     note,
     presumed,
@@ -34,11 +37,10 @@ from control.insight.why.explanation import (
     symptom,
     wrong,
 )
-from control.insight.why.fixes import Fix, advise_check, advise_log, reworded
+from control.insight.why.fixes import Fix, advise_check, advise_log, expect_unready, reworded
 from control.insight.why.observe.nodes import devices, outages
 from control.insight.why.observe.objects import missing
-from control.insight.why.observe.pods import listeners, probefixes, probes, pulls
-from control.insight.why.observe.pods.exited import RUN_AGAIN
+from control.insight.why.observe.pods import listeners, probes, pulls
 from control.insight.why.observe.storage import capacity, claims
 from steersman.answers import Finding, LogReference
 from steersman.clock import parse_time
@@ -55,8 +57,10 @@ from steersman_common.text.durations import human_duration
 REDUNDANT_EVENTS: Final = frozenset(("BackOff", "Failed"))  # these events repeat the container's status
 SIGNALS: Final = {134: "an abort", 137: "SIGKILL", 139: "a segmentation fault", 143: "SIGTERM"}  # by exit code
 DISK_ERROR: Final = re.compile(r"\b(?:space|full|ENOSPC|read-only file|quota)\b", re.IGNORECASE)
+EXEC_ERROR: Final = re.compile(r"(?:^|\s)exec(?:ve)?[: ]")  # the runtime's wording
 CRASH_CODES: Final = (134, 139)  # the program itself is at fault
 STOP_CODES: Final = (137, 143)  # the exit codes for SIGKILL and SIGTERM
+RUN_AGAIN: Final = "to run it again, use `steer compose start`"
 REBOOT_S: Final = 600  # a container that ended this close to a reboot was stopped by it
 
 
@@ -77,7 +81,6 @@ def examine(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
             explanation = _Container(view, pod, workload, container, status, events, is_init=is_init).explain()
             if explanation is not None:
                 yield replace(explanation, has_recovered=status.ready and status.state.running is not None)
-    yield from devices.unhealthy(view, pod)
 
 
 class _Container:
@@ -102,58 +105,71 @@ class _Container:
         self.title = f"{'init ' if is_init else ''}container {container.name}"
         self.is_init = is_init
         self.log = LogReference(pod=pod.name, container=container.name)
-        self.events = [event for event in events if event.involved_object.field_path.endswith(f"{{{container.name}}}")]
+        self.events = [event for event in events if is_about(event, container.name)]
+        self.health = of_container(pod, container, status, cluster_of(view))
 
     def explain(self) -> Explanation | None:
+        """Explain the container's health. A healthy one may still have something to tell."""
         state = self.status.state
         last = self.status.last_state.terminated
+        run = state.terminated or last
         if JOB_FAILED in self.pod.metadata.annotations and last is not None and last.exit_code:
-            return self.ended(last, "kept crashing", Grade.WRONG)  # the Job's failure may have cut the latest run short
-        if state.waiting is not None:
-            reason = state.waiting.reason
-            message = state.waiting.message
-            if reason == "CrashLoopBackOff" and last is not None:
-                return self.ended(last, "keeps crashing" if last.exit_code else "keeps exiting", Grade.WRONG)
-            if reason in STARTING and last is not None and self._is_between_crashes(last):
-                return self.ended(last, "keeps restarting", Grade.WRONG)
-            return None if reason in STARTING else self.not_started(reason, message)
-        if state.terminated is not None:
-            ended = state.terminated
-            if self.pod.deleting and (ended.exit_code == 0 or ended.exit_code in STOP_CODES):
-                return None
-            if ended.exit_code == 0 and (self.is_init or self.pod.spec.restart_policy != "Always"):
-                return None
-            if self._stays_exited(ended):
-                return self.ended(ended, "has exited", Grade.WRONG if ended.exit_code else Grade.NOTE)
-            first_exit = self.pod.spec.restart_policy == "Always" and not self.status.restart_count
-            grade = Grade.WAITING if first_exit else Grade.WRONG
-            return self.ended(ended, "has terminated" if self.pod.finished else "is restarting", grade)
-        if state.running is not None:
-            if killed := self._process_killed():
-                return killed
-            if last is not None and self._is_in_crash_loop(last):
-                return self.ended(last, "keeps restarting", Grade.WRONG)
-            if self.is_init and self.container.restart_policy != "Always":
-                return self._initializing()
-            if not self.status.ready:
-                return self.not_ready()
-        if self.status.restart_count and last is not None:
-            return self.ended(last, self._restarted(last), Grade.PAST)
+            return self.ended(last, "kept crashing")  # the Job's failure may have cut the latest run short
+        if self.health.reason is Reason.HEALTHY:
+            return None if state.terminated else self._remark()
+        if state.waiting is not None and self.health.reason in (Reason.IMAGE_PULL, Reason.CANNOT_START):
+            problem = self.not_started(state.waiting.reason, state.waiting.message)
+        elif state.running is not None and self.health.reason is Reason.NOT_READY:
+            problem = self.not_ready()
+        elif state.running is not None and self.health.reason is Reason.FAILED:
+            problem = devices.unhealthy(self.view, self.pod, self.status)
+        elif killed := self._process_killed():
+            problem = killed
+        else:
+            assert run is not None
+            problem = self.ended(run, self._phase(run))
+        return problem.explaining(self.health)
+
+    def _phase(self, run: ContainerStateTerminated) -> str:
+        state = self.status.state
+        if state.waiting is not None and state.waiting.reason == "CrashLoopBackOff":
+            return "keeps crashing" if run.exit_code else "keeps exiting"
+        if state.terminated is None:
+            return "keeps restarting"
+        if self._stays_exited(run):
+            return "has exited"
+        return "has terminated" if self.pod.finished else "is restarting"
+
+    def _remark(self) -> Explanation | None:
+        last = self.status.last_state.terminated
+        if self.status.state.running and self.is_init and self.container.restart_policy != "Always":
+            return self._initializing()
+        if warning := self._process_killed() or self._failing_liveness():
+            return replace(warning, grade=Grade.NOTE)
+        if self.status.restart_count and last is not None and not self.status.state.waiting:
+            return replace(self.ended(last, self._restarted(last)), grade=Grade.PAST)
         return None
+
+    def _failing_liveness(self) -> Explanation | None:
+        """Explain a liveness probe that has failed in this run, but not often enough yet to end the run."""
+        probe = self.container.liveness_probe
+        if probe is None or self.status.state.running is None:
+            return None
+        window_s = min(self.running_s, max(EVENT_DELAY_S, probe.period_seconds))
+        recent = [event for event in self.events if self.view.seconds_since(last_seen(event)) < window_s]
+        failure = probes.last_failure([event for event in recent if event.count > 1], "liveness")
+        if not failure:
+            return None
+        effect = context(f"{probe.failure_threshold} failures in a row restart it")
+        failing = self._failed_probe("liveness", failure).behind(
+            "has failed its liveness probe", *self._recent_warnings(1)
+        )
+        return replace(failing, details=(effect,), log=self.log)
 
     @property
     def running_s(self) -> float:
         running = self.status.state.running
         return self.view.seconds_since(running.started_at) if running is not None else 0.0
-
-    def _is_in_crash_loop(self, last: ContainerStateTerminated) -> bool:
-        """Return whether a running container is probably between two crashes."""
-        return is_in_crash_loop(self.pod, self.status, cluster_of(self.view)) and not self._interruption(last)
-
-    def _is_cycle(self, ended: ContainerStateTerminated) -> bool:
-        """Return whether a run did its work and exited, as a worker does that relies on being restarted."""
-        lasted_s = self.view.seconds_since(ended.started_at) - self.view.seconds_since(ended.finished_at)
-        return not ended.exit_code and lasted_s >= STABLE_AFTER_S and self._killed_by_probe() is None
 
     def _interruption(self, ended: ContainerStateTerminated) -> Cause | None:
         """Return the reboot that ended a run, if one did."""
@@ -175,15 +191,10 @@ class _Container:
             else None
         )
 
-    def _is_between_crashes(self, last: ContainerStateTerminated) -> bool:
-        """Return whether a container that is being created is the next attempt of a crash loop."""
-        is_recent = self.view.seconds_since(last.finished_at) < CRASH_LOOP_RESET_S
-        return bool(last.exit_code) and is_recent and (last.reason == "StartError" or self._is_in_crash_loop(last))
-
     def _process_killed(self) -> Explanation | None:
         """Explain an OOM kill of a process other than the container's main process."""
-        event = next((event for event in reversed(self.events) if event.reason == oomkills.PROCESS_EVENT), None)
-        if event is None or self.view.seconds_since(event.last_timestamp) > self.running_s:
+        event = process_kill(self.pod, self.status, cluster_of(self.view))
+        if event is None:
             return None
         explain = self._node_out_of_memory if oomkills.was_by_node(event.message) else self._out_of_memory
         return explain(f"a child process in {self.title}").behind("has lost a process", finding_of(event))
@@ -312,8 +323,9 @@ class _Container:
     def _start_error(self, message: str) -> Explanation:
         """Quote the runtime. Its error is the cause only if it names one of the container's settings."""
         error = _runtime_error(message)
-        fix = Fix(f"change the container's {'command or image' if 'exec' in error else 'settings'}", self.workload)
-        fields = self._fields("command", "args", "image") if "exec" in error else [*claims.volumes_in(self.pod, error)]
+        is_program = bool(EXEC_ERROR.search(error))
+        fix = Fix(f"change the container's {'command or image' if is_program else 'settings'}", self.workload)
+        fields = self._fields("command", "args", "image") if is_program else [*claims.volumes_in(self.pod, error)]
         is_named = fields or mentions.mentioned(self.view, self.pod, error, self.container.name, mentions.FAIR)
         fields += [] if is_named else self._fields("resources.limits", "securityContext", "workingDir")
         cause = Cause("start-error", "{container} can't be started: {error}", container=self.title, error=error)
@@ -322,7 +334,7 @@ class _Container:
 
     # --- containers that exit ---
 
-    def ended(self, ended: ContainerStateTerminated, state: str, grade: Grade) -> Explanation:
+    def ended(self, ended: ContainerStateTerminated, state: str) -> Explanation:
         """Explain a container's exit from its status."""
         message = ended.message if ended.message is not UNSET else ""
         text = f"{self.title} exited with code {ended.exit_code} ({ended.reason})"
@@ -331,7 +343,7 @@ class _Container:
             findings.append(Finding(text=f"it was restarted {several(self.status.restart_count, 'time')}"))
         log = self._log_of(ended)
         explanation = self._exit(ended, message.strip(), log).behind(state, *findings, *self._recent_warnings(2))
-        return replace(explanation, grade=max(grade, explanation.grade), log=log)
+        return replace(explanation, log=log)
 
     def _log_of(self, run: ContainerStateTerminated) -> LogReference:
         return LogReference(
@@ -384,6 +396,10 @@ class _Container:
             return note("", cause, RUN_AGAIN)
         if code == 0:
             text = "use a command that keeps running in the foreground, or a Job if it is meant to finish"
+            if self.health.state is State.UNKNOWN:
+                return note(
+                    "", observed, expect_unready("make it keep running, or else", self.workload, self.pod.namespace)
+                )
             program = "command" if self.container.command or self.container.args else "image's default command"
             cause = Cause(
                 "command-completes",
@@ -391,7 +407,7 @@ class _Container:
                 program=program,
                 container=self.title,
             )
-            return note("", observed, text) if self._is_cycle(ended) else presumed("", cause, text, *command)
+            return presumed("", cause, text, *command)
         lines = self.view.read_log(self.pod.namespace, log) or ()
         if code < 126 and (shortage := self._full_claim()):  # higher codes come from a shell or a signal
             is_confirmed = any(DISK_ERROR.search(line) for line in lines)
@@ -424,7 +440,7 @@ class _Container:
         if kill is None or (ended is not None and self._failed_by_itself(ended)):
             return None
         start_age_s = self.view.seconds_since(ended.started_at) if ended is not None else 0
-        kind = "startup" if "startup" in kill.message else "liveness"
+        kind = killing_probe(kill)
         # The next run's first probes may fail too, only because it is still starting.
         earlier = [event for event in self.events if (event.last_timestamp or "") <= (kill.last_timestamp or "")]
         of_that_run = [event for event in earlier if self.view.seconds_since(event.last_timestamp) <= start_age_s]
@@ -432,17 +448,13 @@ class _Container:
 
     # --- containers that run but are not ready ---
 
-    def not_ready(self) -> Explanation | None:
-        started = self.status.started is UNSET or self.status.started
-        kind = "readiness" if started else "startup"
-        probe = probefixes.probe_of(self.container, kind)
-        if probe is None:
-            return None
+    def not_ready(self) -> Explanation:
+        kind = "startup" if self.status.started is False else "readiness"
         failure = self._failed_probe(kind).behind("is not ready", *self._recent_warnings(3))
-        if self.running_s < allowed_s(probe):
+        if self.health.state is State.WAITING:
             remedy = reworded(failure.remedy, "wait for the application to start, or {}")
-            failure = replace(failure, grade=Grade.WAITING, remedy=remedy, may_be_cause=True)
-        return replace(failure, log=self.log, is_unready=True)
+            failure = replace(failure, remedy=remedy, may_be_cause=True)
+        return replace(failure, log=self.log)
 
     def _failed_probe(self, kind: str, failure: str = "", ended: ContainerStateTerminated | None = None) -> Explanation:
         failure = failure or probes.last_failure(self.events, kind)

@@ -6,11 +6,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from control.insight.health.pods import MAX_START_S, SETUP_FAILURES
+from control.insight.health import Health, Reason, State, standby
+from control.insight.health.pods import of_pod, setup_failure
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted, with_quote
 from control.insight.why.clues import graph
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import (
     Explanation,
     Field,
@@ -20,16 +21,17 @@ from control.insight.why.explanation import (
     finding_of,
     label,
     listed,
+    note,
     presumed,
     several,
     symptom,
     waiting,
     wrong,
 )
-from control.insight.why.fixes import Fix, advise_check, in_namespace
+from control.insight.why.fixes import Fix, advise_check, expect_unready, in_namespace
 from control.insight.why.observe.nodes import deadnodes, outages, podnetwork
 from control.insight.why.observe.objects import configuration, deletion, missing
-from control.insight.why.observe.pods import containers, prerequisites, rejections, standby
+from control.insight.why.observe.pods import containers, prerequisites, rejections
 from control.insight.why.observe.scheduling import placement
 from control.insight.why.observe.storage import capacity, claims
 from control.insight.why.ranking import rank, strongest, with_others
@@ -39,7 +41,7 @@ from steersman.clock import rfc3339
 from steersman.selectors import from_label_selector
 from steersman.types import KubeObject, Node, Pod
 from steersman.types.meta import LabelSelector, OwnerReference
-from steersman_common.annotations import JOB_FAILED
+from steersman_common.annotations import EXPECTED_UNREADY, JOB_FAILED
 from steersman_common.backups.savedobjects import controller_of
 from steersman_common.pods import failover
 from steersman_common.pods.references import claim_names
@@ -54,7 +56,6 @@ SELECTING_KINDS: Final = (
     "apps/v1/ReplicaSet",
     "batch/v1/Job",
 )
-STEPS_AFTER_SETUP: Final = ("Pulling", "Pulled", "Started", "Failed", "BackOff")
 USUAL_START_S: Final = 10  # after this long, "it is starting" no longer explains an unready pod
 
 
@@ -110,15 +111,40 @@ def works(view: View, pod: Pod) -> bool:
 def examine(view: View, pod: Pod) -> Iterator[Explanation]:
     """Explain the state of a pod."""
     workload = workload_of(view, pod)
-    for explanation in _examine(view, pod, workload):
-        waits = not pod.spec.node_name or explanation.is_unready
+    health = of_pod(pod, cluster_of(view))
+    may_wait = health.reason in (Reason.NOT_READY, Reason.STANDBY, Reason.UNSCHEDULABLE)
+    for observed in _examine(view, pod, workload):
+        explanation = (
+            _with_intent(view, pod, workload, observed, health)
+            if may_wait and observed.grade <= Grade.WAITING
+            else observed
+        )
         yield replace(
-            standby.regraded(view, pod, explanation) if waits else explanation,
+            explanation if pod.deleting else explanation.within(health),  # its fault can explain its deletion
             pod=pod,
             cause=explanation.cause.about(Ref.of(pod)),
             origin=explanation.origin or workload_ref(view, pod),
             remedy=in_namespace(explanation.remedy, pod.namespace),
         )
+
+
+def _with_intent(view: View, pod: Pod, workload: str, problem: Explanation, health: Health) -> Explanation:
+    """Say that a pod waits on purpose, or how its owner can declare that."""
+    if health.reason is Reason.STANDBY:
+        cause = Cause(
+            "standby", "pod {pod} waits on purpose, as {annotation} says", pod=pod.name, annotation=EXPECTED_UNREADY
+        )
+        return replace(note(problem.state, cause), details=(context(problem.cause),), findings=problem.findings)
+    if health.state is State.UNKNOWN and not pod.spec.node_name:
+        remedy = expect_unready("free capacity for it, or else", workload, pod.namespace)
+        return replace(problem, remedy=remedy, details=(context(health.message),))
+    peer = standby.active_peer(pod, cluster_of(view)) if problem.grade is Grade.WRONG else None
+    if peer is None:
+        return problem  # its Service is down, or a rollout is stuck
+    hints = [f"Service {peer.service.name} still answers, from pod {peer.pod.name}"]
+    if health.reason is Reason.NOT_READY:
+        hints.append(f"if this pod is unready on purpose, annotate {workload} with {EXPECTED_UNREADY}=true")
+    return replace(problem, grade=Grade.DEGRADED, details=tuple(map(context, hints)))
 
 
 def _examine(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
@@ -141,7 +167,9 @@ def _examine(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
         yield replace(unreachable, origin=Ref.node(pod.spec.node_name))
         return
     yield from prerequisites.millibytes(view, pod, workload)
-    if _waits_for_setup(view, pod):  # how its containers last ended is not what keeps them from starting
+    if not pod.deleting and setup_failure(
+        pod, cluster_of(view)
+    ):  # how its containers last ended is not what keeps them from starting
         container_problems = [_not_ready(view, pod, workload)]
     else:
         container_problems = list(containers.examine(view, pod, workload))
@@ -179,17 +207,11 @@ def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
         return None
     name = pod.spec.node_name
     if view.is_missing(Node, "", name):
-        if claim_names(pod):
-            remedy = deadnodes.recover(name, f"rejoin node {name}")
-            cause = Cause("node-deleted", "its node {node} was deleted", node=name)
-            return wrong("is marked as not ready", cause, remedy)
+        remedy = "wait for the cluster to delete the pod"
+        remedy += " and replace it" if pod.metadata.controller else ", then create it again"
         cause = Cause("node-deleted", "its node {node} was deleted", node=name)
-        return waiting(
-            "is marked as not ready",
-            cause,
-            "wait for the cluster to delete the pod"
-            + (" and replace it" if pod.metadata.controller else ", then create it again"),
-        )
+        rejoin = deadnodes.recover(name, f"rejoin node {name}")
+        return wrong("is marked as not ready", cause, rejoin if claim_names(pod) else remedy)
     node = view.get(Node, "", name)
     node_ready = node.condition("Ready") if node is not None else None
     since = (
@@ -206,32 +228,20 @@ def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
     return replace(silent, details=(context(f"pod {pod.name}: {as_clause(decision)}"),))
 
 
-def _waits_for_setup(view: View, pod: Pod) -> bool:
-    """Whether a pod that has run before now lacks its volumes or its sandbox, as it can after a reboot."""
-    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
-    if pod.finished or pod.deleting or any(status.state.running is not None for status in statuses):
-        return False
-    if not any(status.state.terminated or status.last_state.terminated for status in statuses):
-        return False
-    reasons = [event.reason for event in view.events(pod.uid, pod.namespace)]
-    steps = [reason for reason in reasons if reason in (*SETUP_FAILURES, *STEPS_AFTER_SETUP)]
-    return bool(steps) and steps[-1] in SETUP_FAILURES
-
-
 def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
     """Explain an unready pod whose container statuses show no problem."""
     if pod.deleting and (document := view.get("Pod", pod.namespace, pod.name)):
         return next(deletion.terminating(view, graph.key(view, "Pod", pod.namespace, pod.name).resource, document))
     statuses = pod.status.container_statuses
     have_ended = statuses and all(status.state.terminated is not None for status in statuses)
-    if have_ended and not _waits_for_setup(view, pod):
+    failed = setup_failure(pod, cluster_of(view))
+    if have_ended and failed is None:
         cause = Cause("stopping-sidecars", "its containers have ended, and its sidecars are being stopped")
         return waiting("is finishing", cause)
     events = view.events(pod.uid, pod.namespace)
-    failed = next((event for event in reversed(events) if event.reason in ("FailedMount", "FailedAttachVolume")), None)
     is_running = any(status.state.running is not None for status in pod.status.container_statuses)
     is_pulling = bool(events) and events[-1].reason == "Pulling"  # which follows the mounts and the sandbox
-    if failed is not None and not (is_running or is_pulling or claims.is_held(view, pod)):
+    if failed is not None and failed.reason != "FailedCreatePodSandBox" and not claims.is_held(view, pod):
         if IN_THE_WAY in failed.message:
             cause = quoted("volume-waits-for-trash", failed.message)
             text = (
@@ -250,12 +260,11 @@ def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
         return absent.behind("cannot start", finding_of(failed))
     if problem := claims.of_pod(view, pod.namespace, sorted(claim_names(pod))):
         return claims.with_correction(view, pod, workload, problem).behind("cannot start")
-    sandbox = next((event for event in reversed(events) if event.reason == "FailedCreatePodSandBox"), None)
-    if sandbox is not None and not (is_running or is_pulling):
-        cause = Cause("sandbox-failed", "its node can't create the pod sandbox: {message}", message=sandbox.message)
+    if failed is not None:
+        cause = Cause("sandbox-failed", "its node can't create the pod sandbox: {message}", message=failed.message)
         remedy = advise_check("check the node's network and container runtime", "steer why node/{}", pod.spec.node_name)
-        return symptom("cannot start", cause, remedy, error=sandbox.message)
-    if not is_running and (rejection := rejections.delayed(pod, events, workload)):
+        return symptom("cannot start", cause, remedy, error=failed.message)
+    if not is_running and (rejection := rejections.delayed(view, pod, workload)):
         return rejection
     condition = pod.condition("Ready")
     if condition is not None and condition.reason == "ReadinessGatesNotReady":
@@ -299,7 +308,7 @@ def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
         slow = presumed(state, cause, fix, Field.of(pod, hooked, "lifecycle.postStart"))
     if not is_running and (unmet := missing.of_pod(view, pod, workload, "")):  # before the node has reported it
         slow = unmet.behind(state)
-    return slow if age_s > MAX_START_S else replace(slow, grade=Grade.WAITING)
+    return slow
 
 
 def worst_of_unready(view: View, pods: Sequence[Pod]) -> Explanation | None:

@@ -1,11 +1,15 @@
-"""Finds what will stop a pod at a later step of its start. Its node reports only the first obstacle that it meets."""
+"""Finds what will stop a pod at a later step of its start. Its node reports only the first obstacle that it meets.
+
+The agent's own rules (`steersman_common.kubelet.obstacles`) decide what is an obstacle. This module explains each one.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Final
+from collections.abc import Iterable, Iterator, Sequence
 
-from control.insight.why.cause import Cause
+from msgspec import structs
+
+from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import graph
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field, note, wrong
@@ -14,11 +18,16 @@ from control.insight.why.observe.objects import missing
 from control.insight.why.observe.pods import pulls
 from control.insight.why.observe.storage import claims
 from steersman import quantity
-from steersman.types import Pod
-from steersman.types.core import PodSpec
-from steersman_common.pods.references import claim_names
-
-MIN_MEMORY_BYTES: Final = 1 << 20  # no container starts with less
+from steersman.document import Document
+from steersman.types import ConfigMap, Pod, Secret
+from steersman.types.core import Container, PodSpec
+from steersman.types.meta import ObjectMeta
+from steersman_common.kubelet.admission import NodeState
+from steersman_common.kubelet.obstacles import Step, container_obstacle, find_obstacle
+from steersman_common.kubelet.resolution import MIN_MEMORY_BYTES
+from steersman_common.kubelet.sources import Sources
+from steersman_common.kubelet.volumemounts import mounted
+from steersman_common.pods.references import claim_names, pod_references
 
 
 def of_pod(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
@@ -29,8 +38,7 @@ def of_pod(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
     started = {status.name for status in statuses if status.state.running or status.restart_count or status.image_id}
     if len(started) == len(pod.spec.init_containers) + len(pod.spec.containers):
         return
-    yield from missing.references(view, graph.key(view, "Pod", pod.namespace, pod.name), workload, pod)
-    yield from millibytes(view, pod, workload)
+    yield from _obstacles(view, pod, graph.key(view, "Pod", pod.namespace, pod.name), workload, started)
     if not started:
         yield from _of_claims(view, pod)
     refused = {
@@ -41,11 +49,52 @@ def of_pod(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
 
 def of_template(view: View, workload: graph.Key, spec: PodSpec) -> Iterator[Explanation]:
     """Yield the obstacles for the pods that a workload cannot create yet."""
-    yield from missing.references(view, workload, "")
+    pod = Pod(metadata=ObjectMeta(namespace=workload.namespace, name=workload.name), spec=spec)
+    yield from _obstacles(view, pod, workload, "", set())
     yield from _of_images(view, workload.namespace, spec, set())
     for use in graph.uses(view, workload):
         if use.path.endswith("claimName") and (problem := claims.of_pod(view, workload.namespace, [use.target.name])):
             yield problem
+
+
+def _obstacles(view: View, pod: Pod, holder: graph.Key, workload: str, started: set[str]) -> Iterator[Explanation]:
+    sources = _sources(view, pod)
+    absent = list(missing.references(view, holder, workload, pod if workload else None))
+    if not started and find_obstacle(pod, {}, NodeState(""), sources, [Step.VOLUMES]):
+        yield from _of_places(absent, "volumes", mounted(pod))
+    for container in (*pod.spec.init_containers, *pod.spec.containers):
+        if container.name in started:
+            continue
+        # `_of_images` explains the image, whose invalid name would hide the container's other obstacles.
+        obstacle = container_obstacle(pod, structs.replace(container, image="any"), sources)
+        if obstacle is None:
+            continue
+        group = "containers" if container in pod.spec.containers else "initContainers"
+        known = [*_of_places(absent, group, [container.name]), *millibytes(view, pod, workload, [container])]
+        yield from known or [wrong("cannot start", quoted("start-error", obstacle.message))]
+
+
+def _of_places(absent: Iterable[Explanation], group: str, names: Iterable[str]) -> list[Explanation]:
+    """Select the missing objects and keys to which these volumes or containers refer."""
+    places = [f"{group}[{name}]" for name in names]
+    return [problem for problem in absent if any(place in problem.fields[0].path for place in places)]
+
+
+def _sources(view: View, pod: Pod) -> Sources:
+    """Return the ConfigMaps and Secrets that a pod refers to. A hidden one is assumed to have the keys."""
+    documents: dict[str, dict[str, Document]] = {"ConfigMap": {}, "Secret": {}}
+    for use in pod_references(pod.spec.to_dict()):
+        if use.kind not in documents or use.optional or view.is_missing(use.kind, pod.namespace, use.name):
+            continue
+        stored = view.get(use.kind, pod.namespace, use.name)
+        document = documents[use.kind].setdefault(f"{pod.namespace}/{use.name}", stored or {"data": {}})
+        if stored is None and use.key:
+            document["data"][use.key] = "aGlkZGVu"  # valid as text, and as base64
+    return Sources(
+        config_maps={key: ConfigMap.from_dict(document) for key, document in documents["ConfigMap"].items()},
+        secrets={key: Secret.from_dict(document) for key, document in documents["Secret"].items()},
+        kubelet_rules=False,  # claim only what stops a pod in every cluster
+    )
 
 
 def _of_claims(view: View, pod: Pod) -> Iterator[Explanation]:
@@ -58,9 +107,9 @@ def _of_images(view: View, namespace: str, spec: PodSpec, skipped: set[str]) -> 
             yield wrong("cannot start", cause)
 
 
-def millibytes(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
-    """Detect a memory limit with the suffix m, where Mi was meant."""
-    for container in (*pod.spec.init_containers, *pod.spec.containers):
+def millibytes(view: View, pod: Pod, workload: str, containers: Sequence[Container] = ()) -> Iterator[Explanation]:
+    """Detect a memory limit with the suffix m, where Mi was meant, in these containers or in all."""
+    for container in containers or (*pod.spec.init_containers, *pod.spec.containers):
         limit = str(container.resources.limits.get("memory", ""))
         if not _is_millibytes(limit):
             continue

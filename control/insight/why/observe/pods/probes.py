@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
 from control.insight.health.containers import allowed_s
-from control.insight.health.pods import selects
+from control.insight.health.relations import selects
 from control.insight.why.cause import Cause, with_quote
 from control.insight.why.clues import spelling
 from control.insight.why.cluster.view import View
@@ -25,6 +25,7 @@ from steersman_common.nodes.inspections import Sockets
 SILENT: Final = "it exits with an error, and prints nothing"
 SLACK_S: Final = 5  # how much later than its probe allows a container may be killed
 PORT_VARIABLES: Final = ("PORT", "HTTP_PORT", "SERVER_PORT", "LISTEN_PORT", "APP_PORT")
+_URL: Final = re.compile(r'"?https?://[^\s"]{1,2048}"?')  # in a failure. Its path is the user's text.
 _STATUS: Final = re.compile(r"statuscode: (\d{3})")
 _NO_PROGRAM: Final = re.compile(r'exec: "([^"]{1,255})": (?:executable file not|stat )|: ([\w./-]{1,255}): not found')
 # How a command line or a log names the address that a program listens on.
@@ -93,6 +94,11 @@ class FailingProbe:
         return probe_of(self.container, self.kind) or Probe()
 
     @property
+    def error(self) -> str:
+        """The failure without the probe's URL."""
+        return _URL.sub("", self.failure)
+
+    @property
     def port(self) -> int:
         """The probe's port as a number, or 0 if it has none."""
         port = port_of(self.probe)
@@ -134,7 +140,7 @@ class FailingProbe:
         """Explain a probe that no healthy application would pass."""
         probe = self.probe
         request = self.probe.http_get
-        status = int(match[1]) if (match := _STATUS.search(self.failure)) else 0
+        status = int(match[1]) if (match := _STATUS.search(self.error)) else 0
         if request and 400 <= status < 500 and status not in (408, 423, 425, 429) and status < 452:
             text = "set the probe's path to one that the application serves"
             if status in (400, 401, 403):
@@ -153,7 +159,7 @@ class FailingProbe:
             if path:
                 return wrong("", cause, self._change("path", path), *fields)
             return presumed("", cause, self._fix(text), *fields)  # an application that is not ready may answer so too
-        if request and request.scheme == "HTTPS" and re.search(r"WRONG_VERSION|plain HTTP|HTTP response", self.failure):
+        if request and request.scheme == "HTTPS" and re.search(r"WRONG_VERSION|plain HTTP|HTTP response", self.error):
             cause = Cause(
                 "probe-wrong-scheme", "{probe} uses HTTPS, but the application answers with plain HTTP", probe=self
             )
@@ -222,7 +228,7 @@ class FailingProbe:
 
     def _other_address(self) -> Explanation | None:
         """Between two runs there are no sockets. The container's settings and output then show where it listens."""
-        if self.kill is None or not self.port or "refused" not in self.failure:
+        if self.kill is None or not self.port or "refused" not in self.error:
             return None
         addresses = self._own_addresses()
         if {host for host, port in addresses if port == self.port} & {"127.0.0.1", "localhost"}:
@@ -268,8 +274,8 @@ class FailingProbe:
         """Explain a probe that is plausible, but that the program does not pass."""
         probe = self.probe
         action = self._fields("exec.command" if self.probe.exec else "{}")
-        is_closed = "refused" in self.failure and not probe.exec
-        if re.search("timed out|deadline", self.failure):
+        is_closed = "refused" in self.error and not probe.exec
+        if re.search("timed out|deadline exceeded", self.error):
             cause = Cause(
                 "probe-timeout",
                 "{probe} gets no answer within its timeoutSeconds of {timeout_seconds} s",
@@ -298,7 +304,7 @@ class FailingProbe:
             *action,
             error=self.failure,
         )
-        return replace(failing, may_be_cause="statuscode" not in self.failure)  # a status is the application's verdict
+        return replace(failing, may_be_cause="statuscode" not in self.error)  # a status is the application's verdict
 
     def _outcome(self) -> str:
         line = self.failure.strip().partition("\n")[0]

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
+from control.insight.health.pods import delayed_rejection
+from control.insight.health.workloads import OF_NODE
 from control.insight.why.cause import quoted
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Field, as_clause, finding_of, warnings, wrong
 from control.insight.why.fixes import Fix, advise_check
-from steersman.types import Event, Pod
+from steersman.types import Pod
 from steersman_common.annotations import EVENT_CAUSE
 
-OF_NODE: Final = "The node "  # starts the message of an eviction that is not about the pod's own limits
 # The advice for a fault in the pod's own spec, by the start of its status.reason. Other reasons concern the node.
 ADVICE: Final = {
     "NotAttached": "run the command again, and keep its client running",
@@ -32,13 +32,9 @@ def ended(view: View, pod: Pod, workload: str) -> Explanation:
     return _explain(pod, pod.status.message or pod.status.reason, workload).behind(state, *warnings(view, pod))
 
 
-def delayed(pod: Pod, events: Sequence[Event], workload: str) -> Explanation | None:
+def delayed(view: View, pod: Pod, workload: str) -> Explanation | None:
     """Explain a pod that stays Pending, because its node backs off after rejecting the pod's predecessors."""
-    if any(event.reason in ("Pulling", "Pulled", "Started") for event in events):
-        return None
-    event = next(
-        (event for event in events if event.reason == "BackOff" and not event.involved_object.field_path), None
-    )
+    event = delayed_rejection(pod, cluster_of(view))
     if event is None:
         return None
     message = event.metadata.annotations.get(EVENT_CAUSE, event.message)  # older agents do not give the cause

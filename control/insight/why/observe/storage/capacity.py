@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from control.insight.health.bindings import write_failure
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.cluster.view import View
@@ -14,7 +15,7 @@ from steersman import quantity
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_common.pods.references import claim_names
-from steersman_common.volumes.local import DISK_FULL, READ_ONLY, RESIZE_FAILED
+from steersman_common.volumes.local import RESIZE_FAILED
 
 FULL_PERCENT: Final = 95  # large writes fail before a file system reports 100%
 CHECK_DISK: Final = "check the disk of the volume's node (docs/operating/recover-volumes.md)"
@@ -64,7 +65,7 @@ def of_claims(view: View, namespace: str, names: Iterable[str]) -> Iterator[Expl
 
 def _not_writable(claim: PersistentVolumeClaim) -> Explanation | None:
     """Explain a volume that has become read-only, or whose underlying disk is full."""
-    problem = next((entry for entry in claim.status.conditions if entry.type in (DISK_FULL, READ_ONLY)), None)
+    problem = write_failure(claim)
     if problem is None:
         return None
     cause = Cause(

@@ -6,11 +6,11 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from control.controllers.storage.provisioning import PROVISIONER_ANNOTATIONS
+from control.insight.health.claims import dead_node, only_node
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import errors, graph
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import (
     Explanation,
     Field,
@@ -28,7 +28,6 @@ from control.insight.why.observe.nodes import deadnodes
 from control.insight.why.observe.objects import missing
 from control.insight.why.observe.storage import capacity, copies, provisioning
 from control.insight.why.observe.storage.provisioning import STATE
-from control.views.kinds import NODE_NOT_READY
 from steersman.answers import Finding
 from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
@@ -43,7 +42,6 @@ from steersman_common.volumes.local import (
     DISK_UNAVAILABLE,
     OTHER_COPY_FOUND,
     PROBLEMS,
-    SELECTED_NODE,
     is_local,
     node_of,
 )
@@ -97,7 +95,7 @@ def of_volume_node(view: View, namespace: str, names: Iterable[str]) -> Reason |
     for name in names:
         claim = view.get(PersistentVolumeClaim, namespace, name)
         volume = view.get(PersistentVolume, "", claim.spec.volume_name) if claim is not None else None
-        if volume is None or not (node_name := _only_node(volume)):
+        if volume is None or not (node_name := only_node(volume)):
             continue
         node = view.get(Node, "", node_name)
         if node is None:
@@ -119,14 +117,15 @@ def of_volume_node(view: View, namespace: str, names: Iterable[str]) -> Reason |
                 node=node_name,
             )
             return cause, deadnodes.recover(node_name, f"rejoin node {node_name}")
-        if deadnodes.is_silent(node):
+        if not node.ready:
             cause = Cause(
                 "volume-node-not-ready",
                 "the volume of its claim {claim} is on node {node}, which is not Ready",
                 claim=name,
                 node=node_name,
             )
-            return cause, deadnodes.recover(node_name)
+            check = advise_check("check the node", "steer why node/{}", node_name)
+            return cause, deadnodes.recover(node_name) if deadnodes.is_silent(node) else check
         if node.spec.unschedulable:
             remedy = advise("uncordon the node", "steer uncordon {}", node_name)
             if node_of(volume):
@@ -140,14 +139,6 @@ def of_volume_node(view: View, namespace: str, names: Iterable[str]) -> Reason |
                 node=node_name,
             )
             return cause, remedy
-        if not node.ready:
-            cause = Cause(
-                "volume-node-not-ready",
-                "the volume of its claim {claim} is on node {node}, which is not Ready",
-                claim=name,
-                node=node_name,
-            )
-            return cause, advise_check("check the node", "steer why node/{}", node_name)
         cause = Cause(
             "volume-node-unsuitable",
             "the volume of its claim {claim} is on node {node}, where the pod cannot be scheduled",
@@ -158,28 +149,13 @@ def of_volume_node(view: View, namespace: str, names: Iterable[str]) -> Reason |
     return None
 
 
-def _only_node(volume: PersistentVolume) -> str:
-    """The node that a volume is tied to by name; "" if there is not exactly one."""
-    required = volume.spec.node_affinity.required if volume.spec.node_affinity is not None else None
-    if required is None:
-        return ""
-    names = {
-        value
-        for term in required.node_selector_terms
-        for expression in term.match_expressions
-        if (expression.key, expression.operator) == ("kubernetes.io/hostname", "In")
-        for value in expression.values
-    }
-    return node_of(volume) or (names.pop() if len(names) == 1 else "")
-
-
 def examine(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
-    """Explain a claim's binding, any lack of space, and a live copy in its last backup."""
+    """Explain a claim's binding, its node, and a live copy in its last backup."""
     yield from _binding(view, claim)
     for condition in claim.status.conditions:
         if condition.type == OTHER_COPY_FOUND:
             yield note("has a second copy", quoted("second-copy", as_clause(condition.message)))
-    if claim.status.phase == "Bound" and (node := _dead_node(view, claim)):
+    if claim.status.phase == "Bound" and (node := dead_node(claim, cluster_of(view))):
         stored = view.get(Node, "", node)
         remedy = deadnodes.recover(node)
         if stored is not None and not deadnodes.is_silent(stored):
@@ -187,30 +163,17 @@ def examine(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         cause = Cause("volume-node-not-ready", "its volume is on node {node}, which is not Ready", node=node)
         outage = wrong("is unavailable", cause, remedy)
         yield replace(outage, origin=Ref.node(node), findings=_users(view, claim))
-    if claim.status.phase == "Bound" and (shortage := capacity.of_claim(view, claim)):
-        has_room = shortage.grade is Grade.WRONG and capacity.used_percent(view, claim) < 100
-        yield replace(shortage, grade=Grade.NOTE) if has_room else shortage
     if problem := live_copy_problem(claim.namespace, claim.name, claim.metadata.annotations):
         yield note(
             "has no consistent copy in the last backup", quoted("backup-is-live-copy", problem.message), problem.fix
         )
 
 
-def _dead_node(view: View, claim: PersistentVolumeClaim) -> str:
-    """Return the only node with a claim's data, if it is down. A user who may not read volumes sees it from the pods."""
-    volume = view.get(PersistentVolume, "", claim.spec.volume_name)
-    if volume is not None and view.may_list(Node, ""):
-        node = view.get(Node, "", _only_node(volume))
-        return node.name if node is not None and not node.ready else ""
-    annotations = claim.metadata.annotations
-    if annotations.keys() & PROVISIONER_ANNOTATIONS or "ReadWriteMany" in claim.spec.access_modes:
-        return ""  # an external provisioner's volume, or a shared one, need not be on the selected node
-    for pod in view.list(Pod, claim.namespace):
-        ready = pod.condition("Ready")
-        is_user = claim.name in claim_names(pod) and annotations.get(SELECTED_NODE) == pod.spec.node_name
-        if is_user and ready and ready.reason == NODE_NOT_READY:
-            return pod.spec.node_name
-    return ""
+def examine_usage(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
+    """Explain a bound claim's lack of space."""
+    if claim.status.phase == "Bound" and (shortage := capacity.of_claim(view, claim)):
+        has_room = shortage.cause.code == "volume-full" and capacity.used_percent(view, claim) < 100
+        yield replace(shortage, grade=Grade.NOTE) if has_room else shortage
 
 
 def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
@@ -279,7 +242,7 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         yield wrong("is not shared", cause, "create a clone of it, and use that claim (docs/operating/storage.md)")
     elif claim.status.phase == "Bound":
         volume = view.get(PersistentVolume, "", claim.spec.volume_name)
-        on_node = f" on node {node}" if volume is not None and (node := _only_node(volume)) else ""
+        on_node = f" on node {node}" if volume is not None and (node := only_node(volume)) else ""
         yield Explanation(
             grade=Grade.FINE,
             state=f"is bound to volume {claim.spec.volume_name}{on_node}",

@@ -7,14 +7,13 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Final
-from zoneinfo import ZoneInfo
 
 from control import cron
-from control.controllers.framework.ownerreferences import controlled_by
-from control.insight.health.workloads import FAILED_CREATE, RECENT_JOBS, START_DELAY_S
+from control.insight.health.jobs import START_DELAY_S, failure_of, forbidding_jobs, missed_run, troubled_jobs, zone_of
+from control.insight.health.workloads import FAILED_CREATE
 from control.insight.why.cause import Cause, quoted
-from control.insight.why.clues import graph, pastpods, timeline
-from control.insight.why.cluster.view import View
+from control.insight.why.clues import graph, pastpods
+from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import (
     Explanation,
     Field,
@@ -38,7 +37,7 @@ from control.insight.why.observe.pods import pods
 from control.insight.why.observe.workloads import workloads
 from control.store.interface import CompactedError
 from steersman.answers import Finding
-from steersman.clock import parse_time, rfc3339
+from steersman.clock import rfc3339
 from steersman.selectors import from_label_selector
 from steersman.types import CronJob, Job, Pod
 from steersman_common.text.shell import shell_command
@@ -58,11 +57,7 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
         return
     job_pods = view.list(Pod, job.namespace, from_label_selector(job.spec.selector))
     problem = pods.worst_of_unready(view, _suspects(job_pods))
-    failed = next(
-        (condition for condition in status.conditions if condition.type == "Failed" and condition.status == "True"),
-        None,
-    )
-    if failed is not None:
+    if failed := failure_of(job):
         finding = Finding(text=f"{failed.reason}: {failed.message}", time=failed.last_transition_time)
         failed_state = f"failed with {several(status.failed, 'failed pod')}"
         if failed.reason == "DeadlineExceeded":
@@ -84,9 +79,7 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
     if refused is not None and (refused.grade is Grade.WRONG or problem is None):
         yield refused
     elif problem is not None:
-        is_over = problem.pod is not None and (problem.pod.finished or _was_evicted(problem.pod))
-        is_retried = is_over and any(pod.ready for pod in job_pods)
-        yield replace(problem, state=state, grade=Grade.WAITING if is_retried else problem.grade)
+        yield problem.behind(state)
     else:
         yield _still_running(view, job, job_pods).behind(state)
 
@@ -205,7 +198,7 @@ def examine_cron_job(view: View, cron_job: CronJob) -> Iterator[Explanation]:
     if spec.suspend:
         yield _suspended(cron_job, "creates no Jobs")
         return
-    zone = ZoneInfo(spec.time_zone) if spec.time_zone and cron.zone_problem(spec.time_zone) is None else dt.UTC
+    zone = zone_of(cron_job)
     schedule = cron.parse(spec.schedule)
     next_time = schedule.after(view.now.astimezone(zone))
     if next_time is None:
@@ -214,25 +207,20 @@ def examine_cron_job(view: View, cron_job: CronJob) -> Iterator[Explanation]:
         return
     next_run = f"next run at {rfc3339(next_time)}"
     due = Finding(text=f"schedule {spec.schedule} ({spec.time_zone or 'UTC'}): {next_run}")
-    jobs = [job for job in view.list(Job, cron_job.namespace) if controlled_by(job, cron_job)]
-    # A Job that has just started says nothing yet, so the one before it counts until a Job succeeds.
-    for position, job in enumerate(
-        sorted(jobs, key=lambda job: job.metadata.creation_timestamp, reverse=True)[:RECENT_JOBS]
-    ):
-        if (problem := next(examine(view, job))).grade is Grade.FINE:
-            break
-        is_stuck = not job.status.ready and view.seconds_since(job.metadata.creation_timestamp) > START_DELAY_S
+    for position, (job, health) in enumerate(troubled_jobs(cron_job, cluster_of(view))):
+        problem = next(examine(view, job)).explaining(health)
         if job.status.finished:
-            yield problem.behind(f"is on schedule, but its last {'finished ' if position else ''}Job failed", due)
-            break
+            is_last = not (position or cron_job.status.active)
+            yield problem.behind(f"is on schedule, but its last {'' if is_last else 'finished '}Job failed", due)
         elif problem.grade is Grade.WRONG and spec.concurrency_policy == "Forbid":
             blocked = Finding(text=f"Job {job.name} is still running, and concurrencyPolicy is Forbid")
             yield problem.behind("creates no new Job", blocked, due)
-        elif problem.grade is Grade.WRONG or is_stuck or position:
-            problem = replace(problem, grade=min(problem.grade, Grade.WAITING))
+        else:
             yield problem.behind(f"started Job {job.name}, which has not completed", due)
-    if missed := _missed_run(view, cron_job, schedule, zone):
-        yield _why_missed(view, cron_job, jobs, missed).behind(f"missed its run at {rfc3339(missed)}", due)
+    if missed := missed_run(cron_job, cluster_of(view)):
+        until = view.now - dt.timedelta(seconds=START_DELAY_S)
+        latest = schedule.latest(until.astimezone(zone), missed) or missed
+        yield _why_missed(view, cron_job, missed).behind(f"missed its run at {rfc3339(latest)}", due)
     last = cron_job.status.last_schedule_time
     state = f"started its last Job {view.age(last)} ago" if last else "has not been scheduled yet"
     zone_note = "" if spec.time_zone else ", because a schedule without timeZone is in UTC"
@@ -241,21 +229,13 @@ def examine_cron_job(view: View, cron_job: CronJob) -> Iterator[Explanation]:
     )
 
 
-def _missed_run(view: View, cron_job: CronJob, schedule: cron.Schedule, zone: dt.tzinfo) -> dt.datetime | None:
-    """The latest scheduled time, if no Job was created for it. Times before a change of the schedule do not count."""
-    since = parse_time(cron_job.status.last_schedule_time or cron_job.metadata.creation_timestamp)
-    with suppress(ValueError):  # the schedule never changed
-        since = max(since, parse_time(cron_job.metadata.annotations.get(cron.CHANGED, "")))
-    until = view.now - dt.timedelta(seconds=START_DELAY_S)
-    return schedule.latest(until.astimezone(zone), since.astimezone(zone)) if since < until else None
-
-
-def _why_missed(view: View, cron_job: CronJob, jobs: Sequence[Job], missed: dt.datetime) -> Explanation:
+def _why_missed(view: View, cron_job: CronJob, missed: dt.datetime) -> Explanation:
     spec = cron_job.spec
-    running = [job.name for job in jobs if not job.status.finished]
-    if running and spec.concurrency_policy == "Forbid":
+    if running := [job.name for job in forbidding_jobs(cron_job, missed, cluster_of(view))]:
         cause = Cause(
-            "previous-job-running", "Job {jobs} is still running, and concurrencyPolicy is Forbid", jobs=listed(running)
+            "previous-job-running",
+            "Job {jobs} was still running, and concurrencyPolicy is Forbid",
+            jobs=listed(running),
         )
         return note(
             "",
@@ -271,10 +251,6 @@ def _why_missed(view: View, cron_job: CronJob, jobs: Sequence[Job], missed: dt.d
         if event.reason == FAILED_CREATE and (event.last_timestamp or "") >= rfc3339(missed):
             return refusals.explain(view, cron_job.namespace, event.message).behind("", finding_of(event))
     if spec.starting_deadline_seconds is not None:
-        for edit in timeline.edits(view, graph.key(view, "CronJob", cron_job.namespace, cron_job.name)):
-            if edit.write.time > missed and any(change.path == "spec.suspend" for change in edit.differences):
-                cause = Cause("suspended", "it was suspended at that time")
-                return Explanation(grade=Grade.PAST, state="", cause=cause)
         cause = Cause(
             "starting-deadline-missed",
             "no Job was started within startingDeadlineSeconds ({seconds} s)",

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
 from control.controllers.framework.ownerreferences import controlled_by
-from control.insight.health.workloads import failed_create
+from control.insight.health.workloads import Replicated, exit_codes, failed_create, pod_owners, selector_of
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.clues import graph
@@ -20,18 +20,20 @@ from control.insight.why.explanation import (
     label,
     note,
     several,
+    symptom,
     waiting,
 )
 from control.insight.why.fixes import Fix, fix_spec, scale_up
 from control.insight.why.observe.access import refusals
 from control.insight.why.observe.nodes import deadnodes, podnetwork
-from control.insight.why.observe.pods import exited, pods, prerequisites
+from control.insight.why.observe.pods import pods, prerequisites
+from control.insight.why.observe.pods.containers import RUN_AGAIN
 from control.insight.why.observe.pods.scaledtozero import waiting_autoscaler
 from control.insight.why.observe.scheduling import placement
 from control.insight.why.observe.workloads import decisions
 from control.insight.why.ranking import by_severity, with_others
 from steersman.answers import Finding
-from steersman.selectors import Selector, from_label_selector, from_labels
+from steersman.selectors import from_label_selector
 from steersman.types import (
     DaemonSet,
     Deployment,
@@ -39,14 +41,11 @@ from steersman.types import (
     KubeObject,
     Node,
     Pod,
-    ReplicaSet,
-    ReplicationController,
     StatefulSet,
 )
 from steersman_common.text.shell import shell_command
 
-Replicated = Deployment | ReplicaSet | ReplicationController | StatefulSet
-REPLACED_S: Final = 3600  # for this long, a failed pod that was replaced is still reported
+REPLACED_S: Final = 3600  # for this long, a failed pod that was replaced is still a note
 NO_NETWORK: Final = "has pods without a working network"
 
 
@@ -83,12 +82,16 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
         return
     if absent := pods.absent_node(view, workload.spec.template.spec.node_name, target):
         yield absent.behind(state if ready < desired else "is stuck in a rollout")
-    owners = _pod_owners(view, workload)
-    workload_pods = [pod for pod in _pods(view, workload) if any(controlled_by(pod, owner) for owner in owners)]
+    owners = pod_owners(workload, cluster_of(view))
+    workload_pods = []
+    for pod in view.list(Pod, workload.namespace, selector_of(workload)):
+        # How a pod of an abandoned template has ended says nothing about the workload.
+        if any(controlled_by(pod, owner) and (owner.spec.replicas or not pod.finished) for owner in owners):
+            workload_pods.append(pod)
     if ready >= desired:  # a replaced pod stays until its node returns, and does no harm
         workload_pods = [pod for pod in workload_pods if not (pod.deleting and deadnodes.is_on_silent_node(pod))]
-    if codes := exited.unreplaced(owners, workload_pods):
-        yield exited.explain(codes, state)
+    if codes := exit_codes(owners, [pod for pod in workload_pods if not (pod.deleting or pod.finished)]):
+        yield _exited(codes, state)
         if ready + len(codes) >= desired:
             return
     rejections = by_severity(filter(None, (refusal(view, each, state) for each in owners if each.spec.replicas)))
@@ -107,8 +110,6 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
     elif refused is not None and isinstance(workload, Deployment) and workload.status.updated_replicas < desired:
         yield refused.behind("is rolling out")
     problem = _unready_problem(view, workload, owners, workload_pods, state)
-    if problem is not None and len(workload_pods) < desired:
-        problem = replace(problem, rule="")  # a pod that holds up the others is no standby
     obstacles = list(_with_wait(view, workload, workload_pods, problem, state if ready < desired else "is rolling out"))
     yield from obstacles
     yield from podnetwork.of_pods(view, workload_pods, NO_NETWORK)
@@ -199,20 +200,16 @@ def refusal(view: View, pod_owner: Any, state: str) -> Explanation | None:
     return explanation.behind(state, Finding(text=f"{pod_owner.KIND} {pod_owner.name} {verb} create pods: {message}"))
 
 
-def _pod_owners(view: View, workload: Replicated) -> Sequence[Any]:
-    """Return the direct owners of a workload's pods: a Deployment's ReplicaSets, or else the workload itself."""
-    if not isinstance(workload, Deployment):
-        return (workload,)
-    return [entry for entry in view.list(ReplicaSet, workload.namespace) if controlled_by(entry, workload)]
-
-
-def _pods(view: View, workload: Replicated) -> Sequence[Pod]:
-    selector: Selector = (
-        from_labels(workload.spec.selector)
-        if isinstance(workload, ReplicationController)
-        else from_label_selector(workload.spec.selector)
+def _exited(codes: Mapping[str, int], state: str) -> Explanation:
+    """Explain the worst of the Compose containers that have exited for good, and whose pods are gone."""
+    name = max(codes, key=lambda name: codes[name] != 0)
+    cause = Cause(
+        "compose-container-exited",
+        "the container of pod {pod} exited with code {code}, and its Compose restart policy leaves it exited",
+        pod=name,
+        code=codes[name],
     )
-    return view.list(Pod, workload.namespace, selector)
+    return (symptom if codes[name] else note)(state, cause, RUN_AGAIN)
 
 
 def examine_daemon_set(view: View, workload: DaemonSet) -> Iterator[Explanation]:

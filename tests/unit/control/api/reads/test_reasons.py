@@ -22,12 +22,12 @@ ROLE = {
 async def test_a_pod_that_waits_is_explained_and_one_that_is_gone_names_who_deleted_it(api: ApiUnderTest) -> None:
     await api.pod("web")
     answer = await api.client.why("pods", "web", "default")
-    assert (answer.state, answer.cause) == ("wrong", "the cluster has no nodes")
+    assert (answer.state, answer.code) == ("waiting", "no-nodes")  # no scheduler runs, which would mark it
     await api.client.delete("pods", "web", "default")
     answer = await api.client.why("pods", "web", "default")
     assert answer.state == "gone"
     assert "by admin" in answer.answer
-    assert (await api.client.why("pods", "web", "default", at=str(answer.revision - 1))).state == "wrong"
+    assert (await api.client.why("pods", "web", "default", at=str(answer.revision - 1))).state == "waiting"
 
 
 async def test_who_may_not_see_an_object_gets_no_reason_for_it(api: ApiUnderTest) -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from control.insight.health import Reason
 from steersman.clock import rfc3339
-from tests.unit.control.insight.why.situations import OWNED, RUNNING, WEB, running, service, spec
+from tests.unit.control.insight.why.situations import WEB, service, spec
 from tests.unit.control.insight.why.world import START, Scene, pod
 
 
@@ -26,24 +26,6 @@ def test_one_restart_by_a_probe_is_no_crash_loop(restarts, expected):
     world.event("Pod", "web", "Killing", "Container c failed liveness probe, will be restarted", container="c")
     world.later(30)
     assert verdict(world, "Pod", "web") == expected
-
-
-@pytest.mark.parametrize(
-    ("command", "log", "expected"),
-    [
-        ("is-leader", [], ("fine", "Standby")),
-        ("check", ["waiting to acquire the lease"], ("unknown", "NotReady")),
-        ("check", [], ("wrong", "Diagnosed")),
-    ],
-)
-def test_a_log_never_makes_an_unready_replica_fine(command, log, expected):
-    world = running()
-    world.put(service(WEB))
-    world.change("Deployment", "web", spec=spec(replicas=2))
-    world.put(pod("web-1-b", RUNNING, container={"readinessProbe": {"exec": {"command": [command]}}}, **OWNED))
-    world.logs["web-1-b"] = log
-    world.later(600)
-    assert verdict(world, "Pod", "web-1-b") == expected
 
 
 @pytest.mark.parametrize(

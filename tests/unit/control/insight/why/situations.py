@@ -27,6 +27,7 @@ from steersman_common.nodes.inspections import (
     Sockets,
 )
 from tests.unit.control.insight.why import world as objects
+from tests.unit.control.insight.why.tls import tls_secret
 from tests.unit.control.insight.why.world import START, Scene, crashed, node, pod
 
 WEB = {"app": "web"}
@@ -110,9 +111,8 @@ def measured_application(
 
 def site(**service: Any) -> Scene:
     world = client_and_service(**service)
+    world.put(tls_secret("tls", "shop.example", START + 60 * DAY))
     world.put("""
-        {apiVersion: v1, kind: Secret, metadata: {name: tls}}
-        ---
         apiVersion: networking.k8s.io/v1
         kind: Ingress
         metadata: {name: shop}

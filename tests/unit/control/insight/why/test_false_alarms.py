@@ -17,6 +17,8 @@ from tests.unit.control.insight.why.world import Scene, node, pod
 
 EXITED = {"state": {"terminated": {"exitCode": 255, "reason": "Error"}}}
 
+OVER_LIMIT = 'Usage of EmptyDir volume "cache" exceeds the limit "1Mi".'
+
 
 def severities(world):
     return [problem.severity for problem in overview.answer(world.view(), "", lambda: False).problems]
@@ -96,11 +98,33 @@ def test_a_change_that_has_not_reached_ready_pods_is_a_note():
     assert "Secret db changed" in overview.answer(world.view(), "", lambda: False).notes[0].cause
 
 
-def test_a_failed_pod_that_was_replaced_is_a_warning_for_a_while():
+def evicted(message):
     world = running()
-    world.put(pod("web-1-b", status={"phase": "Failed", "reason": "Evicted"}, **OWNED))
+    world.put(pod("web-1-b", status={"phase": "Failed", "reason": "Evicted", "message": message}, **OWNED))
+    return world
+
+
+def test_a_pod_that_exceeded_its_own_limit_is_a_warning_until_its_replacement_has_lasted():
+    world = evicted(OVER_LIMIT)
     assert severities(world) == ["warning"]
-    world.later(7200)
+    world.later(600)
     assert not severities(world)
     world.delete("Pod", "web-1-a")
     assert severities(world) == ["critical"]
+
+
+def test_a_pod_that_its_node_evicted_is_a_note_once_it_is_replaced():
+    answer = evicted("The node was low on resource: memory.").why("Deployment", "web")
+    assert (answer.state, answer.code) == ("fine", "evicted-by-node")
+
+
+def test_an_eviction_is_over_when_its_template_is_replaced():
+    world = evicted(OVER_LIMIT)
+    newer = world.view().get("ReplicaSet", "default", "web-1")
+    newer["metadata"] |= {"name": "web-2", "uid": "new"}
+    world.put(newer)
+    world.change("ReplicaSet", "web-1", spec=newer["spec"] | {"replicas": 0})
+    world.delete("Pod", "web-1-a")
+    world.put(pod("web-2-a", ready=True, **OWNED | {"owner": OWNED["owner"] | {"name": "web-2", "uid": "new"}}))
+    answer = world.why("Deployment", "web")
+    assert (answer.state, answer.code, answer.fix) == ("fine", "", "")

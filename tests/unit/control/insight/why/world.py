@@ -23,6 +23,7 @@ from steersman.clock import nanoseconds, rfc3339
 from steersman.document import Document
 from tests.support import objects
 from tests.unit.control.insight.why.agents import Agents
+from tests.unit.control.insight.why.agreement import WithoutHistory, disagreements
 
 START = dt.datetime(2026, 1, 1, 12, tzinfo=dt.UTC)
 ALICE = "user:alice"
@@ -40,6 +41,7 @@ class Scene:
         self._state = Mvcc()
         self._index = Index(self._state.get, self._state.keys)
         self._count = 0
+        self._compared = 0, START
         self.put("{kind: Namespace, apiVersion: v1, metadata: {name: default}}", "bootstrap")
 
     def later(self, seconds: float) -> None:
@@ -120,17 +122,23 @@ class Scene:
         kv = self._state.get(resource.key(namespace, name))
         return msgspec.json.decode(kv.value) if kv is not None else None
 
-    def view(self) -> View:
+    def _source(self, kind: type[StateSource]) -> StateSource:
         def may(_verb: str, resource: Resource, _namespace: str, _name: str) -> bool:
             return resource.plural not in self.forbidden
 
-        history = History(self._state)
-        source = StateSource(history, self._index, may, self._state.revision, lambda: self._state.revision)
+        return kind(History(self._state), self._index, may, self._state.revision, lambda: self._state.revision)
+
+    def view(self) -> View:
+        source = self._source(StateSource)
         view = View(source, REGISTRY, self.now, lambda _namespace, name: self.usage.get(name), Inspector(self.agents))
         view.read_log = lambda _, log: self.logs.get((log.pod, log.container, log.previous), self.logs.get(log.pod))
         return view
 
     def why(self, kind: str, name: str, namespace: str = "default", **options: Any) -> Answer:
+        """Ask a question. Each scene is also a test that, from its objects alone, every answer has health's state."""
+        if self._compared != (self._state.revision, self.now):
+            self._compared = self._state.revision, self.now
+            assert list(disagreements(View(self._source(WithoutHistory), REGISTRY, self.now))) == []
         resource = REGISTRY.find(kind=kind)
         return questions.answer(self.view(), resource, namespace if resource.namespaced else "", name, **options)
 
@@ -169,7 +177,9 @@ def pod(
     """
     container = {"name": "c", "image": "nginx:1.27", **more.pop("container", {})}
     status: Document = {"phase": "Running" if ready or (state or {}).get("state", {}).get("running") else "Pending"}
-    if on:
+    if not on:
+        status["conditions"] = [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}]
+    else:
         since = {"lastTransitionTime": rfc3339(START)}
         status["conditions"] = [{"type": "Ready", "status": "True" if ready else "False", **since}]
         running = {"state": {"running": {"startedAt": rfc3339(START)}}} if ready else {}

@@ -247,7 +247,7 @@ def test_each_object_is_judged_once(monkeypatch: pytest.MonkeyPatch) -> None:
         judged.append(document["metadata"]["name"])
         return health_of(resource, document, cluster)
 
-    monkeypatch.setattr("control.insight.why.investigate.health.health_of", counted)
+    monkeypatch.setattr("control.insight.health.health_of", counted)
     world = Scene()
     world.put(pod("web", crashed(1)))
     overview.answer(world.view(), "default", lambda: False)

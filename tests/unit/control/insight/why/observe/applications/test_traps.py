@@ -10,7 +10,7 @@ import pytest
 from steersman.clock import rfc3339
 from steersman.document import Document
 from steersman_common.pods.oomkills import NODE_OUT_OF_MEMORY
-from tests.unit.control.insight.why.situations import OWNER, WEB, deployed
+from tests.unit.control.insight.why.situations import OWNER, WEB, deployed, spec
 from tests.unit.control.insight.why.world import START, Scene, node, pod, texts
 
 FROM_KEY = {"env": [{"name": "A", "valueFrom": {"configMapKeyRef": {"name": "settings", "key": "a"}}}]}
@@ -114,7 +114,7 @@ def test_a_rollout_is_not_stuck_while_its_new_pod_may_be_starting() -> None:
     owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "uid-web", "controller": True}
     annotations = {"deployment.kubernetes.io/revision": "2"}
     metadata = {"name": "web-2", "uid": "uid-new", "ownerReferences": [owner], "annotations": annotations}
-    world.put({"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata})
+    world.put({"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata, "spec": spec(replicas=1)})
     running = {"state": {"running": {"startedAt": rfc3339(START)}}}
     probe = {"readinessProbe": {"tcpSocket": {"port": 80}}}
     world.put(pod("web-2-a", running, labels=WEB, owner={**OWNER, "name": "web-2", "uid": "uid-new"}, container=probe))

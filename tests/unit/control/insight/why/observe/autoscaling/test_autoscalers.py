@@ -88,10 +88,13 @@ def test_a_missing_target_is_named():
     assert "its target Deployment web does not exist" in ask(world).cause
 
 
-def test_a_missing_request_is_a_problem_of_the_autoscaler_and_of_its_target():
+def test_a_missing_request_is_a_problem_of_the_autoscaler_and_a_note_on_its_target():
     world = autoscaled(NO_REQUEST, container={})
-    for answer in (ask(world), world.why("Deployment", "web")):
-        assert (answer.state, "container c has no cpu request" in answer.cause) == ("wrong", True)
+    answers = ask(world), world.why("Deployment", "web")
+    assert [(answer.state, answer.code) for answer in answers] == [
+        ("wrong", "missing-request"),
+        ("fine", "missing-request"),
+    ]
 
 
 def test_a_request_that_another_workload_lacks_is_set_there():

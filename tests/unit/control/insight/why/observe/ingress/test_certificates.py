@@ -6,6 +6,7 @@ import datetime as dt
 
 from control.ingress.acme import secrets
 from node.envoy.secrets import LIFE, self_signed
+from tests.unit.control.insight.why.tls import tls_secret
 from tests.unit.control.insight.why.world import Scene
 
 INGRESS = "{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: shop}, spec: {tls: [{secretName: tls}]}}"
@@ -17,12 +18,12 @@ def test_the_latest_event_explains_a_missing_secret_until_a_user_provides_it() -
     world.event(
         "Ingress", "shop", "CertificateOrdered", "Secret tls: ordering a certificate", warning=False, secret="tls"
     )
-    assert "is waiting for the certificate in Secret tls" in world.why("Ingress", "shop").answer
+    assert world.why("Ingress", "shop").code == "certificate-ordered"
     world.later(1)
     world.event("Ingress", "shop", "CertificateFailed", "Secret tls: the CA refuses shop.local", secret="tls")
-    assert world.why("Ingress", "shop").cause == "the order fails for Secret tls: the CA refuses shop.local"
-    world.put("{apiVersion: v1, kind: Secret, metadata: {name: tls}}")
-    assert "certificate" not in world.why("Ingress", "shop").answer
+    assert world.why("Ingress", "shop").code == "certificate-order-failed"
+    world.put(tls_secret("tls", "shop.local", world.now + dt.timedelta(days=1)))
+    assert world.why("Ingress", "shop").code == "awaiting-address"
 
 
 def test_a_certificate_that_no_leader_renews_is_reported() -> None:

@@ -71,7 +71,8 @@ def test_without_a_request_nothing_is_called_served(obstacle: str) -> None:
     world.agents.forbidden = {"services/proxy"} if obstacle == "no right" else set()
     if obstacle == "old agent":
         world.agents.replies = {}
-    assert {ask(world).state, world.why("Ingress", "shop").state} == {"unknown"}
+    assert ask(world).state == "unknown"
+    assert "no request was sent" in world.why("Ingress", "shop").problem
     assert not any(isinstance(question, SendRequest) for question in world.agents.asked)
 
 

@@ -256,3 +256,33 @@ def test_a_setup_that_fails_after_a_reboot_is_the_cause_until_a_container_starts
     world.later(5)
     world.event("Pod", "web", "Started", "Started container c", warning=False)
     assert "the disk is not mounted" not in world.why("Pod", "web").cause
+
+
+def test_a_liveness_probe_that_fails_below_its_threshold_is_a_note() -> None:
+    world = Scene()
+    world.put(pod(ready=True, container={"livenessProbe": {"tcpSocket": {"port": 81}, "failureThreshold": 60}}))
+    world.later(10)
+    world.event("Pod", "web", "Unhealthy", "Liveness probe failed: connect: connection refused", container="c")
+    (event,) = world.view().list("Event", "default")
+    assert world.why("Pod", "web").code == ""
+    world.put(event | {"count": 2})
+    answer = world.why("Pod", "web")
+    assert (answer.state, answer.code) == ("fine", "probe-refused")
+    world.later(600)
+    assert world.why("Pod", "web").code == ""
+
+
+@pytest.mark.parametrize(("is_mounted", "is_named"), [(True, True), (False, False)])
+def test_a_missing_volume_source_is_an_obstacle_only_if_the_agent_would_mount_it(is_mounted, is_named) -> None:
+    world = Scene()
+    mounts = [{"name": "files", "mountPath": "/files"}] if is_mounted else []
+    world.put(
+        pod(on="", container={"volumeMounts": mounts}, volumes=[{"name": "files", "configMap": {"name": "absent"}}])
+    )
+    assert any("ConfigMap absent" in detail.text for detail in world.why("Pod", "web").details) == is_named
+
+
+def test_an_obstacle_that_only_the_agents_rules_know_is_named_before_a_node_meets_it() -> None:
+    world = Scene()
+    world.put(pod(on="", container={"securityContext": {"runAsNonRoot": True, "runAsUser": 0}}))
+    assert any("runAsUser" in detail.text for detail in world.why("Pod", "web").details)

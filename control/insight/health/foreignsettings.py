@@ -1,0 +1,60 @@
+"""Judges settings that are meant for k3s, Traefik, MetalLB or another project that Steersman replaces."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from control import admission
+from control.admission import foreignsettings
+from control.ingress.gateway.definitions import GROUP
+from control.insight.health.cluster import Cluster
+from control.insight.health.result import HEALTHY, Health, Reason, wrong
+from steersman.document import Document
+from steersman.types import Namespace
+from steersman_common import foreign
+
+# The kinds that the admission rules look up.
+API_VERSIONS: Final = {
+    "ClusterRole": "rbac.authorization.k8s.io/v1",
+    "GatewayClass": f"{GROUP}/v1",
+    "IngressClass": "networking.k8s.io/v1",
+    "Namespace": "v1",
+    "StorageClass": "storage.k8s.io/v1",
+    "ValidatingWebhookConfiguration": "admissionregistration.k8s.io/v1",
+}
+NEW_CLUSTER: Final = {"metadata": {"annotations": {foreign.ENABLED: "true"}}}
+
+
+def of_settings(document: Document, cluster: Cluster) -> Health:
+    for finding in findings(document, cluster):
+        if finding.effect in (foreign.CLOSED, foreign.BROKEN):
+            return wrong(Reason.UNSUPPORTED, finding.problem)
+    return HEALTHY
+
+
+def findings(document: Document, cluster: Cluster) -> list[foreign.Finding]:
+    return foreignsettings.findings(document, _admission_view(cluster))
+
+
+def is_enabled(cluster: Cluster) -> bool:
+    """Whether the cluster has the default `k3s-compatibility`."""
+    return foreignsettings.is_enabled(_admission_view(cluster))
+
+
+def is_assumed(cluster: Cluster) -> bool:
+    """Whether the reader may not see the namespace kube-system, so that a new cluster's defaults are assumed."""
+    objects = cluster.objects
+    return objects.get(Namespace, "", "kube-system") is None and not objects.is_missing(Namespace, "", "kube-system")
+
+
+def _admission_view(cluster: Cluster) -> admission.View:
+    def find(kind: str, namespace: str, name: str) -> Document | None:
+        if kind == "Namespace" and is_assumed(cluster):
+            return NEW_CLUSTER
+        return cluster.objects.get(f"{API_VERSIONS[kind]}/{kind}", namespace, name)
+
+    def objects(kind: str, namespace: str) -> Sequence[Document]:
+        return cluster.objects.list(f"{API_VERSIONS[kind]}/{kind}", namespace)
+
+    return admission.View(find=find, objects=objects)

@@ -1,0 +1,129 @@
+"""Judges an Ingress: its class, its backends, the Secrets that it names, and its address."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from enum import Enum, auto
+from typing import Final
+
+from control.ingress import traefik
+from control.ingress.ingressclass import class_of, served
+from control.ingress.nginx.values import PREFIX
+from control.insight.health import certificates, foreignsettings, policies
+from control.insight.health.cluster import Cluster
+from control.insight.health.result import HEALTHY, Health, Reason, unknown, waiting, worst, wrong
+from control.insight.health.services import of_backend, port_of
+from control.insight.ref import Ref
+from steersman.types import Secret, Service
+from steersman.types.ingress import Ingress, IngressClass, IngressServiceBackend
+from steersman.types.meta import Condition
+from steersman_common.foreign.values import TRAEFIK_CLASS
+from steersman_common.network import nodebalancer
+
+PROXIES: Final = Ref(Service.KIND, *nodebalancer.PROXY_SERVICE.split("/"))
+
+
+class Server(Enum):
+    """Who serves an Ingress."""
+
+    BUILT_IN = auto()
+    OTHER = auto()  # another controller has given it an address
+    OTHER_WITHOUT_ADDRESS = auto()  # not every controller writes one
+    HIDDEN = auto()  # it has no address, and the reader may not list the classes
+    NOBODY = auto()
+
+
+def of_ingress(ingress: Ingress, cluster: Cluster) -> Health:
+    return worst(part for part in _parts(ingress, cluster) if part != HEALTHY)
+
+
+def _parts(ingress: Ingress, cluster: Cluster) -> Iterator[Health]:
+    server = server_of(ingress, cluster)
+    yield _of_server(ingress, server)
+    for backend in _backends(ingress):
+        yield of_backend(ingress.namespace, backend.name, str(backend.port), cluster)
+        service = cluster.objects.get(Service, ingress.namespace, backend.name)
+        if service is not None and server is Server.BUILT_IN:
+            yield _of_access(service, str(backend.port), cluster)
+    yield from (fault.health for fault in tls_faults(ingress, cluster))
+    if server is not Server.BUILT_IN:
+        return
+    if name := unusable_password_secret(ingress, cluster):
+        yield wrong(Reason.NOT_SERVED, f"Secret {name} does not exist, or has no key auth")
+    if conflict := port_conflict(cluster):
+        yield wrong(Reason.NOT_SERVED, conflict.message, PROXIES)
+    if not ingress.status.load_balancer.ingress:
+        yield waiting(Reason.PROGRESSING, "it has no address yet")
+
+
+def tls_faults(ingress: Ingress, cluster: Cluster) -> list[certificates.Fault]:
+    names = [entry.secret_name for entry in ingress.spec.tls if entry.secret_name]
+    return list(certificates.faults(ingress, names, cluster))
+
+
+def controllers(cluster: Cluster) -> dict[str, str]:
+    """Return the controller of each IngressClass."""
+    return {entry.name: entry.spec.controller for entry in cluster.objects.list(IngressClass)}
+
+
+def server_of(ingress: Ingress, cluster: Cluster) -> Server:
+    known = cluster.shared(controllers)
+    name = class_of(ingress)
+    k3s = name == TRAEFIK_CLASS and foreignsettings.is_enabled(cluster)
+    if served(ingress.spec.ingress_class_name, ingress.metadata.annotations, known, k3s=k3s):
+        return Server.BUILT_IN
+    if ingress.status.load_balancer.ingress and (name in known or not cluster.objects.may_list(IngressClass, "")):
+        return Server.OTHER
+    if name in known:
+        return Server.OTHER_WITHOUT_ADDRESS
+    return Server.NOBODY if cluster.objects.may_list(IngressClass, "") else Server.HIDDEN
+
+
+def _of_server(ingress: Ingress, server: Server) -> Health:
+    name = class_of(ingress)
+    match server:
+        case Server.OTHER_WITHOUT_ADDRESS:
+            return unknown(Reason.NO_STATUS, f"the controller of its class {name} has given it no address")
+        case Server.HIDDEN:
+            return unknown(Reason.FORBIDDEN, "it has no address, and you may not list IngressClasses")
+        case Server.NOBODY:
+            return wrong(Reason.NOT_SERVED, f"its class {name} does not exist" if name else "it has no class")
+    return HEALTHY
+
+
+def _backends(ingress: Ingress) -> list[IngressServiceBackend]:
+    backends = [ingress.spec.default_backend]
+    for rule in ingress.spec.rules:
+        if rule.http is not None:
+            backends += [path.backend for path in rule.http.paths]
+    return list(dict.fromkeys(backend.service for backend in backends if backend and backend.service))
+
+
+def _of_access(service: Service, port_name: str, cluster: Cluster) -> Health:
+    """Judge whether the built-in proxies may send requests to a Service."""
+    if (finding := traefik.restriction(service)) and foreignsettings.is_enabled(cluster):
+        return wrong(Reason.UNSUPPORTED, f"Service {service.name}'s {finding.problem}", Ref.of(service))
+    port = port_of(service, port_name)
+    if port is not None and (blocking := policies.blocking_proxies(service, port, cluster)):
+        return wrong(Reason.BLOCKED, f"NetworkPolicy {blocking[0]} does not admit the other nodes' proxies")
+    return HEALTHY
+
+
+def unusable_password_secret(ingress: Ingress, cluster: Cluster) -> str:
+    """Return the name of a Secret for basic authentication that is missing or lacks the key `auth`, or else ""."""
+    annotations = ingress.metadata.annotations
+    name = annotations.get(f"{PREFIX}auth-secret", "").removeprefix(f"{ingress.namespace}/")
+    if annotations.get(f"{PREFIX}auth-type") != "basic" or not name or "/" in name:
+        return ""
+    secret = cluster.objects.get(Secret, ingress.namespace, name)
+    if secret is None:
+        return name if cluster.objects.is_missing(Secret, ingress.namespace, name) else ""
+    is_map = annotations.get(f"{PREFIX}auth-secret-type") == "auth-map"
+    return "" if is_map or "auth" in secret.data else name
+
+
+def port_conflict(cluster: Cluster) -> Condition | None:
+    """Return the condition which says that another Service has taken a port of the built-in proxies."""
+    proxies = cluster.objects.get(Service, PROXIES.namespace, PROXIES.name)
+    on_nodes = nodebalancer.condition_of(proxies) if proxies is not None else None
+    return on_nodes if on_nodes is not None and on_nodes.reason == nodebalancer.PORT_CONFLICT else None
