@@ -24,7 +24,8 @@ FINAL_ENTRIES: Final = 4  # a program that gives up prints little after the reas
 _SUMMARY: Final = re.compile(
     r"(?:failed to (?:boot|start|load)|startup failed|aborting|aborted|exiting(?: now)?|will exit|"
     r"contains errors|(?:exit(?:ed)?|returned)(?: with)? (?:code|status) \d{1,3})[\W\d]{0,9}$|"
-    r"\berror\S{1,3} found|\bg[ia]v(?:ing|e) up[^:]{0,80}$|^\W{0,9}(?:\w{1,20}\W{1,9})?(?:error|failed)\W{0,9}$|^bad request",
+    r"\berror\S{1,3} (?:found|occurred\b(?!:))|\bg[ia]v(?:ing|e) up[^:]{0,80}$|^retrying[^:]{0,80}$|"
+    r"^\W{0,9}(?:\w{1,20}\W{1,9})?(?:error|failed)\W{0,9}$|^bad request",
     re.IGNORECASE,
 )
 # What a program logs after an error without having got over it.
@@ -33,10 +34,12 @@ _AFTERMATH: Final = re.compile(
     re.IGNORECASE,
 )
 # An error that names a step, but no reason. The line before it often has one.
-_STEP: Final = re.compile(r"(?:\w{1,9}: )?(?:cannot|could not|unable to|failed to) [^:]{1,80}$", re.IGNORECASE)
+_STEP: Final = re.compile(
+    r"(?:\w{1,9}: )?(?:(?:cannot|could not|unable to|failed)[^:]{1,80}|[^:]{1,80} failed)$", re.IGNORECASE
+)
 _CONNECTION: Final = re.compile(
     r"connect|refused|timed? ?out|reach|no route|reset by peer|broken pipe|\b50[234]\b|^terminated$|"
-    r"bad address|resol[uv]|no such host|not known|UnknownHost|host not found|ENOTFOUND",
+    r"bad address|resol[uv]|no such host|not known|UnknownHost|host not found|\bENOTFOUND",
     re.IGNORECASE,
 )
 # Errors with the words of `_CONNECTION` that are about something else, or in which the server has answered.
@@ -114,10 +117,10 @@ def read(lines: Sequence[str], *, has_exited: bool, healthy: Sequence[str] = ())
     is_repeated = Counter(map(_shape, log))[_shape(decisive)] > 1
     is_telling = is_repeated or burst[-1] is log[-1]
     if has_exited:
+        # A bare line after regular entries is the message with which the program exits.
         has_later_words = afterwards > 1 and log[-1].level is Level.PLAIN and log[-2].level is Level.NORMAL
-        is_telling = (afterwards < FINAL_ENTRIES and not has_later_words) or decisive.message.lower().startswith(
-            ("panic", "fatal")
-        )
+        is_final = afterwards < FINAL_ENTRIES and not has_later_words
+        is_telling = is_final or decisive.message.lower().startswith(("panic", "fatal"))
     distinct: dict[str, str] = {}
     for entry in ranked:
         if entry is decisive or not _SUMMARY.search(entry.message):
@@ -153,6 +156,7 @@ def _last_burst(log: Sequence[Entry], *, has_exited: bool) -> tuple[list[Entry],
 
 
 def _ranked(burst: Sequence[Entry], log: Sequence[Entry]) -> list[Entry]:
+    """Put the decisive error first. If the most severe one gives no reason, that is the entry before it."""
     counts = Counter(map(_shape, burst))
 
     def weight(entry: Entry) -> tuple[int, ...]:
@@ -162,7 +166,11 @@ def _ranked(burst: Sequence[Entry], log: Sequence[Entry]) -> list[Entry]:
 
     ranked = sorted(burst, key=weight, reverse=True)  # stable, so the first of equals wins
     for before, entry in pairwise(log):
-        if entry is ranked[0] and _STEP.match(entry.message) and Level.WORDED <= before.level < entry.level:
+        if entry is not ranked[0] or _SUMMARY.search(before.message):
+            continue
+        if _STEP.match(entry.message) and Level.WORDED <= before.level < entry.level:
+            return [before, *ranked]
+        if _SUMMARY.search(entry.message) and TROUBLE.search(prose(before.headline)):  # at any level
             return [before, *ranked]
     return ranked
 

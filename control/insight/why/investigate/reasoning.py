@@ -115,6 +115,8 @@ def _is_about_probe(line: str, container: Container) -> bool:
 def named_faults(view: View, report: Report, problem: Explanation) -> Iterator[Explanation]:
     """Yield the faults that the program's or the probe's error names, and that the cluster confirms."""
     lines = report.errors if report.telling or not problem.error else ()  # they may be a coincidence beside a probe's
+    if report.telling and not report.lacks_connection:
+        lines = [report.telling]  # the program may have survived the others
     if outdated := stale.in_errors(view, report.pod, report.log, lines):
         yield outdated
     for line in dict.fromkeys((*lines, *problem.error.splitlines()[:1])):

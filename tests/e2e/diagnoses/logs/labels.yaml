@@ -92,6 +92,35 @@ shell-curl: {error: 'returned error: 404', exit_code: 22}
 shell-tar: {error: not in gzip format, exit_code: 2}
 shell-unbound: {error: 'BUCKET: unbound variable', exit_code: 1}
 git-clone: {error: does not appear to be a git repository, exit_code: 128}
+nginx-brace: {error: unexpected end of file, exit_code: 1}
+nginx-key: {error: key values mismatch, exit_code: 1}
+postgres-lock: {error: lock file "postmaster.pid" already exists, exit_code: 1}
+postgres-ssl: {error: could not load server certificate file, exit_code: 1}
+postgres-memory: {error: Cannot allocate memory, exit_code: 1}
+pg-restore: {error: does not appear to be a valid archive|input file appears, exit_code: 1}
+psql-slots: {error: remaining connection slots|too many, exit_code: 2}
+redis-aof-format: {error: Bad file format reading the append only file, exit_code: 1}
+redis-bind: {error: Cannot assign requested address, exit_code: 1}
+redis-master: {error: Unable to AUTH|NOAUTH}
+gunicorn-port: {error: Address already in use|Connection in use, exit_code: 1}
+gunicorn-class: {error: class uri 'gevnt' invalid|gevnt, exit_code: 1}
+django-app: {error: No module named 'corsheaders', exit_code: 3}
+django-db: {error: database "nope" does not exist, exit_code: 1}
+python-thread: {error: queue is gone, exit_code: 1}
+python-json: {error: Expecting value, exit_code: 1}
+prometheus-rules: {error: could not parse expression|parse error, exit_code: 1}
+prometheus-port: {error: address already in use, exit_code: 1}
+caddy-cert: {error: 'open /tls/a.crt: no such file', exit_code: 1}
+haproxy-bind: {error: cannot bind socket, exit_code: 1}
+mariadb-perm: {error: 'Permission denied|error number 13|Errcode: 13', exit_code: 1}
+mosquitto-var: {error: Unknown configuration variable, exit_code: 3}
+node-syntax: {error: Unexpected token, exit_code: 1}
+node-esm: {error: Cannot find package 'zod', exit_code: 1}
+node-reject: {error: licence server said no, exit_code: 1}
+java-main: {error: 'Could not find or load main class|ClassNotFoundException: com.shop.Main', exit_code: 1}
+java-password: {error: password authentication failed, exit_code: 1}
+puma-syntax: {error: syntax error, exit_code: 1}
+etcd-url: {error: URL scheme must be|invalid value, exit_code: 2}
 healthy-nginx: {}
 healthy-nginx-volume: {container: {volumeMounts: [{name: files, mountPath: /srv}]}}
 healthy-postgres: {container: {volumeMounts: [{name: data, mountPath: /data}]}}

@@ -38,6 +38,8 @@ PARTS = [
         json.dumps({"levelname": "ERROR", "message": "crashed", "exc_info": TRACEBACK}),
         json.dumps({"level": 60, "msg": "crashed", "err": {"message": "no plan gold"}}),
         json.dumps({"s": "E", "msg": "crashed", "attr": {"error": "no plan gold"}}),
+        "ModuleNotFoundError: no plan gold",
+        "error: no plan gold\nFATAL: the migration failed",
         "FATA[0000] no plan gold",
         "12:00:00 ERROR Reporter :\n\n*****\nAPPLICATION FAILED TO START\n*****\n\nDescription:\n\nno plan gold",
         "Error: the settings are wrong\n\nCaused by:\n    0: no plan gold",
@@ -69,6 +71,11 @@ def test_connections_that_failed_while_the_server_started_do_not_hide_a_later_er
 @pytest.mark.parametrize("last", ["error: cannot open the database", "error: giving up after 3 attempts"])
 def test_connections_that_fail_until_the_end_are_decisive(last):
     assert "refused" in errors.last_errors(["error: db:5432: connection refused"] * 3 + [last])[0]
+
+
+def test_a_broken_service_in_an_earlier_error_is_not_blamed_for_an_exception():
+    world = failing(f"error: cannot connect to db:9999\n{TRACEBACK}")
+    assert world.why("Pod", "web").code == "program-error"
 
 
 @pytest.mark.parametrize("words", range(0, 200, 7))
