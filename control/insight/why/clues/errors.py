@@ -54,8 +54,9 @@ _LOGIN: Final = re.compile(
 )
 # How clients pass on a server's answer: in the exception of a driver, with a status, or with the server's own level.
 _RELAYED: Final = re.compile(
-    r"(?i:psycopg|asyncpg|sql|mongo|redis\.|grpc|rpc error|remote|\bpq:|response|reply|from (?:the )?server|"
-    r"server (?:error|returned|said))|Operational|Database|\bPG::|(?i:status|code|http\S{0,4})\W{1,3}[45]\d\d\b|"
+    r"(?i:(?:sql|mongo|redis|grpc)[\w.]{0,60}(?:error|exception|state)|psycopg|asyncpg|rpc error|remote|\bpq:|"
+    r"response|reply|from (?:the )?server|server (?:error|returned|said))|"
+    r"Operational|Database|\bPG::|(?i:status|code|http\S{0,4})\W{1,3}[45]\d\d\b|"
     r"\b[45]\d\d [A-Z]|: (?:ERROR|FATAL): |^ERROR \d{4} "
 )
 # A quoted name, but no value of a structured log line; an address; a port; and a path.
@@ -146,7 +147,7 @@ def _last_burst(log: Sequence[Entry], *, has_exited: bool) -> tuple[list[Entry],
         if entry.level >= Level.WORDED:
             burst.append(entry)
             gap = 0
-        elif not (has_exited and _AFTERMATH.search(entry.headline)):
+        elif not (has_exited and _AFTERMATH.search(prose(entry.headline))):
             has_reason = any(not _SUMMARY.search(error.message) for error in burst)
             gap += 1
             afterwards += not burst
@@ -177,7 +178,7 @@ def _ranked(burst: Sequence[Entry], log: Sequence[Entry]) -> list[Entry]:
 
 def _last_words(log: Sequence[Entry]) -> str:
     """Some programs log their failure as a warning, so the words of an error count here at any level."""
-    last = [entry for entry in log[-RECENT_ENTRIES:] if not _AFTERMATH.search(entry.headline)][-FINAL_ENTRIES:]
+    last = [entry for entry in log[-RECENT_ENTRIES:] if not _AFTERMATH.search(prose(entry.headline))][-FINAL_ENTRIES:]
     warnings = [entry for entry in last if entry.level is Level.NORMAL and TROUBLE.search(prose(entry.headline))]
     if last and last[-1].level is not Level.NORMAL:
         return last[-1].message

@@ -26,6 +26,7 @@ from control.insight.why.explanation import NOT_STARTED, Explanation, Grade, con
 from control.insight.why.fixes import advise_log, in_namespace
 from control.insight.why.investigate import programs, replicas
 from control.insight.why.observe.applications import dependencies, hazards, stale
+from control.insight.why.wording import prose
 from steersman.answers import Detail, LogReference
 from steersman.types import Pod
 from steersman.types.core import Container
@@ -121,7 +122,7 @@ def named_faults(view: View, report: Report, problem: Explanation) -> Iterator[E
         yield outdated
     for line in dict.fromkeys((*lines, *problem.error.splitlines()[:1])):
         yield from dependencies.confirmed(view, report.pod, line)
-    if "waiting" in report.last_words.lower() or (not lines and errors.is_about_connection(report.last_words)):
+    if "waiting" in prose(report.last_words).lower() or (not lines and errors.is_about_connection(report.last_words)):
         yield from dependencies.confirmed(view, report.pod, report.last_words)
 
 
