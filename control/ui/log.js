@@ -1,10 +1,12 @@
 // The logs of one container, or of all pods of a workload merged by time, with search and download.
+// The pods are either those that exist, or the deleted ones whose logs the nodes keep.
 
 import { html, useEffect, useLayoutEffect, useMemo, useRef, useState } from './vendor/htm-preact.js'
 import { ask, socket } from './api.js'
+import { findDeleted, keptLog, readKept } from './deletedpods.js'
 import { apiPath } from './discovery.js'
 import { fullTime, plural } from './format.js'
-import { Choice, Note, save } from './parts.js'
+import { Choice, Note, save, useLoaded } from './parts.js'
 import { store } from './store.js'
 
 const TAIL_LINES = 1000 // read from each container at first
@@ -32,7 +34,9 @@ const logPath = ({ pod, container }, options) =>
   `${apiPath(['core', 'v1', 'pods', pod.namespace, pod.name])}/log?${new URLSearchParams({ container, timestamps: true, ...options })}`
 
 async function readLines(source, options, until, signal) {
-  const text = await (await ask(logPath(source, options), { accept: '*/*', signal })).text()
+  const text = source.pod.kept
+    ? await readKept(source, options.previous)
+    : await (await ask(logPath(source, options), { accept: '*/*', signal })).text()
   const lines = text
     .split('\n')
     .filter(Boolean)
@@ -52,7 +56,7 @@ function stream(source, { previous, until }, add, end) {
       if (!stopping.signal.aborted) end(error.message)
     }
   }
-  if (previous || until) {
+  if (previous || until || source.pod.kept) {
     read()
     return () => stopping.abort()
   }
@@ -133,9 +137,17 @@ function highlighted(text, search) {
     : html`${text.slice(0, index)}<mark>${text.slice(index, index + search.length)}</mark>${text.slice(index + search.length)}`
 }
 
-// name: of the object, for the downloaded file.
-export function Log({ pods, name }) {
-  const [podName, setPodName] = useState(ALL_PODS)
+// subject: the pod or workload, as { kind, namespace, name }. Deleted pods are shown at first if it has no others.
+export function Log({ pods: existing, subject }) {
+  const { kind, namespace, name } = subject
+  const [deletedChoice, setDeletedChoice] = useState(null)
+  const ownsPods = Boolean(namespace) && kind !== 'Service'
+  const showsDeleted = ownsPods && (deletedChoice ?? !existing.length)
+  const deleted = useLoaded(async () => showsDeleted && findDeleted(subject), [showsDeleted, kind, namespace, name])
+  const pods = showsDeleted ? deleted.value?.pods || [] : existing
+  const [podChoices, setPodChoices] = useState({}) // by `showsDeleted`
+  const podName = podChoices[showsDeleted] || (showsDeleted && (pods.find((pod) => pod.failed) || pods[0])?.name) || ALL_PODS
+  const setPodName = (chosen) => setPodChoices({ ...podChoices, [showsDeleted]: chosen })
   const [containerName, setContainerName] = useState('')
   const [options, setOptions] = useState({ previous: false, timestamps: false, wraps: true })
   const [search, setSearch] = useState('')
@@ -157,7 +169,7 @@ export function Log({ pods, name }) {
         key: `${pod.uid}/${candidate}/${JSON.stringify(pod.runs[candidate])}`,
       })),
   )
-  const { lines, notes } = useLines(all.slice(0, MAX_STREAMS), `${podName}/${containerName}`, previous, until)
+  const { lines, notes } = useLines(all.slice(0, MAX_STREAMS), `${showsDeleted}/${podName}/${containerName}`, previous, until)
   const needle = search.toLowerCase()
   const matching = needle ? lines.filter((line) => line.text.toLowerCase().includes(needle)) : lines
   const isMerged = all.length > 1 || lines.some((line) => line.source.name !== lines[0].source.name)
@@ -174,21 +186,30 @@ export function Log({ pods, name }) {
     setDownloadError(failure ? `The download is incomplete: ${failure.reason.message}` : '')
     const format = (line) => `${timestamps ? `${line.time} ` : ''}${all.length > 1 ? `[${line.source.name}] ` : ''}${line.text}\n`
     const allLines = results.flatMap((result) => result.value || []).sort(byTime)
-    if (allLines.length || !failure) save(`${podName === ALL_PODS ? name : podName}.log`, allLines.map(format).join(''))
+    if (allLines.length || !failure) save(`${podName === ALL_PODS ? name : chosenPods[0]?.kept?.name || podName}.log`, allLines.map(format).join(''))
   }
   const toggle = (option, label) =>
     html`<label>
       <input type="checkbox" checked=${options[option]} onChange=${() => setOptions({ ...options, [option]: !options[option] })} /> ${label}
     </label>`
 
-  if (!pods.length && !lines.length) return html`<${Note}>No pods, so there are no logs.<//>`
+  const deletedToggle = html`<label>
+    <input type="checkbox" checked=${showsDeleted} onChange=${() => setDeletedChoice(!showsDeleted)} /> Deleted pods
+  </label>`
+  const isEmpty = !pods.length && !lines.length
+  const searchResult = deleted.message || (deleted.value ? 'No node keeps logs of deleted pods for this object.' : 'Searching…')
+  const shownLogs = showsDeleted ? all.map((source) => keptLog(source, previous)) : []
   const status = [
+    showsDeleted && !isEmpty && (chosenPods.length === 1 ? 'This pod was deleted.' : 'These pods were deleted.'),
+    shownLogs.length === 1 && shownLogs[0].failed && `The container exited with code ${shownLogs[0].exit_code}.`,
+    shownLogs.some((log) => log.is_cut) && 'Only the end of the log was kept.',
+    ...(deleted.value?.notes || []),
     needle && `${matching.length} of ${plural(lines.length, 'loaded line')} match.`,
     matching.length > SHOWN_LINES && `The last ${SHOWN_LINES} lines are shown.`,
     all.length > MAX_STREAMS && `Only ${MAX_STREAMS} of ${all.length} containers are shown.`,
     until
       ? 'Logs up to the selected time.'
-      : !previous && (all.some((source) => source.running) ? 'Following.' : 'No container is running.'),
+      : !previous && !showsDeleted && (all.some((source) => source.running) ? 'Following.' : 'No container is running.'),
     downloadError,
   ]
   const podNames = [...new Set([ALL_PODS, podName, ...pods.map((pod) => pod.name)])]
@@ -201,10 +222,12 @@ export function Log({ pods, name }) {
         html`<${Choice} label="Container" options=${[...containers, ALL_CONTAINERS]} value=${container} onChange=${setContainerName} />`
       }
       ${toggle('previous', 'Previous container')} ${toggle('timestamps', 'Timestamps')} ${toggle('wraps', 'Wrap lines')}
+      ${ownsPods && deletedToggle}
       <button type="button" onClick=${download}>Download</button>
       <span class="faint" role="status">${status.filter(Boolean).join(' ')}</span>
     </div>
     ${notes.length > 0 && html`<p class="faint stream-notes">${notes[0]}${notes.length > 1 && ` (and ${notes.length - 1} more)`}</p>`}
+    ${isEmpty && html`<${Note}>${showsDeleted ? searchResult : 'No pods, so there are no logs.'}<//>`}
     <pre ref=${box} class=${wraps ? 'wraps' : ''} tabindex="0" role="log" aria-label="Logs" aria-live="off">
       ${matching.slice(-SHOWN_LINES).map(
         ({ id, time, source, text }) => html`<div key=${id}>

@@ -7,6 +7,7 @@ import { LAST_APPLIED, Yaml } from './actions/editor.js'
 import { Terminal } from './actions/terminal.js'
 import { get, socket } from './api.js'
 import { events, keyOf, nodes, services, workloads } from './cluster.js'
+import { KINDS_WITH_LOGS } from './deletedpods.js'
 import { AutoscalerGraphs } from './details/autoscaler.js'
 import { Description, Related } from './details/describe.js'
 import { Facts, code, link, reference } from './details/facts.js'
@@ -26,7 +27,7 @@ const RETRY_MS = 5000
 const MAX_EVENTS = 40 // in the summary
 const BUILT_IN = ['v1', 'apps/v1', 'batch/v1'] // custom kinds may have the same names as theirs
 
-// The full object, either live or at the selected time: { object, message, gone }.
+// The full object, either live or at the selected time: { object, message, gone, isMissing }.
 function useObject(parts) {
   const [state, setState] = useState({})
   const path = apiPath(parts)
@@ -58,7 +59,7 @@ function useObject(parts) {
         watch.onclose = () => cancelled || (timer = setTimeout(read, RETRY_MS))
       } catch (error) {
         if (cancelled) return
-        setState((last) => (error.code === 404 && last.object ? { ...last, gone: true } : { ...last, message: error.message }))
+        setState((last) => (error.code === 404 && last.object ? { ...last, gone: true } : { ...last, message: error.message, isMissing: error.code === 404 }))
         timer = setTimeout(read, RETRY_MS)
       }
     }
@@ -73,7 +74,14 @@ function useObject(parts) {
 }
 
 export function ObjectPage({ view, parts, asked }) {
-  const { object, message, gone } = useObject(parts)
+  const { object, message, gone, isMissing } = useObject(parts)
+  if (!object && isMissing && Object.hasOwn(KINDS_WITH_LOGS, parts[2])) {
+    const subject = { kind: KINDS_WITH_LOGS[parts[2]], namespace: parts[3], name: parts[4] }
+    return html`<div class="fill">
+      <header class="object"><h1>${parts[4]}</h1><${Note}>${message}<//></header>
+      <${Log} key=${parts.join('/')} pods=${[]} subject=${subject} />
+    </div>`
+  }
   if (!object) return html`<div class="scroll"><h1>${parts[4]}</h1><${Note}>${message || 'Loading…'}<//></div>`
   const { kind, metadata } = object
   const objectRef = { kind, namespace: metadata.namespace || '', name: metadata.name, apiVersion: object.apiVersion }
@@ -110,7 +118,7 @@ export function ObjectPage({ view, parts, asked }) {
         )}
       </nav>
     </header>
-    ${tab === 'log' && html`<${Log} pods=${pods} name=${objectRef.name} />`}
+    ${tab === 'log' && html`<${Log} key=${parts.join('/')} pods=${pods} subject=${objectRef} />`}
     ${tab === 'terminal' && html`<${Terminal} pods=${pods} />`}
     ${tab === 'history' && html`<${History} object=${object} hidden=${isSecret} />`}
     ${tab === 'yaml' && html`<${Yaml} object=${object} isSecret=${isSecret} gone=${gone} />`}

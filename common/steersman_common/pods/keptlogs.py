@@ -7,6 +7,8 @@ from typing import Final
 
 from msgspec import Struct
 
+from steersman.v1.objects_pb2 import KeptLogsRequest
+
 KEPT_DAYS: Final = 7
 MAX_LISTED: Final = 100  # pods in one answer: this many that failed, and this many others
 
@@ -52,7 +54,7 @@ class KeptPod(Struct, frozen=True):
 
     Attributes:
         logs: those of the default container first, and each container's last instance before its previous one.
-        reason: why the node itself failed the pod, such as Evicted.
+        reason: how the pod failed apart from its exit codes, such as Evicted or NotReady.
     """
 
     name: str
@@ -102,6 +104,13 @@ class KeptPods(Struct, frozen=True):
     omitted: int = 0
     unanswered: dict[str, str] = {}
     notes: tuple[str, ...] = ()
+
+
+def search_for(namespace: str, subject: Owner) -> KeptLogsRequest:
+    """Return the search for the deleted pods with a pod's name, or for those of a workload."""
+    if subject.kind == "Pod":
+        return KeptLogsRequest(namespace=namespace, pod=subject.name)
+    return KeptLogsRequest(namespace=namespace, owner_kind=subject.kind, owner_name=subject.name, owner_uid=subject.uid)
 
 
 def newest(pods: Iterable[KeptPod]) -> tuple[KeptPod, ...]:

@@ -6,6 +6,8 @@
     /ui/api/health   the health of all objects: `namespace`, `at`
     /ui/api/history  an object's change history: `apiVersion`, `kind`, `namespace`, `name`, `limit`
     /ui/api/versions the time, spec and status of each of those changes, with the same parameters
+    /ui/api/deleted-pods  the deleted pods of a pod's name or of a workload whose logs are kept: `kind`, `namespace`, `name`
+    /ui/api/deleted-log   one of those logs: `namespace`, `pod`, `uid`, `node`, `container`, `previous`
 
 The dashboard reads everything else from the API with its user's certificate or token, so the user's permissions apply.
 These paths are private to the dashboard, and change with it.
@@ -34,6 +36,7 @@ from control.api.rest.responses import Response
 from control.ca.identity import Caller
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.pods.keptlogs import Owner, search_for
 
 ROOT: Final = "/ui"
 CALLS: Final = f"{ROOT}/api/"
@@ -79,6 +82,8 @@ class PageRoutes:
             "health": self._health,
             "history": self._history,
             "versions": self._versions,
+            "deleted-pods": self._deleted_pods,
+            "deleted-log": self._deleted_log,
         }
 
     async def answer(self, request: Request, path: str, parameters: Query, caller: Caller) -> Response:
@@ -115,6 +120,23 @@ class PageRoutes:
                 parts = {part: document.get(part, {}) for part in ("spec", "status")}
                 versions.append({"time": entry.time, "uid": entry.object.uid, **parts})
         return versions
+
+    async def _deleted_pods(self, parameters: Query, caller: Caller) -> Any:
+        subject = Owner(parameters.get("kind", ""), parameters.get("name", ""))
+        response = await self._handlers.kept_logs(search_for(parameters.get("namespace", ""), subject), caller)
+        return msgspec.json.decode(response.json)
+
+    async def _deleted_log(self, parameters: Query, caller: Caller) -> Any:
+        request = pb.ReadKeptLogRequest(
+            namespace=parameters.get("namespace", ""),
+            pod=parameters.get("pod", ""),
+            pod_uid=parameters.get("uid", ""),
+            node=parameters.get("node", ""),
+            container=parameters.get("container", ""),
+            previous=bool(query.flag(parameters, "previous")),
+            timestamps=True,
+        )
+        return {"text": (await self._handlers.read_kept_log(request, caller)).data.decode("utf-8", "replace")}
 
     async def _read_history(self, parameters: Query, caller: Caller) -> pb.HistoryResponse:
         request = pb.HistoryRequest(

@@ -23,7 +23,7 @@ const DELETE_CAVEATS = {
     'This deletes all objects of this kind. Undo cannot bring back what their controller deletes in turn.',
   Service: 'Undo recreates the Service, unless its addresses or node ports have been given to another Service meanwhile.',
   Node: 'This also deletes the pods of the node. Undo recreates the Node object, but the machine may have to join again.',
-  Job: 'Undo cannot bring back the pods or their logs. A Job that has not finished starts again.',
+  Job: 'Undo cannot bring back the pods, and only the end of their logs is kept. A Job that has not finished starts again.',
 }
 
 // The fields of a request that identify an object.

@@ -71,6 +71,20 @@ def test_a_problem_shows_its_cause_and_opens_to_its_log(lab: Lab, namespace: str
     assert page.evaluate(SERIOUS_VIOLATIONS) == []
 
 
+def test_the_log_of_a_deleted_pod_is_found_by_its_workload_and_its_name(lab: Lab, namespace: str, page: Page) -> None:
+    lab.apply(application("web", "echo 'FATAL: <b>corrupt'; exit 3"), namespace=namespace)
+    page.get_by_role("region", name="Problems").get_by_text("FATAL").first.wait_for()
+    (crashed,) = lab.pods(namespace, "app=web")
+    lab.client.patch("deployments", "web", {"spec": {"replicas": 0}}, namespace)
+    eventually(lambda: not lab.pods(namespace, "app=web"), "the pod is gone")
+    for path in (f"apps/v1/deployments/{namespace}/web?tab=log", f"core/v1/pods/{namespace}/{crashed.name}"):
+        page.evaluate("(hash) => { location.hash = hash }", f"#/object/{path}")
+        page.get_by_role("heading", name=crashed.name if "/pods/" in path else "web").wait_for()
+        page.get_by_role("log").get_by_text("FATAL: <b>corrupt").wait_for()
+        page.get_by_text("This pod was deleted.").wait_for()
+        assert page.evaluate(SERIOUS_VIOLATIONS) == []
+
+
 def test_three_broken_applications_are_repaired_with_the_fix_button_alone(lab: Lab, namespace: str, page: Page) -> None:
     misrouted = service("web")
     misrouted["spec"]["ports"][0]["targetPort"] = 3000

@@ -28,7 +28,7 @@ from steersman_cli.framework.options import container_option, ignored_option
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session, Target
 from steersman_cli.framework.units import BYTES, WHOLE_SECONDS
-from steersman_common.pods.keptlogs import KEPT_DAYS
+from steersman_common.pods.keptlogs import KEPT_DAYS, Owner, search_for
 
 Subject = tuple[Target, str] | None  # a kind and a name, or None with --selector
 
@@ -101,10 +101,8 @@ async def _logs(session: Session, client: Reads, what: tuple[str, ...], options:
         if len(what) == 2 and "/" not in what[0]:
             options["container"], what = options["container"] or what[1], what[:1]
         subject = target, name = await pod_target(session, client, what)
-        if target.info.kind == "Pod":
-            search.pod = name
-        elif target.info.kind != "Service":
-            search.owner_kind, search.owner_name = target.info.kind, name
+        if target.info.kind != "Service":
+            search = search_for(session.namespace, Owner(target.info.kind, name))
     if options["deleted"]:
         if not await _show_deleted(client, await _for_service(client, search, subject), options):
             raise click.ClickException(
