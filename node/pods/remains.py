@@ -16,15 +16,16 @@ from node.keptlogs.store import KEPT_FOR
 from node.pods.podlogs import log_attempt
 from node.runtime.interface import ContainerKey, log_directory
 from node.state.assignments import Assignments
-from steersman.clock import rfc3339
+from steersman.clock import parse_time, rfc3339
 from steersman.types.core import Pod
-from steersman_common.kubelet.state import ContainerLocal, PodLocal, Terminated, Waiting
+from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
 from steersman_common.kubelet.streams import DEFAULT_CONTAINER, RefusedError
 from steersman_common.pods.keptlogs import KeptLog, KeptPod, Owner
 
 MAX_LOGS: Final = 64  # instances of one pod
 MAX_LABEL_BYTES: Final = 2 << 10
 MAX_NAME: Final = 253
+UNREADY_S: Final = 10  # after its probes have begun, a container that is unready for less was only starting
 LOST: Final = "ContainerStatusUnknown"  # the instance ended with its host
 
 
@@ -38,6 +39,18 @@ def record_origin(pod: Pod, local: PodLocal, assignments: Assignments) -> bool:
             local.namespace_uid = namespace.uid
     local.workload = assignments.workloads.get(pod.uid, local.workload)
     return before != (local.namespace_uid, local.workload)
+
+
+def is_unready(pod: Pod, local: PodLocal, now: dt.datetime) -> bool:
+    """Whether a running container has had the time to pass its probes, and is not ready."""
+    for spec in pod.spec.containers:
+        container = local.containers.get(spec.name)
+        delays = [probe.initial_delay_seconds for probe in (spec.startup_probe, spec.readiness_probe) if probe]
+        if container is None or not isinstance(container.state, Running) or container.ready or not delays:
+            continue
+        if (now - parse_time(container.state.started_at)).total_seconds() >= max(delays) + UNREADY_S:
+            return True
+    return False
 
 
 def remains(pod: Pod, local: PodLocal, node: str, logs_root: Path, now: dt.datetime) -> tuple[Entry, list[Path]]:
@@ -55,6 +68,8 @@ def remains(pod: Pod, local: PodLocal, node: str, logs_root: Path, now: dt.datet
             logs.append(kept)
             paths.append(log_directory(logs_root, key) / f"{attempt}.log")
     reason = local.ended[0] if local.ended else ""
+    if not reason and local.was_unready and not any(kept.failed for kept in logs):
+        reason = "NotReady"
     kept_pod = KeptPod(pod.name, pod.uid, node, rfc3339(now), tuple(logs[:MAX_LOGS]), _owners(pod, local), reason)
     labels = dict(pod.metadata.labels)
     has_few_labels = sum(len(name) + len(value) for name, value in labels.items()) <= MAX_LABEL_BYTES

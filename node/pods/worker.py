@@ -166,6 +166,8 @@ class PodWorker:
         period = plan.stricter(self.local.stop, GracePeriod(now, now + grace, is_forced=force))
         if period is self.local.stop:
             return
+        if self.local.stop is None:
+            self.local.was_unready = remains.is_unready(self.pod, self.local, self.host.clock.now())
         self.local.stop = period  # saved together with the first step of the stop
         self._stop.set()
         self.turns.notify()

@@ -153,6 +153,7 @@ class PodLocal(Struct):
     unsupported: str = ""  # why the pod is held back: it needs a feature that Steersman lacks
     readdressed: bool = False  # the pod has a new address, and running containers may still have the old one
     stop: GracePeriod | None = None  # set until a stopping pod is torn down
+    was_unready: bool = False  # a running container was failing its probes when the pod was stopped
     namespace_uid: str = ""  # empty until the agent knows it
     workload: Owner | None = None  # the controller of the pod's ReplicaSet or Job
 

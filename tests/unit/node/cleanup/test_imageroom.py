@@ -18,6 +18,7 @@ class Disk:
 
     def __init__(self, directory, monkeypatch, free_mib, unused_mib):
         self.free_mib, self.unused_mib = free_mib, unused_mib
+        self.logs_mib = 0
         monkeypatch.setattr(os, "statvfs", self._statvfs)
         self.room = Room(lambda _: (150 * MIB, 0), {}, ManualClock())
         self.images = ImageRoom(
@@ -25,11 +26,16 @@ class Disk:
             directory,
             self._remove_unused,
             AsyncMock(side_effect=lambda f, *a: f(*a)),
-            AsyncMock(return_value=False),
+            self._erase_logs,
         )
 
     def _statvfs(self, _path):
         return os.statvfs_result((MIB, MIB, 300, self.free_mib, self.free_mib, 0, 0, 0, 0, 255))
+
+    async def _erase_logs(self, _device):
+        erased, self.logs_mib = self.logs_mib, 0
+        self.free_mib += erased
+        return erased > 0
 
     async def _remove_unused(self):
         removed, self.unused_mib = self.unused_mib, 0
@@ -49,6 +55,14 @@ async def test_unused_images_are_removed_only_if_a_pull_needs_their_space(
     disk = Disk(tmp_path, monkeypatch, free_mib, unused_mib)
     assert await disk.images.within_free_space(store_100_mib, "shop") == "stored"
     assert disk.unused_mib == left_mib
+
+
+async def test_kept_logs_give_way_to_a_pull_and_to_the_trash(tmp_path, monkeypatch):
+    disk = Disk(tmp_path, monkeypatch, 100, 0)
+    disk.logs_mib = 20
+    assert await disk.images.within_free_space(store_100_mib, "shop") == "stored"
+    disk.logs_mib = 20
+    assert await disk.images.remove_unused(tmp_path.stat().st_dev + 1), "also on a disk without images"
 
 
 async def test_a_pull_that_does_not_fit_fails(tmp_path, monkeypatch):

@@ -135,6 +135,15 @@ async def test_a_failed_init_container_is_the_log_to_show(agent: Agent) -> None:
     assert await agent.read() == b"hello\n"
 
 
+@pytest.mark.parametrize(("age_s", "reason"), [(2, ""), (30, "NotReady")])
+async def test_a_release_that_never_became_ready_has_failed(agent: Agent, age_s: int, reason: str) -> None:
+    probe = {"tcpSocket": {"port": 80}, "periodSeconds": 10, "initialDelaySeconds": 5}
+    await agent.run(containers=[{"name": "main", "image": "busybox", "readinessProbe": probe}])
+    agent.node.time.clock.advance(age_s)
+    await agent.delete()
+    assert (await agent.find())[0].reason == reason
+
+
 async def test_a_crash_of_long_ago_is_no_failure(agent: Agent) -> None:
     await agent.run()
     await agent.node.exit(code=3)
