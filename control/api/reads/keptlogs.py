@@ -10,13 +10,17 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 from collections import defaultdict
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
 
 from control.api import audit
+from control.api.authorization import Access
 from control.api.context import ApiContext
+from control.api.reads import logtails
 from control.ca.identity import Caller
+from control.insight.why.cluster.view import KeptLogs
 from control.transport.duplex import OpenStream
 from control.transport.questions import Unchecked, ask_agent
 from steersman import selectors
@@ -24,10 +28,12 @@ from steersman.clock import parse_time
 from steersman.errors import ApiError, bad_request, unavailable
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.nodes.inspections import ListKeptLogs, ReadKeptLog
-from steersman_common.pods.keptlogs import KeptPod, KeptPods, Owner, newest
+from steersman_common.pods.keptlogs import KeptLog, KeptPod, KeptPods, Owner, newest, search_for
 
 SEARCH_TIMEOUT_S: Final = 20.0  # for all nodes, within a client's default timeout
 NODE_TIMEOUT_S: Final = 8.0  # longer than a member waits for a node that is reconnecting
+WHY_TIMEOUT_S: Final = 3.0  # an answer of `steer why` is useful without the logs
+MAX_OPTIONAL_NODES: Final = 100  # above this, `steer why` searches only if it lacks evidence
 MAX_CONCURRENT: Final = 32  # nodes that one search asks at a time
 MAX_SELECTOR: Final = 4 << 10  # characters, which every node parses
 NAMED_NODES: Final = 3  # in a note
@@ -44,6 +50,13 @@ class KeptLogReader:
     def nodes(self) -> list[str]:
         prefix = self._context.registry.find(name="nodes").namespace_prefix("")
         return [kv.key.removeprefix(prefix) for kv in self._context.store.present(prefix).kvs]
+
+    def permits(self, caller: Caller, namespace: str, pod: str) -> bool:
+        """Check the permission without an entry in the audit log."""
+        return (
+            self._context.authorizer.refusal(caller, Access("get", "", "pods", namespace or "default", pod, "log"))
+            is None
+        )
 
     async def find(self, request: pb.KeptLogsRequest, caller: Caller, timeout_s: float = SEARCH_TIMEOUT_S) -> KeptPods:
         """Search all nodes. Raises ApiError."""
@@ -121,6 +134,43 @@ class KeptLogReader:
             if error.reason == "BadRequest" and isinstance(question, ListKeptLogs):  # a test cluster's simulated node
                 return msgspec.json.encode(KeptPods())
             return Unchecked(error.message)
+
+
+class KeptLogsForWhy(KeptLogs):
+    """Reads for the rules of one answer. Create it in the event loop, and call it from another thread."""
+
+    def __init__(self, reader: KeptLogReader, caller: Caller) -> None:
+        self._reader = reader
+        self._caller = caller
+        self._loop = asyncio.get_running_loop()
+
+    def find(self, namespace: str, subject: Owner, *, is_optional: bool) -> KeptPods:
+        async def search() -> KeptPods:
+            if is_optional and len(self._reader.nodes()) > MAX_OPTIONAL_NODES:
+                return KeptPods()
+            request = search_for(namespace, subject)
+            if not self._reader.permits(self._caller, namespace, request.pod):  # the caller has not asked for logs
+                return KeptPods(notes=("you may not get pods/log",))
+            return await self._reader.find(request, self._caller, WHY_TIMEOUT_S)
+
+        return asyncio.run_coroutine_threadsafe(search(), self._loop).result()
+
+    def last_lines(self, namespace: str, pod: KeptPod, log: KeptLog) -> Sequence[str]:
+        request = pb.ReadKeptLogRequest(
+            namespace=namespace,
+            pod=pod.name,
+            pod_uid=pod.uid,
+            node=pod.node,
+            container=log.container,
+            previous=log.previous,
+            tail_lines=logtails.LINES,
+        )
+        reading = self._reader.read(request, self._caller, logtails.TIMEOUT_S)
+        try:
+            data = asyncio.run_coroutine_threadsafe(reading, self._loop).result()
+        except ApiError:
+            return ()
+        return logtails.lines_of(data[-logtails.LIMIT_BYTES :])
 
 
 def _check_selector(text: str) -> None:

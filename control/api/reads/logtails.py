@@ -21,8 +21,10 @@ async def log_tail(open_stream: OpenStream, namespace: str, log: LogReference) -
     data = await _read(open_stream, namespace, log, LINES)
     if data is not None and len(data) >= LIMIT_BYTES:  # the limit has cut off the end, which matters most
         data = await _read(open_stream, namespace, log, FEW_LINES)
-    if data is None:
-        return None
+    return None if data is None else lines_of(data)
+
+
+def lines_of(data: bytes) -> list[str]:
     text = data.decode("utf-8", "replace").replace("\r\n", "\n").replace("\r", "\\r")  # a stray CR may be the fault
     return text.splitlines()
 

@@ -23,7 +23,7 @@ from control.api.errors import as_api_errors
 from control.api.reads.agents import AgentLink
 from control.api.reads.history import HistoryReader
 from control.api.reads.incarnation import first_visible_revision
-from control.api.reads.keptlogs import KeptLogReader
+from control.api.reads.keptlogs import KeptLogReader, KeptLogsForWhy
 from control.api.reads.logtails import log_tail
 from control.api.reads.objects import check_namespace
 from control.ca.identity import Caller
@@ -252,6 +252,7 @@ class ReasonReader:
             link = AgentLink(context, caller, self.open_stream, self._unrestricted_source(point.revision))
         view = View(LoopSource(state, loop), context.registry, now, measure if present else None, Inspector(link))
         if link is not None:  # a simulation has no agents, and would wait for its own loop
+            view.kept_logs = KeptLogsForWhy(self.kept_logs, caller)
             view.request_log = request_log = self._log_reader(caller)
             view.read_log = lambda namespace, log: request_log(namespace, log).result()
         if present:

@@ -202,7 +202,10 @@ async def _problems(session: Session, api: AsyncClient, at: str) -> Answer:
 
 
 async def _find_target(session: Session, api: AsyncClient, what: Sequence[str]) -> tuple[Target, str]:
-    """Find the object to explain. A bare name is looked up in the kinds of `get all`, workloads first."""
+    """Find the object to explain. A bare name is looked up in the kinds of `get all`, workloads first.
+
+    It may also be the name of a deleted pod.
+    """
     if len(what) != 1 or "/" in what[0]:
         return await single_target(session, api, what)
     kinds = [info for info in await session.kinds(api) if "all" in info.categories and "get" in info.verbs]
@@ -210,7 +213,13 @@ async def _find_target(session: Session, api: AsyncClient, what: Sequence[str]) 
         with ignoring("NotFound", "Forbidden"):
             await api.get(f"{info.api_version}/{info.kind}", what[0], session.namespace, timeout=session.timeout)
             return Target(info, (what[0],)), what[0]
-    return await single_target(session, api, what)
+    try:
+        return await single_target(session, api, what)
+    except click.ClickException:
+        with ignoring("Forbidden", "BadRequest", "Invalid"):
+            if (await api.why("pods", what[0], session.namespace, timeout=session.timeout)).state == "gone":
+                return Target(await session.kind(api, "pods"), (what[0],)), what[0]
+        raise
 
 
 async def _refusals(session: Session, api: AsyncClient, files: Sequence[str], *, recursive: bool) -> list[Answer]:

@@ -68,6 +68,7 @@ def answer(view: View, resource: Resource, namespace: str, name: str, *, since: 
         results[0] = replace(results[0], undecided=True)  # the connection works, but the client's requests may not
     if not resource.is_custom:  # whose conditions describe one fault in several ways
         results[0] = evidence.with_refusals(view, with_others(results[0], results[1:]))
+    results[0] = absent.with_deleted_pods(view, resource, document, results[0])
     past_outages = outages.of_object(view, key, document)
     if since:
         results.insert(0, evidence.since(view, key, since, past_outages))

@@ -28,6 +28,7 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.selectors import Selector
 from steersman.types import Event, KubeObject
+from steersman_common.pods.keptlogs import KeptLog, KeptPod, KeptPods, Owner
 from steersman_common.text.durations import human_duration
 
 K = TypeVar("K", bound=KubeObject)
@@ -37,6 +38,17 @@ P = ParamSpec("P")
 MeasureClaim = Callable[[str, str], Document | None]
 # Takes a namespace and a log, and returns the log's last lines.
 ReadLog = Callable[[str, LogReference], Sequence[str] | None]
+
+
+class KeptLogs:
+    """The logs that nodes keep of deleted pods. The past and simulations have none. A member's subclass asks the nodes."""
+
+    def find(self, namespace: str, subject: Owner, *, is_optional: bool) -> KeptPods:  # noqa: ARG002
+        """Return the deleted pods with a name, or those of a workload. A large cluster skips an optional search."""
+        return KeptPods()
+
+    def last_lines(self, namespace: str, pod: KeptPod, log: KeptLog) -> Sequence[str]:  # noqa: ARG002
+        return ()
 
 
 class View:
@@ -55,6 +67,7 @@ class View:
         self.nodes = nodes or Inspector()
         self.read_log: ReadLog = lambda _namespace, _log: None  # None: the log is not available to the caller
         self.request_log: Callable[[str, LogReference], object] = lambda *_: None  # starts a read, and does not wait
+        self.kept_logs = KeptLogs()
         self._measure = measure
         self.is_present = measure is not None  # the past cannot be measured
         self.revision = source.revision

@@ -1,22 +1,121 @@
-"""Explains why an object does not exist: it was deleted, never created, has another name, or is in another namespace."""
+"""Explains why an object does not exist: it was deleted, never created, has another name, or is in another namespace.
+
+It also adds what deleted pods printed to an answer. Their nodes keep that for longer than the history and the events last.
+"""
 
 from __future__ import annotations
 
 from dataclasses import replace
 from difflib import get_close_matches
+from typing import Final
 
 from control.insight.why.cause import Cause
+from control.insight.why.clues import errors
 from control.insight.why.cluster.view import View
-from control.insight.why.explanation import Explanation, Grade, label, listed, wrong
-from control.insight.why.fixes import advise
+from control.insight.why.explanation import Explanation, Grade, context, label, listed, wrong
+from control.insight.why.fixes import advise, advise_check
 from control.insight.why.observe.nodes import deadnodes
 from control.insight.why.observe.objects import deletion
 from control.registry import Resource
-from steersman.answers import Finding
+from steersman.answers import Detail, Finding
+from steersman.document import Document
+from steersman_common.backups.savedobjects import controller_of
+from steersman_common.pods.keptlogs import KeptPod, KeptPods, Owner, last_failed
+
+POD_OWNERS: Final = (
+    "deployments.apps",
+    "replicasets.apps",
+    "statefulsets.apps",
+    "daemonsets.apps",
+    "jobs.batch",
+    "cronjobs.batch",
+    "replicationcontrollers",
+)
+SHOWN_LINES: Final = 5
 
 
 def examine(view: View, resource: Resource, namespace: str, name: str) -> tuple[str, Explanation]:
     """Return the answer's state, and the explanation of why the object does not exist."""
+    state, explanation = _from_objects(view, resource, namespace, name)
+    if resource.qualified not in ("pods", *POD_OWNERS):
+        return state, explanation
+    kept = view.kept_logs.find(namespace, Owner(resource.kind, name), is_optional=False)
+    if not kept.pods:
+        notes = [Finding(text=f"logs of deleted pods: {note}") for note in kept.notes]
+        return state, replace(explanation, findings=(*explanation.findings, *_unsearched(kept), *notes))
+    if state != "gone":
+        is_pod = resource.kind == "Pod"
+        past = f"was deleted {view.age(kept.pods[0].deleted_at)} ago" if is_pod else "no longer exists"
+        explanation = Explanation(grade=Grade.PAST, state=past)
+    pod = last_failed(kept.pods) or kept.pods[0]
+    return "gone", _with_log(view, namespace, explanation, kept, pod, is_prominent=True)
+
+
+def with_deleted_pods(view: View, resource: Resource, document: Document, explanation: Explanation) -> Explanation:
+    """Add the last failure among a workload's deleted pods, or among the earlier pods with a pod's name.
+
+    The failure is the evidence for a Job or a CronJob that has none of its own. Otherwise it is only background.
+    """
+    metadata = document["metadata"]
+    controller = controller_of(document)
+    has_fixed_name = resource.qualified == "pods" and (not controller or controller["kind"] == "StatefulSet")
+    if not has_fixed_name and resource.qualified not in POD_OWNERS:
+        return explanation
+    lacks_evidence = resource.group == "batch" and explanation.grade <= Grade.DEGRADED and explanation.log is None
+    subject = Owner(resource.kind, metadata["name"], metadata["uid"] if resource.kind == "Job" else "")
+    kept = view.kept_logs.find(metadata["namespace"], subject, is_optional=not lacks_evidence)
+    pod = last_failed(kept.pods)
+    if lacks_evidence and resource.kind == "Job" and kept.pods:
+        pod = pod or kept.pods[0]  # stopped at the Job's deadline
+    if pod is None:
+        return replace(explanation, findings=(*explanation.findings, *_unsearched(kept)))
+    is_prominent = lacks_evidence and explanation.is_symptom and pod is kept.pods[0]
+    return _with_log(view, metadata["namespace"], explanation, kept, pod, is_prominent=is_prominent)
+
+
+def _with_log(
+    view: View, namespace: str, explanation: Explanation, kept: KeptPods, pod: KeptPod, *, is_prominent: bool
+) -> Explanation:
+    """Add how a deleted pod ended and what it printed: as a finding, and if `is_prominent` also below the cause."""
+    log = pod.failure() or pod.log()
+    assert log is not None
+    is_last = log is pod.log(log.container)
+    template = "steer logs {} -c {} --deleted" if is_last else "steer logs {} -c {} --deleted --previous"
+    advice = advise_check("read its log", template, pod.name, log.container, namespace=namespace)
+    ending = f"container {log.container} of the deleted pod {pod.name} {log.ending}"
+    if pod.reason:
+        ending += f" (the pod had failed: {pod.reason})"
+    lines = view.kept_logs.last_lines(namespace, pod, log)
+    reading = errors.read(lines, has_exited=True)
+    error = errors.clipped(next(iter(reading.errors), reading.last_words)) if log.failed else ""
+    shown = [errors.clipped(line) for line in lines[-SHOWN_LINES:] if line.strip()]
+    if error and error not in errors.read(lines[-SHOWN_LINES:], has_exited=True).errors and error not in shown:
+        shown[:0] = [error, "…"]
+    finding = Finding(
+        text=ending,
+        time=log.finished_at or pod.deleted_at,
+        findings=(
+            Finding(text=f"last log lines ({advice.command}):", findings=tuple(Finding(text=line) for line in shown)),
+        ),
+    )
+    explanation = replace(explanation, findings=(finding, *explanation.findings, *_unsearched(kept)))
+    if not is_prominent:
+        return explanation
+    if explanation.is_symptom or not explanation.remedy:
+        explanation = replace(explanation, remedy=advice)
+    if not pod.failed:
+        return explanation
+    quotes = [Detail(kind="log", text=error)] if error else []
+    return replace(explanation, details=(*quotes, context(ending), *explanation.details))
+
+
+def _unsearched(kept: KeptPods) -> list[Finding]:
+    if not kept.unanswered:
+        return []
+    return [Finding(text=f"logs of deleted pods: not checked on {listed(list(kept.unanswered))}, which did not answer")]
+
+
+def _from_objects(view: View, resource: Resource, namespace: str, name: str) -> tuple[str, Explanation]:
     writes = view.writes(resource, namespace, name)
     has_volumes = resource.kind == "Node" and deadnodes.has_volumes(view, name)
     recovery = deadnodes.recover(name, f"rejoin node {name}, which has the data of claims")

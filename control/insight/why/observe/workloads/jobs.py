@@ -146,11 +146,11 @@ def _past_deadline(view: View, job: Job) -> Explanation:
 
 
 def _hung_or_slow(past: View, job: Job, deadline: Cause) -> Explanation:
-    """Name the containers that ran at the deadline. Only their logs, which are gone, could tell whether they hung."""
+    """Name the containers that ran at the deadline. Only their logs can tell whether they hung."""
     job_pods = past.list(Pod, job.namespace, from_label_selector(job.spec.selector))
     if running := _running_containers(job_pods):
         deadline = deadline.wrapped("{cause}: container {containers} was still running", containers=listed(running))
-    return replace(symptom("", deadline, SLOW_OR_HUNG), details=(context("its logs were deleted with its pods"),))
+    return symptom("", deadline, SLOW_OR_HUNG)
 
 
 def _running_containers(job_pods: Sequence[Pod]) -> list[str]:

@@ -10,6 +10,7 @@ import pytest
 
 from steersman.errors import ApiError, unavailable
 from steersman_cli.commands.containers import logs as command
+from steersman_cli.commands.insight.why import _find_target
 from steersman_cli.framework.session import Session
 from steersman_common.pods.keptlogs import Owner
 from tests.unit.control.api.conftest import WEB, ApiUnderTest
@@ -69,6 +70,14 @@ async def test_a_deleted_pod_is_found_and_announced_on_stderr(
     printed = capsys.readouterr()
     assert printed.out == output
     assert "was deleted at" in printed.err
+
+
+async def test_why_takes_the_bare_name_of_a_deleted_pod(cluster: Cluster) -> None:
+    session = Session(namespace="default")
+    target, name = await _find_target(session, cluster.api.client, ["web-bad"])
+    assert (target.info.kind, name) == ("Pod", "web-bad")
+    with pytest.raises(click.ClickException, match="resource type"):
+        await _find_target(session, cluster.api.client, ["nosuch"])
 
 
 async def test_a_reused_name_leads_to_the_earlier_pod(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> None:

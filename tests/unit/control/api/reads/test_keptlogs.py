@@ -11,11 +11,13 @@ import pytest
 
 from control.api import audit
 from control.ca.identity import AUTHENTICATED, Caller
+from steersman.answers import Detail
+from steersman.clock import rfc3339
 from steersman.errors import ApiError, unavailable
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.nodes.inspections import TOO_OLD
-from steersman_common.pods.keptlogs import MAX_LISTED, KeptPods
-from tests.unit.control.api.conftest import ApiUnderTest
+from steersman_common.pods.keptlogs import MAX_LISTED, KeptPods, Owner
+from tests.unit.control.api.conftest import WEB, ApiUnderTest
 from tests.unit.control.api.reads.keepingnodes import KeepingNodes
 
 READ = pb.ReadKeptLogRequest(namespace="default", pod="web", pod_uid="uid-0", node="node-1", container="main")
@@ -109,3 +111,47 @@ async def test_bad_input_is_refused(api: ApiUnderTest, fields: dict[str, Any]) -
     with pytest.raises(ApiError) as refusal:
         await find(api, **fields)
     assert refusal.value.reason == "BadRequest"
+
+
+async def test_why_quotes_a_pod_that_the_history_no_longer_has(api: ApiUnderTest, nodes: KeepingNodes) -> None:
+    await nodes.keep("api", b"starting\nFATAL: ledger is corrupt\n" + b"closing a worker\n" * 2, exit_code=3)
+    answer = await api.client.why("pods", "api", "default")
+    assert (answer.state, answer.command) == ("gone", "steer logs api -c main --deleted -n default")
+    assert Detail(kind="log", text="FATAL: ledger is corrupt") in answer.details
+
+
+@pytest.mark.usefixtures("nodes")
+async def test_why_shows_no_log_without_the_permission(api: ApiUnderTest) -> None:
+    answer = await api.client_of(await user_with(api, resources=["pods"])).why("pods", "web", "default")
+    assert b"boom" not in answer.encode()
+    assert b"you may not get pods/log" in answer.encode()
+
+
+async def test_why_lists_a_failed_release_without_blaming_the_workload(api: ApiUnderTest, nodes: KeepingNodes) -> None:
+    await api.client.create(WEB)
+    before = await api.client.why("deployments", "web", "default")
+    await nodes.keep("web-bad", b"panic: no config\n", Owner("Deployment", "web"), exit_code=2)
+    nodes.faults["node-2"] = unavailable("not connected")
+    answer = await api.client.why("deployments", "web", "default")
+    assert (answer.code, answer.details) == (before.code, before.details)
+    assert b"panic: no config" in answer.encode()
+    assert b"not checked on node-2" in answer.encode()
+
+
+@pytest.mark.parametrize("is_own", [True, False])
+async def test_why_quotes_the_deleted_pod_of_a_failed_job(api: ApiUnderTest, nodes: KeepingNodes, is_own: bool) -> None:
+    template = {"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": "i"}]}}
+    job = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "dump"}, "spec": {"template": template}}
+    uid = (await api.client.create(job))["metadata"]["uid"]
+    conditions = [
+        {"type": kind, "status": "True", "reason": "BackoffLimitExceeded", "message": "Job has reached the limit"}
+        for kind in ("FailureTarget", "Failed")
+    ]
+    status = {"failed": 1, "startTime": rfc3339(api.clock.now()), "conditions": conditions}
+    await api.client.patch("jobs", "dump", {"status": status}, "default", subresource="status")
+    await nodes.keep(
+        "dump-a", b"ERROR: quota exceeded\n", Owner("Job", "dump", uid if is_own else "earlier"), exit_code=1
+    )
+    answer = await api.client.why("jobs", "dump", "default")
+    assert answer.state == "wrong"
+    assert (Detail(kind="log", text="ERROR: quota exceeded") in answer.details) == is_own
