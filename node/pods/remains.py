@@ -18,6 +18,7 @@ from node.runtime.interface import ContainerKey, log_directory
 from node.state.assignments import Assignments
 from steersman.clock import parse_time, rfc3339
 from steersman.types.core import Pod
+from steersman_common.annotations import EXPECTED_UNREADY
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
 from steersman_common.kubelet.streams import DEFAULT_CONTAINER, RefusedError
 from steersman_common.pods.keptlogs import KeptLog, KeptPod, Owner
@@ -43,6 +44,8 @@ def record_origin(pod: Pod, local: PodLocal, assignments: Assignments) -> bool:
 
 def is_unready(pod: Pod, local: PodLocal, now: dt.datetime) -> bool:
     """Whether a running container has had the time to pass its probes, and is not ready."""
+    if pod.metadata.annotations.get(EXPECTED_UNREADY) == "true":
+        return False
     for spec in pod.spec.containers:
         container = local.containers.get(spec.name)
         delays = [probe.initial_delay_seconds for probe in (spec.startup_probe, spec.readiness_probe) if probe]
