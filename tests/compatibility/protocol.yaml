@@ -166,6 +166,7 @@ steersman.v1.BackupCredentials.s3_secret_access_key: 3 string
 steersman.v1.BackupCredentials.ssh_key: 6 bytes
 steersman.v1.BackupCredentials.ssh_known_hosts: 7 bytes
 steersman.v1.BackupJob.credentials: 2 steersman.v1.BackupCredentials
+steersman.v1.BackupJob.following_run: 4 string
 steersman.v1.BackupJob.recovery: 3 steersman.v1.RecoverNodeRequest
 steersman.v1.BackupJob.status: 1 steersman.v1.BackupScheduleStatus
 steersman.v1.BackupJobResult.backup: 3 string

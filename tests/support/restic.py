@@ -11,6 +11,7 @@ import hashlib
 import json
 import os
 import threading
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -60,8 +61,12 @@ def write_file(path: Path, password: str, directory: str, document: dict[str, ob
 
 
 @contextmanager
-def served(repository: Path) -> Iterator[str]:
-    """Serve a repository with restic's REST protocol, and yield its name for restic."""
+def served(repository: Path, downloads: Counter[str] | None = None) -> Iterator[str]:
+    """Serve a repository with restic's REST protocol, and yield its name for restic.
+
+    `downloads` gets the number of bytes that are sent of each file.
+    """
+    lock = threading.Lock()
 
     class Handler(BaseHTTPRequestHandler):
         def log_message(self, *_arguments: object) -> None:
@@ -83,6 +88,9 @@ def served(repository: Path) -> Iterator[str]:
             elif path.exists():
                 first, _, last = self.headers.get("Range", "bytes=0-").removeprefix("bytes=").partition("-")
                 content = path.read_bytes()[int(first) : int(last) + 1 if last else None]
+                if downloads is not None and self.command == "GET":
+                    with lock:
+                        downloads[path.name] += len(content)
                 self.answer(206 if "Range" in self.headers else 200, content)
             else:
                 self.answer(404)

@@ -7,6 +7,9 @@ runs.py         records our restic processes, which shows that one has ended
 unlocking.py    reads locks, and removes the dead ones
 catalog.py      what a backup consists of, and finding and reading backups
 verification.py reads backups back, and records their damaged archives
+rotation.py     verifies a scheduled backup: new data, and the rest in turns
+turns.py        decides which turns are due
+ledger.py       records what has been verified, and when
 damage.py       finds evidence of damage in restic's messages
 history.py      which copies of which data the backups have
 listing.py      the rows and the data of `steer backup list`

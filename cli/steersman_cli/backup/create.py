@@ -63,6 +63,7 @@ class Creator:
         max_freeze_s: how long a volume's writes may wait.
         drill_namespace: save no images and only this namespace's volumes, and do not count as a backup for monitoring.
         hook_budget_s: how long the hooks of one namespace may take together.
+        is_verified_next: the caller verifies the backup.
     """
 
     client: AsyncClient
@@ -73,6 +74,7 @@ class Creator:
     max_freeze_s: int
     drill_namespace: str = ""
     hook_budget_s: float = BUDGET_S
+    is_verified_next: bool = False
     _cluster_id: str = ""
     _readings: list[Reading] = field(default_factory=list)
 
@@ -118,7 +120,13 @@ class Creator:
             self.progress,
             lacks_only_volumes=has_all_else and bool(manifest.failed),
         )
-        await asyncio.to_thread(verification.check_new_backup, self.restic, manifest.id, self.progress)
+        await asyncio.to_thread(
+            verification.check_new_backup,
+            self.restic,
+            manifest.id,
+            self.progress,
+            is_verified_next=self.is_verified_next,
+        )
         for volume in manifest.volumes:
             if volume.name in claims and bool(volume.live_reason) != bool(marks[volume.name]):
                 await self._mark_claim(claims[volume.name], volume.live_reason[:MAX_REASON])

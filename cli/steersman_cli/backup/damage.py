@@ -19,6 +19,10 @@ LOST_DATA: Final = re.compile(
 )
 PACK_NAME: Final = re.compile(r"<data/([0-9a-f]{8})")
 LOST_PACK: Final = re.compile(r"pack ([0-9a-f]{8})[0-9a-f]{0,56}: (?:does not exist|unexpected file size)")
+CORRUPT_PACK: Final = re.compile(
+    r"Pack ID does not match, want ([0-9a-f]{8})|pack ([0-9a-f]{8})[0-9a-f]{0,56} contains \d+ err"
+)
+UNINDEXED_PACKS: Final = b"additional files were found in the repo"
 BROKEN_TREE: Final = re.compile(r"error for tree ([0-9a-f]{8})")
 CORRUPT_INDEX: Final = re.compile(r"<index/[0-9a-f]{8,64}>\)?: invalid data returned")
 MANUAL: Final = "docs/operating/repair-backups.md"
@@ -46,6 +50,16 @@ def findings(messages: Sequence[str]) -> Findings:
     text = "\n".join(messages)
     trees = BROKEN_TREE.findall(text) if "not found in index" in text or LOST_DATA.search(text) else []
     return Findings(frozenset(LOST_PACK.findall(text)), frozenset(trees))
+
+
+def corrupt_packs(messages: Sequence[str]) -> list[str]:
+    """The pack files in which `restic check --read-data` has found wrong bytes."""
+    return sorted({match[1] or match[2] for match in CORRUPT_PACK.finditer("\n".join(messages))})
+
+
+def has_unindexed_packs(output: bytes) -> bool:
+    """Whether `restic check` has met pack files that the index lacks. They are no damage."""
+    return UNINDEXED_PACKS in output
 
 
 def shows_lost_data(messages: Sequence[str]) -> bool:

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from steersman.document import Document
+from steersman_cli.backup import ledger
 from steersman_cli.backup.catalog import tags_of
 from steersman_cli.backup.restic import BackupError, NoSpaceError, Restic
 from steersman_cli.volumes.transfer import format_size
@@ -30,15 +31,20 @@ def erase(restic: Restic, restic_snapshots: Sequence[Document], requests: Sequen
     # Manifests first: if this is interrupted, no listed backup lacks its archives.
     manifests = [snapshot["id"] for snapshot in doomed if "status" in tags_of(snapshot)]
     archives = [snapshot["id"] for snapshot in doomed if "status" not in tags_of(snapshot)]
-    for group in (manifests, archives):
-        for start in range(0, len(group), FORGET_BATCH):
-            restic.run("forget", *group[start : start + FORGET_BATCH])
+    _forget(restic, manifests)
+    _forget(restic, archives)
     try:
+        _forget(restic, [snapshot["id"] for snapshot in ledger.snapshots(restic)[:-1]])
         free_space(restic)  # also if nothing has expired: an interrupted backup or prune leaves unused data
     except BackupError as error:
         if not backup_ids:
             raise
         raise type(error)(f"these backups were deleted: {', '.join(sorted(backup_ids))}. But {error}") from None
+
+
+def _forget(restic: Restic, snapshot_ids: Sequence[str]) -> None:
+    for start in range(0, len(snapshot_ids), FORGET_BATCH):
+        restic.run("forget", *snapshot_ids[start : start + FORGET_BATCH])
 
 
 class _Pruned(NamedTuple):

@@ -6,16 +6,18 @@ table, where a backup with live copies is not called Complete unless their claim
 
 from __future__ import annotations
 
+import datetime as dt
 from typing import Any, Final
 
 import msgspec
 
+from steersman.clock import rfc3339
 from steersman_cli.backup.catalog import COMPLETE
 from steersman_cli.backup.history import Entry
 from steersman_cli.volumes.transfer import format_size
 from steersman_common.backups.savedcopies import Quality, SavedCopy
 
-HEADER: Final = ("ID", "CLUSTER", "TIME", "STATUS", "VOLUMES", "SIZE", "LIVE-COPIES")
+HEADER: Final = ("ID", "CLUSTER", "TIME", "STATUS", "VOLUMES", "SIZE", "LIVE-COPIES", "VERIFIED")
 MAX_NAMES: Final = 3  # the most claims that a row names
 
 
@@ -24,13 +26,18 @@ def _live(entry: Entry) -> list[SavedCopy]:
     return sorted((copy for copy in entry.copies if copy.quality == Quality.LIVE), key=lambda copy: copy.is_accepted)
 
 
-def as_data(entry: Entry) -> dict[str, Any]:
+def as_data(entry: Entry, verified: dt.datetime | None) -> dict[str, Any]:
     live = [{"claim": copy.claim, "volume": copy.volume, "accepted": copy.is_accepted} for copy in _live(entry)]
     is_consistent = all(copy.is_consistent for copy in entry.copies)
-    return {**msgspec.to_builtins(entry.summary), "consistent": is_consistent, "liveCopies": live}
+    return {
+        **msgspec.to_builtins(entry.summary),
+        "consistent": is_consistent,
+        "liveCopies": live,
+        "verified": rfc3339(verified) if verified else None,
+    }
 
 
-def as_row(entry: Entry) -> tuple[str, ...]:
+def as_row(entry: Entry, verified: dt.datetime | None) -> tuple[str, ...]:
     backup, live = entry.summary, _live(entry)
     status = backup.status
     if status == COMPLETE and any(copy.quality == Quality.UNKNOWN for copy in entry.copies):
@@ -41,4 +48,6 @@ def as_row(entry: Entry) -> tuple[str, ...]:
     if len(live) > MAX_NAMES:
         names.append(f"+{len(live) - MAX_NAMES}")
     size = format_size(backup.size)
-    return backup.id, backup.cluster, backup.time, status, str(backup.volumes), size, ",".join(names) or "<none>"
+    live_copies = ",".join(names) or "<none>"
+    last_verified = rfc3339(verified) if verified else "<none>"
+    return backup.id, backup.cluster, backup.time, status, str(backup.volumes), size, live_copies, last_verified

@@ -135,7 +135,7 @@ def prune(
     *,
     dry_run: bool,
     current: Mapping[str, Storage] | None,
-    verified: str = "",
+    is_verified: bool = False,
     deleted_period_s: float = DELETED_PERIOD_S,
     zone: dt.tzinfo | None = None,
 ) -> list[str]:
@@ -143,8 +143,8 @@ def prune(
 
     Data counts as existing if its cluster's newest backup lists it, or `current` does under the cluster's UID. If
     `current` is None, all data does.
-    Each cluster's newest complete backup is read first, unless its ID is `verified`. So is the newest remaining copy
-    of every other archive that is deleted.
+    Each cluster's newest complete backup is read first, and so is the newest remaining copy of every other archive that
+    is deleted. With `is_verified`, `rotation` has just passed, and pruning only checks that all data exists.
     Days, weeks and months are in `zone`, or else in the time zone in which each backup was made.
     """
     history = History.read(restic)
@@ -168,8 +168,7 @@ def prune(
         else:
             allowed[backup_id] = request
     if not dry_run and allowed:
-        successors = _archives_to_check(history, clusters.values(), allowed)
-        successors.pop(verified, None)
+        successors = {} if is_verified else _archives_to_check(history, clusters.values(), allowed)
         _check_before_deleting(history, successors)
     for request in allowed.values():
         if request.loss:

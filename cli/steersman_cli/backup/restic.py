@@ -8,6 +8,7 @@ Reading takes no lock, so backups can be listed and restored from a repository t
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 import re
@@ -65,6 +66,7 @@ ERROR_LINES: Final = 12  # how many of restic's last messages an error quotes
 KEPT_LINES: Final = 100_000  # `restic check` prints a line for each lost piece of data
 # restic 0.14 tries for a minute to load a file that does not exist. Newer versions give up at once.
 RETRIES_MISSING_FILE: Final = re.compile(r"Load\(<(data|lock)/.{0,200} retrying .{0,1000}(no such file|does not exist)")
+PACK_ID: Final = re.compile("[0-9a-f]{64}")
 REPAIR_COMMAND_SINCE: Final = (0, 16)
 
 
@@ -179,10 +181,10 @@ class Restic:
         self._locks.make_way(exclusive=arguments[0] in EXCLUSIVE_COMMANDS)
         return self._output(arguments)
 
-    def _output(self, arguments: Sequence[str], source: IO[bytes] | None = None) -> bytes:
+    def _output(self, arguments: Sequence[str], source: IO[bytes] | None = None, timeout_s: float = 0) -> bytes:
         content = b""
         try:
-            with self._process(arguments, source) as (_, output):
+            with self._process(arguments, source, timeout_s) as (_, output):
                 content = output.read()
         except ResticError as error:
             error.output = content
@@ -190,8 +192,7 @@ class Restic:
         return content
 
     def _query(self, arguments: Sequence[str], timeout_s: float) -> bytes:
-        with self._process(arguments, timeout_s=timeout_s) as (_, output):
-            return output.read()
+        return self._output(arguments, timeout_s=timeout_s)
 
     def read_config(self, timeout_s: float) -> bytes:
         """The repository's configuration. Unlike `run`, this does not wait long for a server."""
@@ -226,7 +227,9 @@ class Restic:
         return {result["snapshot"]: sum(file.get("size", 0) for file in result["matches"]) for result in results}
 
     @contextmanager
-    def upload(self, file: str, host: str, tags: Sequence[str], *, atomic: bool = False) -> Iterator[Upload]:
+    def upload(
+        self, file: str, host: str, tags: Sequence[str], *, atomic: bool = False, timeout_s: float = 0
+    ) -> Iterator[Upload]:
         """Store one file as a restic snapshot.
 
         If this process is killed, restic sees the end of its input and stores a truncated file. `atomic` prevents that:
@@ -241,9 +244,9 @@ class Restic:
                 yield (upload := Upload(buffer))
                 buffer.flush()
                 buffer.seek(0)
-                report = self._output(arguments, buffer)
+                report = self._output(arguments, buffer, timeout_s)
         else:
-            with self._process(arguments) as (stream, output):
+            with self._process(arguments, timeout_s=timeout_s) as (stream, output):
                 yield (upload := Upload(stream))
                 stream.close()
                 report = output.read()
@@ -282,6 +285,18 @@ class Restic:
                 return found
             raise
         return damage.Findings()
+
+    def packs(self) -> list[str]:
+        """The IDs of the pack files in storage, which hold all data."""
+        return PACK_ID.findall(self.run("list", "packs", "--no-lock").decode())
+
+    def pack_matches_id(self, pack_id: str) -> bool:
+        """Whether a pack file can be downloaded, and has its ID as checksum. restic itself only warns if it has not."""
+        try:
+            content = self.run("cat", "pack", "--no-lock", "--no-cache", pack_id)
+        except ResticError:
+            return False
+        return hashlib.sha256(content).hexdigest() == pack_id
 
     def index_repair_command(self) -> list[str]:
         """The name that the installed restic has for the command that rebuilds the index."""

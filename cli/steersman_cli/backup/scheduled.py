@@ -6,7 +6,7 @@ It checks the repository, or makes a backup, verifies it and prunes older backup
 It has the member's user and restrictions, and calls the API as `steer backup create` does. Only setting a schedule
 creates a repository, so a disk that is not mounted is an error and never gets replaced by an empty directory.
 
-A backup that cannot be read back has failed, and nothing is pruned then. Pruning deletes only this cluster's
+A backup has failed if its verification (`rotation`) does, and nothing is pruned then. Pruning deletes only this cluster's
 scheduled backups. If pruning fails, the backup still counts, and the next one prunes.
 """
 
@@ -31,12 +31,12 @@ from zoneinfo import ZoneInfo
 import msgspec
 
 from steersman.client import AsyncClient
-from steersman.clock import SystemClock
+from steersman.clock import SystemClock, parse_time
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.backup import catalog, ownership, pruning, room, verification
+from steersman_cli.backup import catalog, ownership, pruning, room, rotation, verification
 from steersman_cli.backup.create import Creator
 from steersman_cli.backup.noderecovery.job import StepReporter, recover
 from steersman_cli.backup.restic import BackupError, Restic
@@ -103,7 +103,7 @@ def main() -> None:
             restic = _restic(job, request, reporter)
             result.repository_id = _open_repository(request, job.status, restic, reporter)
             if request.action == "backup":
-                _back_up(request, job.status, restic, reporter, result)
+                _back_up(request, job, restic, reporter, result)
     except (ApiError, BackupError, VolumeError, OSError, ValueError) as error:
         result.error = str(error)
     except KeyboardInterrupt:
@@ -205,9 +205,10 @@ def _check_directory(request: Request, path: Path, reporter: Reporter) -> None:
 
 
 def _back_up(
-    request: Request, status: pb.BackupScheduleStatus, restic: Restic, reporter: Reporter, result: pb.BackupJobResult
+    request: Request, job: pb.BackupJob, restic: Restic, reporter: Reporter, result: pb.BackupJobResult
 ) -> None:
     """Create and verify a backup. Prune old backups only if the new backup is readable."""
+    status = job.status
     manifest, restic = asyncio.run(_create(request, status.schedule, restic, reporter))
     result.backup = manifest.id
     reporter.warnings += [f"{entry.what} is not in the backup: {entry.reason}" for entry in manifest.skipped]
@@ -216,7 +217,7 @@ def _back_up(
         for volume in manifest.volumes
         if volume.live_reason and not volume.live_accepted
     ]
-    verified = verification.verify(restic, manifest.id, reporter)
+    verified = rotation.verify(restic, manifest.id, SystemClock().now(), parse_time(job.following_run), reporter)
     if verified.problems:
         raise BackupError(f"backup {manifest.id} failed its verification: {verification.describe(verified)}")
     reporter.begin("pruning old backups")
@@ -227,7 +228,7 @@ def _back_up(
             SystemClock().now(),
             dry_run=False,
             current={},
-            verified=manifest.id,
+            is_verified=True,
             zone=ZoneInfo(status.schedule.time_zone),
         )
     except BackupError as error:
@@ -272,6 +273,7 @@ async def _create(
                 reporter,
                 schedule.max_freeze_seconds,
                 hook_budget_s=schedule.timeout_seconds / 4,
+                is_verified_next=True,
             )
             manifest, _ = await creator.run()
     return manifest, creator.restic

@@ -1,7 +1,9 @@
 """Reads backups back, and records in the repository which of their archives are damaged.
 
-`steer backup verify` and the schedule both use `verify`. An archive that could not be read for another reason than
-damage fails the verification, and changes no record. Only a verification that reads everything removes a record.
+`steer backup verify` reads a whole backup. The schedule does so only if `rotation` finds damage.
+
+An archive that could not be read for another reason than damage fails the verification, and changes no record.
+Only a verification that reads everything removes a record.
 """
 
 from __future__ import annotations
@@ -14,7 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from steersman.document import Document
-from steersman_cli.backup import catalog
+from steersman_cli.backup import catalog, ledger
 from steersman_cli.backup.catalog import (
     CLUSTER_FILE,
     DAMAGED,
@@ -58,8 +60,11 @@ class Verification:
         return [*self.repository, *self.damaged, *self.unread]
 
 
-def verify(restic: Restic, name: str, progress: Progress) -> Verification:
-    """Check the repository, read the backup with this ID or the latest, and record the result. Raises BackupError."""
+def verify(restic: Restic, name: str, progress: Progress, *, reads_archives: bool = True) -> Verification:
+    """Check the repository, read the backup with this ID or the latest, and record its damage. Raises BackupError.
+
+    Without `reads_archives`, only `cluster.tar` is read.
+    """
     restic_snapshots = restic.snapshots(catalog.TAG)
     summary = catalog.select(catalog.summaries(restic_snapshots), name)
     result = Verification(summary.id)
@@ -74,16 +79,18 @@ def verify(restic: Restic, name: str, progress: Progress) -> Verification:
         result.damaged.append(Omission(CLUSTER_FILE, error.reason))
     else:
         result.manifest = backup.manifest
-        _read(backup, result, progress)
+        if reads_archives:
+            _read_archives(backup, result, progress)
+        _check_state(backup, result)
     files = {entry.what for entry in result.damaged}
-    if result.manifest is None or result.unread:
+    if result.manifest is None or result.unread or not reads_archives:
         record_damage(restic, summary.id, files)
     else:
         _record(restic, summary.id, files, intact_status=result.manifest.status)
     return result
 
 
-def _read(backup: Backup, result: Verification, progress: Progress) -> None:
+def _read_archives(backup: Backup, result: Verification, progress: Progress) -> None:
     for part in backup.manifest.parts:
         progress.begin(f"reading {part.file}", part.size)
         try:
@@ -93,6 +100,9 @@ def _read(backup: Backup, result: Verification, progress: Progress) -> None:
             result.damaged.append(Omission(part.file, error.reason))
         except BackupError as error:
             result.unread.append(Omission(part.file, str(error)))
+
+
+def _check_state(backup: Backup, result: Verification) -> None:
     if STATE in backup.files:
         with tempfile.TemporaryDirectory(dir=scratch_directory()) as directory:
             path = Path(directory, STATE)
@@ -103,13 +113,15 @@ def _read(backup: Backup, result: Verification, progress: Progress) -> None:
                 result.damaged.append(Omission(STATE, str(error)))
 
 
-def check_new_backup(restic: Restic, backup_id: str, progress: Progress) -> None:
+def check_new_backup(restic: Restic, backup_id: str, progress: Progress, *, is_verified_next: bool = False) -> None:
     """Raise BackupError if a new backup is unreadable. It is read back only if the repository shows signs of damage.
 
     restic does not store data again that its index lists, so a new backup inherits the damage of older ones.
+    With `is_verified_next`, an older damaged backup is no such sign, because it may be kept long after the repair.
     """
     progress.begin("checking the repository")
-    if all(backup.status != DAMAGED for backup in catalog.summaries(restic.unscoped.snapshots(catalog.TAG))):
+    backups = catalog.summaries(restic.unscoped.snapshots(catalog.TAG))
+    if is_verified_next or all(backup.status != DAMAGED for backup in backups):
         with suppress(BackupError):  # `verify` reports it
             if not restic.check().is_damaged:
                 return
@@ -160,6 +172,9 @@ def _repair(restic: Restic, found: Findings) -> str:
         )
     broken = [each for each in restic.unscoped.snapshots(catalog.TAG) if each["tree"][:SHORT_ID] in found.trees]
     if not broken:
+        if records := [each["id"] for each in ledger.snapshots(restic) if each["tree"][:SHORT_ID] in found.trees]:
+            command = shell_command("restic -r {} forget {}", restic.display_name, records)
+            return f"a record of earlier verifications has lost data. `{command}` deletes it, and no backup"
         return f"snapshots that Steersman did not make have lost data, and `restic check` names them. See {MANUAL}"
     backup_ids = sorted({tags_of(snapshot).get("backup", "") for snapshot in broken})
     for backup_id in backup_ids:

@@ -153,6 +153,7 @@ class BackupScheduler:
             job = pb.BackupJob(status=status, credentials=await self._credentials())
         except DecryptionError as error:
             return pb.BackupJobResult(error=str(error))
+        job.following_run = rfc3339(timing.following_run(status.schedule, self._clock.now()))
         log.info("starting the scheduled backup to %s", status.schedule.repository)
         return await self.recoveries.giving_way(
             lambda: self._jobs.run("backup", job, status.schedule.timeout_seconds, on_report), on_report

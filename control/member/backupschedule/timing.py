@@ -28,7 +28,7 @@ def seconds_until_due(status: pb.BackupScheduleStatus, now: dt.datetime) -> floa
 
 def record(status: pb.BackupScheduleStatus, result: pb.BackupJobResult, now: dt.datetime, duration_s: float) -> None:
     """Update the status with the result of a run that has just ended."""
-    next_run = _next_time(status.schedule, now)
+    next_run = following_run(status.schedule, now)
     status.running_on = ""
     status.runs += 1
     status.last_result.CopyFrom(result)
@@ -44,7 +44,7 @@ def record(status: pb.BackupScheduleStatus, result: pb.BackupJobResult, now: dt.
     status.next_run = rfc3339(next_run)
 
 
-def _next_time(schedule: pb.BackupSchedule, now: dt.datetime) -> dt.datetime:
+def following_run(schedule: pb.BackupSchedule, now: dt.datetime) -> dt.datetime:
     times = cron.parse(schedule.cron)
     next_time = times.after(now if times.every else now.astimezone(ZoneInfo(schedule.time_zone)))
     assert next_time is not None, "a schedule that matches no date is refused"

@@ -109,7 +109,7 @@ class Repository:
         if self._files == earlier:
             return []
         self._snapshots = {}
-        for snapshot in json.loads(self._restic("snapshots", "--json")) or []:
+        for snapshot in json.loads(self._restic("snapshots", "--json", "--tag=steersman")) or []:
             (tag,) = (tag for tag in snapshot["tags"] if tag.startswith("backup="))
             archives = self._snapshots.setdefault(tag.removeprefix("backup="), {})
             archives[PurePosixPath(snapshot["paths"][0]).stem] = snapshot

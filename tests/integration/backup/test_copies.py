@@ -65,8 +65,8 @@ def test_a_live_copy_is_listed_and_counts_but_never_displaces_the_consistent_one
     good, torn, _ = save(restic, 1), save(restic, 2, live=True), save(restic, 3, live=True)
     assert prune(restic)[0] == [torn]
     history = History.read(restic).of_cluster("first")
-    assert [listing.as_row(entry)[3] for entry in history.entries] == ["Complete", "Live"]
-    data = listing.as_data(history.entries[1])
+    assert [listing.as_row(entry, None)[3] for entry in history.entries] == ["Complete", "Live"]
+    data = listing.as_data(history.entries[1], None)
     assert (data["status"], data["consistent"], data["liveCopies"][0]["claim"]) == ("Complete", False, "shop/data")
     assert choose(history.copies, Holder("shop/data", "data")).copy.backup == good
 

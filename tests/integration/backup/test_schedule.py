@@ -151,6 +151,7 @@ async def test_a_recovered_cluster_keeps_pruning_and_a_restored_copy_spares_the_
     assert not scheduled.repository.exists()
 
 
+@pytest.mark.slow
 async def test_a_retention_is_applied_hidden_from_older_members_and_named_by_a_rollback(scheduled: Scheduled) -> None:
     async def rollback_findings() -> list[str]:
         async with scheduled.client() as client:

@@ -20,7 +20,7 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman.config import ConfigError
 from steersman.errors import ApiError
-from steersman_cli.backup import catalog, listing, pruning, room, verification
+from steersman_cli.backup import catalog, ledger, listing, pruning, room, verification
 from steersman_cli.backup import restore as restoring
 from steersman_cli.backup.claims import VolumeRestorer
 from steersman_cli.backup.create import Creator
@@ -222,16 +222,21 @@ def list_(output: str, **repository: Any) -> None:
     The status Live means that everything was saved, but some claims were copied while pods could write to them. In
     JSON and YAML, such a backup has the status Complete, and "consistent" is false.
 
+    VERIFIED is the time since which all of a backup's data has been read back. Backups share data, and a schedule reads
+    it in turns, so that time can be before the backup was made.
+
     \b
     Examples:
       steer backup list --repo /mnt/backups
     """
     with open_repository(**repository) as (restic, _):
         entries = History.read(restic).entries
+        verified = ledger.verified_times(restic)
+    backups = [(entry, verified.get(entry.summary.id)) for entry in entries]
     if output in DATA_FORMATS:
-        print_data(output, {"backups": [listing.as_data(entry) for entry in entries]})
+        print_data(output, {"backups": [listing.as_data(entry, time) for entry, time in backups]})
     elif entries:
-        print_rows([listing.HEADER, *map(listing.as_row, entries)])
+        print_rows([listing.HEADER, *(listing.as_row(entry, time) for entry, time in backups)])
     else:
         click.echo("No backups found.", err=True)
 
@@ -242,7 +247,8 @@ def list_(output: str, **repository: Any) -> None:
 def verify(backup_id: str, output: str, **repository: Any) -> None:
     """Read a whole backup and check its checksums. This needs no cluster. BACKUP defaults to the latest.
 
-    The result is recorded in the repository: a damaged backup is listed as Damaged until it passes again.
+    The result is recorded in the repository: `list` shows when a backup was verified, and lists a damaged one as Damaged
+    until it passes again.
 
     Exit code 1: the backup is damaged or partial, the repository is damaged, or something could not be read.
 
@@ -251,7 +257,10 @@ def verify(backup_id: str, output: str, **repository: Any) -> None:
       steer backup verify
     """
     with open_repository(**repository) as (restic, progress):
+        started = SystemClock().now()
         result = verification.verify(restic, backup_id, progress)
+        if not result.damaged and not result.unread:
+            ledger.record_verified(restic, result.backup_id, started)
     manifest = result.manifest
     data: dict[str, Any] = {"id": result.backup_id}
     text = f"backup/{result.backup_id} {_verdict(result)}"
