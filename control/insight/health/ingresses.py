@@ -28,7 +28,7 @@ class Server(Enum):
 
     BUILT_IN = auto()
     OTHER = auto()  # another controller has given it an address
-    OTHER_WITHOUT_ADDRESS = auto()  # not every controller writes one
+    UNCONFIRMED = auto()  # not every controller writes an address, or has an IngressClass
     HIDDEN = auto()  # it has no address, and the reader may not list the classes
     NOBODY = auto()
 
@@ -72,18 +72,26 @@ def server_of(ingress: Ingress, cluster: Cluster) -> Server:
     k3s = name == TRAEFIK_CLASS and foreignsettings.is_enabled(cluster)
     if served(ingress.spec.ingress_class_name, ingress.metadata.annotations, known, k3s=k3s):
         return Server.BUILT_IN
-    if ingress.status.load_balancer.ingress and (name in known or not cluster.objects.may_list(IngressClass, "")):
-        return Server.OTHER
+    has_address = _has_foreign_address(ingress, cluster)
+    if not cluster.objects.may_list(IngressClass, ""):
+        return Server.OTHER if has_address else Server.HIDDEN
     if name in known:
-        return Server.OTHER_WITHOUT_ADDRESS
-    return Server.NOBODY if cluster.objects.may_list(IngressClass, "") else Server.HIDDEN
+        return Server.OTHER if has_address else Server.UNCONFIRMED
+    return Server.UNCONFIRMED if has_address and not ingress.spec.ingress_class_name else Server.NOBODY
+
+
+def _has_foreign_address(ingress: Ingress, cluster: Cluster) -> bool:
+    """An Ingress keeps the address of the built-in proxies when its class changes."""
+    proxies = cluster.objects.get(Service, PROXIES.namespace, PROXIES.name)
+    built_in = {entry.ip for entry in proxies.status.load_balancer.ingress} if proxies is not None else set()
+    return any(entry.hostname or entry.ip not in built_in for entry in ingress.status.load_balancer.ingress)
 
 
 def _of_server(ingress: Ingress, server: Server) -> Health:
     name = class_of(ingress)
     match server:
-        case Server.OTHER_WITHOUT_ADDRESS:
-            return unknown(Reason.NO_STATUS, f"the controller of its class {name} has given it no address")
+        case Server.UNCONFIRMED:
+            return unknown(Reason.NO_STATUS, "nothing shows whether another controller serves it")
         case Server.HIDDEN:
             return unknown(Reason.FORBIDDEN, "it has no address, and you may not list IngressClasses")
         case Server.NOBODY:

@@ -19,6 +19,7 @@ from control.insight.health import (
     ingresses,
     jobs,
     nodes,
+    parts,
     pods,
     services,
     workloads,
@@ -78,6 +79,8 @@ def health_of(resource: Resource, document: Document, cluster: Cluster) -> Healt
         health = gateways.of_resource(resource, document, cluster)
     elif is_conventional(resource):
         health = conventions.of_resource(resource, document, cluster)
+        if resource.is_custom and health.state is not State.WRONG:
+            health = _with_parts(document, health, cluster)
     elif resource.kind in WEBHOOK_KINDS:
         health = services.of_webhooks(document, cluster)
     else:
@@ -123,6 +126,16 @@ def _guarded(subject: Ref, judge: Callable[..., Health], *arguments: object) -> 
     except Exception:
         log.exception("cannot judge the health of %s in namespace %r", subject, subject.namespace)
         return unknown(Reason.NO_STATUS, "its health cannot be judged: see the member's log")
+
+
+def _with_parts(document: Document, reported: Health, cluster: Cluster) -> Health:
+    """A custom resource is wrong if one of its parts is, whatever its controller reports."""
+    for part in parts.of_resource(document, cluster, is_fine=reported.state is State.FINE):
+        health = _of_view(part, cluster)
+        if health.state is State.WRONG:
+            origin = health.origin or Ref.of(part)
+            return health._replace(message=f"{Ref.of(part)} fails: {health.message}", origin=origin)
+    return reported
 
 
 def _of_view(obj: KubeObject, cluster: Cluster) -> Health:

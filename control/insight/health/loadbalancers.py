@@ -37,7 +37,7 @@ def fault_of(service: Service, cluster: Cluster) -> Fault | None:
         case = Case.PORT_CONFLICT if on_nodes.reason == nodebalancer.PORT_CONFLICT else Case.NOT_SERVED
         return Fault(case, wrong(Reason.NOT_SERVED, on_nodes.message))
     if not service.status.load_balancer.ingress:
-        return _without_address(service, cluster)
+        return None if service.spec.external_ips else _without_address(service, cluster)
     if on_nodes is not None or not is_managed(service):
         return None
     for entry in service.status.load_balancer.ingress:

@@ -25,7 +25,7 @@ _IPV4: Final = re.compile(r"\d{1,3}(\.\d{1,3}){3}")
 
 
 def of_service(service: Service, cluster: Cluster) -> Health:
-    health = _of_endpoints(service, service.spec.ports, cluster)
+    health = _of_endpoints(service, service.spec.ports, cluster, is_backend=False)
     if health != HEALTHY:
         return health
     if fault := loadbalancers.fault_of(service, cluster):
@@ -45,7 +45,7 @@ def of_backend(namespace: str, name: str, port_name: str, cluster: Cluster) -> H
     port = port_of(service, port_name)
     if port_name and port is None and service.spec.type != "ExternalName":
         return wrong(Reason.NO_BACKENDS, f"Service {name} has no port {port_name}")
-    health = _of_endpoints(service, [port] if port else service.spec.ports, cluster)
+    health = _of_endpoints(service, [port] if port else service.spec.ports, cluster, is_backend=True)
     if health == HEALTHY or health.reason is Reason.FORBIDDEN:
         return HEALTHY
     message = f"Service {name} is unreachable: {health.message}"
@@ -78,7 +78,7 @@ def without_ipv6(service: Service, cluster: Cluster) -> Pod | None:
     return serving[0] if serving and not any(address_of(pod, IPV6) for pod in serving) else None
 
 
-def _of_endpoints(service: Service, ports: Sequence[ServicePort], cluster: Cluster) -> Health:
+def _of_endpoints(service: Service, ports: Sequence[ServicePort], cluster: Cluster, *, is_backend: bool) -> Health:
     if has_address_as_name(service):
         return _if_needed(service, "its externalName is an IP address, which does not resolve", cluster)
     if service.spec.type == "ExternalName" or (service.namespace, service.name) == CLUSTER_DNS:
@@ -88,7 +88,10 @@ def _of_endpoints(service: Service, ports: Sequence[ServicePort], cluster: Clust
     if not cluster.objects.may_list(Pod, service.namespace):
         return unknown(Reason.FORBIDDEN, f"you may not list pods in namespace {service.namespace}")
     if serving := endpoints(service, cluster):
-        return worst([_of_ports(service, ports, serving, cluster), nodes.of_networks(serving, cluster, partial=True)])
+        of_ports = _of_ports(service, ports, serving, cluster)
+        if of_ports.reason is Reason.BLOCKED and not (is_backend or demand.is_needed(service, cluster)):
+            of_ports = HEALTHY
+        return worst([of_ports, nodes.of_networks(serving, cluster, partial=True)])
     if pods := selected_pods(service, cluster):
         return _without_backends(worst(of_pod(pod, cluster) for pod in pods), "none of its pods is ready")
     if workload := _workload(service, cluster):
@@ -109,7 +112,7 @@ def of_webhooks(configuration: Document, cluster: Cluster) -> Health:
     """Judge a webhook configuration. A webhook that fails closed, and has no backend, rejects every request it matches."""
     for name, service in required_backends(configuration):
         backend = of_backend(service.namespace, service.name, "", cluster)
-        if backend != HEALTHY:
+        if backend != HEALTHY and backend.reason not in (Reason.BLOCKED, Reason.FAILED):  # a member may still reach it
             message = (
                 f"webhook {name} rejects every request, because in namespace {service.namespace}, {backend.message}"
             )
@@ -167,9 +170,9 @@ def _of_ports(service: Service, ports: Sequence[ServicePort], serving: Sequence[
         closed = policies.access_to(pod, port.protocol, target_port(port, pod) or 0, cluster)
         if not closed.is_closed:
             return HEALTHY
-    if closed is not None and demand.is_needed(service, cluster):
+    if closed is not None:
         return wrong(Reason.BLOCKED, f"NetworkPolicy {closed.policies[0].key} blocks all traffic to its pods")
-    if closed is not None or service.headless:
+    if service.headless:
         return HEALTHY
     return wrong(Reason.NO_BACKENDS, f"none of its pods has a port with the name {ports[0].target_port}")
 

@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 import msgspec
 
 from control.insight import health
+from control.insight.health.parts import inventory
 from control.insight.ref import Ref
 from control.insight.why.clues.story import is_person
 from control.insight.why.cluster.view import View, cluster_of, per_view
@@ -227,27 +228,10 @@ def managed(view: View, manager: Key) -> list[Key]:
 def listed_parts(view: View, manager: Key) -> list[Key]:
     """Return the objects that a resource's status lists. They may not exist."""
     keys = []
-    for group, kind, namespace, name in islice(_inventory(last_state(view, manager).get("status")), MAX_MANAGED):
+    for group, kind, namespace, name in islice(inventory(last_state(view, manager).get("status")), MAX_MANAGED):
         if resource := view.stored_kind(group, kind):
             keys.append(Key(resource, (namespace or manager.namespace) if resource.namespaced else "", name))
     return keys
-
-
-def _inventory(status: Any) -> Iterator[tuple[str, str, str, str]]:
-    """Yield the group, kind, namespace and name of the entries in a status, in the two forms that GitOps tools use."""
-    match status:
-        case {"resources": list(entries)} | {"inventory": list(entries) | {"entries": list(entries)}}:
-            pass
-        case _:
-            return
-    for entry in entries:
-        match entry:
-            case {"kind": str(kind), "name": str(name)} if "/" not in name:
-                group = entry.get("group") or str(entry.get("apiVersion", "")).rpartition("/")[0]
-                yield str(group), kind, str(entry.get("namespace") or "").replace("/", ""), name
-            case {"id": str(identifier)} if identifier.count("_") == 3 and "/" not in identifier:
-                namespace, name, group, kind = identifier.split("_")
-                yield group, kind, namespace, name
 
 
 @per_view

@@ -74,7 +74,7 @@ def investigate(view: View, subject: Key, problem: Explanation, depth: int = 0) 
     faults, hints = reasoning.leads(view, report)
     if tried := reasoning.tried_fault(view, report, problem, faults):
         caused = _caused_by(problem, follow(tried), report)
-        return replace(caused, grade=problem.grade) if pod.ready else caused
+        return replace(caused, grade=problem.grade) if pod.ready or report.reading is None else caused
     stated = reasoning.stale_setting(view, report, problem) or reasoning.own_error(report, problem)
     problem = reasoning.with_source(view, report, _with_report(stated or _slowed(problem, hints), report))
     harmless = (context(hint.cause) for hint in hints[:2] if hint.cause != problem.cause)

@@ -52,7 +52,9 @@ def failing_part(view: View, key: Key, own: Explanation, explain: Explain) -> Ex
         document = _existing_part(view, part)
         fault = explain(part, document)
         if fault.grade is Grade.WRONG and (fails or not _is_over(document)):
-            return _through(view, part, fault, own.state if fails else "has a failing part")
+            through = _through(view, part, fault, own.state if fails else "has a failing part")
+            is_measured = graph.health_of(view, part, document).state is not State.WRONG
+            return through if is_measured else through.within(graph.health_of(view, key, graph.last_state(view, key)))
         if fails and fault.grade is Grade.WAITING and part.resource.is_custom and not fault.is_symptom:
             waiting = waiting or replace(_through(view, part, fault, own.state), grade=own.grade)
     return waiting

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import datetime as dt
 from typing import Final
 
 from msgspec.structs import replace
@@ -54,10 +55,12 @@ def explain(view: View, namespace: str, fault: Fault) -> Explanation:
         validity = fault.certificate
         stored = replace(stored, usable=True, not_before=validity.not_before, not_after=validity.not_after)
     guide = Finding(text="docs/guides/https.md explains when the cluster obtains a certificate itself")
-    return presented(view, stored, "", namespace).behind(INVALID if stored.exists else "has no TLS certificate", guide)
+    return presented(view, stored, "", namespace, view.now).behind(
+        INVALID if stored.exists else "has no TLS certificate", guide
+    )
 
 
-def presented(view: View, certificate: Certificate, host: str, namespace: str) -> Explanation:
+def presented(view: View, certificate: Certificate, host: str, namespace: str, now: dt.datetime) -> Explanation:
     """Check whether clients would accept the proxy's certificate for a host. A FINE result has a finding."""
     secret_namespace, _, name = certificate.secret.partition("/")
     visible = secret_namespace == namespace or view.get(Secret, secret_namespace, name) is not None
@@ -89,7 +92,7 @@ def presented(view: View, certificate: Certificate, host: str, namespace: str) -
             secret=secret,
         )
         remedy = renew
-    elif certificate.not_after < view.tls_time:
+    elif certificate.not_after < now:
         cause = Cause(
             "certificate-expired",
             "the certificate in {secret} expired on {not_after}",
@@ -97,7 +100,7 @@ def presented(view: View, certificate: Certificate, host: str, namespace: str) -
             not_after=rfc3339(certificate.not_after),
         )
         remedy = renew
-    elif certificate.not_before > view.tls_time:
+    elif certificate.not_before > now:
         cause = Cause(
             "certificate-not-yet-valid",
             "the certificate in {secret} is not valid before {not_before}",

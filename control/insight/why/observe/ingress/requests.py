@@ -74,7 +74,7 @@ class Request:
         """Explain why clients would reject the certificate. Name only readable Secrets and those in `namespace`."""
         certificate = next((routing.certificate for routing in self._routings.values() if routing.certificate), None)
         if certificate is not None and self.url.scheme == "https":
-            verdict = certificates.presented(self._view, certificate, self.url.host, namespace)
+            verdict = certificates.presented(self._view, certificate, self.url.host, namespace, self._view.tls_time)
             if verdict.grade is Grade.FINE:
                 self.steps += verdict.findings
             else:

@@ -134,7 +134,7 @@ FAULTS = {
     "class": lambda app: app.ingress.update(ingressClassName=app.names.other),
     "TLS Secret": lambda app: app.ingress.update(tls=[{"secretName": app.names.other}]),
 }
-# Each of these once changed an answer.
+# Names that are close to the words of their fault.
 KNOWN = {
     "status 503": Names(path="leader"),
     "reset": Names(path="deadline"),

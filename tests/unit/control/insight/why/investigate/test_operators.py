@@ -98,8 +98,7 @@ async def test_a_secret_is_not_to_be_created_by_hand_if_its_operator_is_silent(c
 async def test_a_resource_leads_to_the_objects_that_its_status_lists(client, create, inventory):
     await create("Sync", "shop", status={"conditions": [{"type": "Ready", "status": "Unknown"}], **inventory})
     answer = await client.why("syncs", "shop")
-    assert (answer.state, answer.code) == ("wrong", "not-found")
-    assert answer.cause.startswith("Pod app cannot start: Secret login does not exist")
+    assert (answer.state, answer.reason, answer.code) == ("wrong", "CannotStart", "not-found")
 
 
 async def test_the_fix_for_a_generated_resource_changes_its_source(cluster, create):  # noqa: F811
@@ -198,3 +197,16 @@ async def test_a_part_that_waits_explains_a_resource_that_fails(cluster, create)
     await create("Order", "web-1", status={"phase": "Pending", "message": "the name has no address"}, owner=certificate)
     answer = await cluster.client.why("certificates", "web")
     assert (answer.state, answer.cause.endswith("the name has no address")) == ("wrong", True)
+
+
+@pytest.mark.parametrize(("is_owned", "expected"), [(True, ("wrong", "CannotStart")), (False, ("fine", "Healthy"))])
+async def test_health_decides_whether_a_failing_part_makes_a_ready_resource_wrong(client, create, is_owned, expected):
+    listed = [] if is_owned else [{"kind": "Pod", "namespace": "default", "name": "app"}]
+    sync = await create(
+        "Sync", "shop", status={"conditions": [{"type": "Ready", "status": "True"}], "resources": listed}
+    )
+    if is_owned:
+        owner = {"apiVersion": sync["apiVersion"], "kind": "Sync", "name": "shop", "uid": sync["metadata"]["uid"]}
+        await client.patch("pods", "app", {"metadata": {"ownerReferences": [owner | {"controller": True}]}})
+    answer = await client.why("syncs", "shop")
+    assert (answer.state, answer.reason, answer.code) == (*expected, "not-found")
