@@ -54,7 +54,7 @@ _LOGIN: Final = re.compile(
 )
 # How clients pass on a server's answer: in the exception of a driver, with a status, or with the server's own level.
 _RELAYED: Final = re.compile(
-    r"(?i:(?:sql|mongo|redis|grpc)[\w.]{0,60}(?:error|exception|state)|psycopg|asyncpg|rpc error|remote|\bpq:|"
+    r"(?i:(?:sql|mongo|redis|grpc)[\w.]{0,60}(?:error|exception|state)|psycopg|asyncpg|rpc error|remote(?::| ?error)|\bpq:|"
     r"response|reply|from (?:the )?server|server (?:error|returned|said))|"
     r"Operational|Database|\bPG::|(?i:status|code|http\S{0,4})\W{1,3}[45]\d\d\b|"
     r"\b[45]\d\d [A-Z]|: (?:ERROR|FATAL): |^ERROR \d{4} "

@@ -156,6 +156,12 @@ def test_a_similar_error_does_not_get_that_cause(log, container, innocent):
     assert answer.undecided or innocent not in answer.cause
 
 
+def test_a_host_alias_explains_a_refused_connection_to_its_address():
+    aliases = [{"ip": "127.0.0.9", "hostnames": ["db"]}]
+    world = failing("wget: can't connect to remote host (127.0.0.9): Connection refused", hostAliases=aliases)
+    assert world.why("Pod", "web").code == "wrong-host-alias"
+
+
 def test_an_egress_policy_explains_a_timeout_outside_the_cluster():
     world = failing("dial tcp 192.0.2.9:443: i/o timeout", status={"podIP": "10.0.0.1"})
     world.put(EGRESS)
