@@ -91,13 +91,9 @@ def _with_log(
     shown = [errors.clipped(line) for line in lines[-SHOWN_LINES:] if line.strip()]
     if error and error not in errors.read(lines[-SHOWN_LINES:], has_exited=True).errors and error not in shown:
         shown[:0] = [error, "…"]
-    finding = Finding(
-        text=ending,
-        time=log.finished_at or pod.deleted_at,
-        findings=(
-            Finding(text=f"last log lines ({advice.command}):", findings=tuple(Finding(text=line) for line in shown)),
-        ),
-    )
+    finding = Finding(text=f"last log lines ({advice.command}):", findings=tuple(Finding(text=line) for line in shown))
+    if not (is_prominent and pod.failed):  # else the ending is shown below the cause
+        finding = Finding(text=ending, time=log.finished_at or pod.deleted_at, findings=(finding,))
     explanation = replace(explanation, findings=(finding, *explanation.findings, *_unsearched(kept)))
     if not is_prominent:
         return explanation

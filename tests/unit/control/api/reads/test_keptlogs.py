@@ -118,6 +118,9 @@ async def test_why_quotes_a_pod_that_the_history_no_longer_has(api: ApiUnderTest
     answer = await api.client.why("pods", "api", "default")
     assert (answer.state, answer.command) == ("gone", "steer logs api -c main --deleted -n default")
     assert Detail(kind="log", text="FATAL: ledger is corrupt") in answer.details
+    details = {detail.text for detail in answer.details}  # `steer why` leaves out the findings that repeat one
+    evidence = [line.text for finding in answer.findings if finding.text not in details for line in finding.findings]
+    assert "closing a worker" in evidence
 
 
 @pytest.mark.usefixtures("nodes")
