@@ -10,6 +10,7 @@ A ledger that is lost, damaged or overwritten by another writer only makes the s
 from __future__ import annotations
 
 import datetime as dt
+import os
 from typing import Final
 
 import msgspec
@@ -66,6 +67,8 @@ def load(restic: Restic) -> Ledger:
 
 def save(restic: Restic, ledger: Ledger, timeout_s: float = 0) -> None:
     """Raises BackupError."""
+    if restic.directory is not None and not os.access(restic.directory / "snapshots", os.W_OK):
+        raise BackupError(f"{restic.display_name} is read-only")
     serial = 1 + max(map(_serial, snapshots(restic)), default=0)
     with restic.unscoped.upload(FILE, HOST, (TAG, f"serial={serial}"), atomic=True, timeout_s=timeout_s) as upload:
         upload.stream.write(msgspec.json.encode(ledger))

@@ -132,7 +132,8 @@ def _after_corruption(restic: Restic, backup_id: str, corrupt: Sequence[str], pr
     result = verification.verify(restic, backup_id, progress)
     problem = (
         f"it has corrupt data files ({len(corrupt)}), such as {corrupt[0]}, and any backup may need them. `steer backup "
-        f"verify ID` shows whether a backup is intact. Nothing is pruned until you repair the repository: see {damage.MANUAL}"
+        f"verify ID` shows whether a backup is intact. The schedule prunes nothing until you repair the repository: "
+        f"see {damage.MANUAL}"
     )
     result.repository.append(Omission(REPOSITORY, problem))
     return result

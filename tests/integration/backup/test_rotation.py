@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import subprocess
 from collections import Counter
 from dataclasses import replace
 from pathlib import Path
@@ -173,3 +174,15 @@ def test_a_lost_ledger_names_its_repair_and_everything_is_read_again(restic: Res
         run_suggested_command(verification.describe(verify(restic, backup_id, 1)))
     assert not verify(restic, backup_id, 1).problems
     assert listed_times(restic) == [rfc3339(NOW + DAY)]
+
+
+def test_verifying_a_read_only_directory_does_not_wait_for_a_write(restic: Restic) -> None:
+    backup_id = save(restic, 1)
+    subprocess.run(["mount", "--bind", "-o", "ro", restic.repository, restic.repository], check=True)
+    try:
+        result = steer_backup(restic, "verify")
+    finally:
+        subprocess.run(["umount", restic.repository], check=True)
+    assert (result.exit_code, result.stdout) == (0, f"backup/{backup_id} verified\n")
+    assert "is read-only" in result.stderr
+    assert "retrying" not in result.stderr
