@@ -42,6 +42,7 @@ SHORT = (
     "test_etcd_store",
     "test_lab_command",
     "test_leader_change",
+    "test_morning_after",
     "test_replacement",
     "test_scale",
 )

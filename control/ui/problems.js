@@ -8,7 +8,7 @@ import { Age, CommandLine, Mark, Note, usePolled } from './parts.js'
 import { hrefOf } from './route.js'
 import { store } from './store.js'
 
-const POLL_MS = 15000
+const POLL_MS = 30000
 const MAX_SHOWN = 300
 const PERIODS = { '12h': 'Last 12 hours', '1d': 'Last day', '7d': 'Last 7 days', '30d': 'Last 30 days' }
 

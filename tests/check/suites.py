@@ -454,6 +454,7 @@ _SOAK = (
         needs=("root", "python3.13"),
         tool=(NEW_PYTHON, "ansible-core"),
     ),
+    Suite("evidence", "Records and logs of failures, after the history, the events and the leader are gone"),
     # Virtual machines.
     Suite(
         "kernel",

@@ -11,7 +11,7 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final
 
@@ -61,22 +61,19 @@ async def list_records(
     stored = context.store.present(prefix_of(request.namespace)).kvs if request.namespace else everything
     reader = _Reader(context, caller)
     time_slice = TimeSlice(context.clock)
-    visible: list[tuple[str, Record]] = []
+    records = []
+    visible = set()
     for kv in stored:
         await time_slice.yield_if_due()
         namespace = namespace_of(kv.key)
-        for record in decoded([kv]).values():
-            if not record.is_expired(milliseconds(now)) and reader.may_see(namespace, record):
-                visible.append((namespace, record))
-    counts = Counter(namespace_of(kv.key) for kv in everything)
-    is_cluster_full = bounds.size_of(everything) > bounds.MAX_BYTES - bounds.MAX_RECORD_BYTES
-    limit = max(counts.values()) - 1 if is_cluster_full else bounds.MAX_IN_NAMESPACE
-    records = []
-    for namespace, record in sorted(visible, key=lambda entry: -entry[1].start):
-        await time_slice.yield_if_due()
+        record = decoded([kv]).get(kv.key)
+        if record is None or record.is_expired(milliseconds(now)) or not reader.may_see(namespace, record):
+            continue
+        visible.add(namespace)
         if not record.end or record.end >= since:
             records.append(reader.shown(namespace, record))
-    full = sorted({namespace for namespace, _ in visible if counts[namespace] >= limit})
+    records.sort(key=lambda record: record.start, reverse=True)
+    full = sorted(visible & bounds.full_namespaces(everything))
     return pb.ProblemsResponse(
         json=ProblemRecords(records=_with_effects(records), full=tuple(full), time=rfc3339(now)).encode()
     )
@@ -123,7 +120,6 @@ class _Reader:
     def __init__(self, context: ApiContext, caller: Caller) -> None:
         self._context = context
         self._caller = caller
-        self._decisions: dict[Access, bool] = {}
 
     def may_see(self, namespace: str, record: Record) -> bool:
         if namespace and record.namespace_uid != self._context.namespace_uid(namespace):
@@ -146,6 +142,9 @@ class _Reader:
         command = _journal_command(record) if record.subject.is_node and not namespace else ""
         if record.container is not None and self._may(Access("get", "", "pods", namespace, record.container.pod)):
             log, command = self._log(namespace, record.container)
+        elif record.container is None and record.failed_run:  # such as a Job that was stopped at its deadline
+            label = f"{record.subject.kind.lower()}/{record.subject.name}"
+            command = shell_command("steer logs {} --deleted", label, namespace=namespace)
         return ProblemRecord(
             object=_reference(namespace, record.subject),
             namespace=namespace,
@@ -178,9 +177,7 @@ class _Reader:
         return self._may(Access("get", subject.group, subject.plural, namespace, subject.name))
 
     def _may(self, access: Access) -> bool:
-        if access not in self._decisions:
-            self._decisions[access] = self._context.authorizer.refusal(self._caller, access) is None
-        return self._decisions[access]
+        return self._context.authorizer.refusal(self._caller, access) is None
 
 
 def _journal_command(record: Record) -> str:

@@ -6,8 +6,8 @@ most records loses one, so nobody can push out the records of a namespace that h
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -17,13 +17,21 @@ from control.store.interface import Delete, KeyValue, Put
 from control.store.mvcc import VERSION_BYTES
 
 MAX_IN_NAMESPACE: Final = 200
-MAX_BYTES: Final = 3 << 20  # about 4,000 typical records. The log and the history hold further copies for a while.
+MAX_BYTES: Final = 2 << 20  # about 2,500 typical records. The log and the history hold further copies for a while.
 MAX_RECORD_BYTES: Final = 8 << 10  # no record is larger
 
 
 def size_of(kvs: Iterable[KeyValue]) -> int:
     """Return the memory that records take in the store."""
     return sum(len(kv.key) + len(kv.value) + VERSION_BYTES for kv in kvs)
+
+
+def full_namespaces(stored: Sequence[KeyValue]) -> set[str]:
+    """Return the namespaces that may have lost records."""
+    counts = Counter(namespace_of(kv.key) for kv in stored)
+    is_cluster_full = size_of(stored) > MAX_BYTES - MAX_RECORD_BYTES
+    limit = max(counts.values()) - 1 if is_cluster_full else MAX_IN_NAMESPACE
+    return {namespace for namespace, count in counts.items() if count >= limit}
 
 
 def writes(stored: Iterable[KeyValue], changed: Mapping[str, Record]) -> list[Put | Delete]:

@@ -159,7 +159,14 @@ class Episodes:
         )
         earlier = [other for other in self._earlier(sign.subject, stored) if _is_repeated(other, sign, change)]
         if last := max(earlier, key=lambda other: other.end, default=None):
-            record = replace(last, start=time, end=0, count=last.count + 1, change=change or last.change, failed_run=0)
+            record = replace(
+                record,
+                first_start=last.first_start,
+                count=last.count + 1,
+                reasons=last.reasons,
+                warnings=last.warnings,
+                change=change or last.change,
+            )
         episode = self._episodes[sign.subject] = _Episode(record)
         self._unsaved[key_of(self._namespace, record)] = record
         return episode

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Final
 
-from control.insight.health import Cluster, health_of
+from control.insight.health import Cluster, State, health_of
 from control.insight.health.snapshot import name_of
 from control.insight.problems import signs
 from control.insight.problems.record import Change, Subject, milliseconds
@@ -24,7 +24,7 @@ from control.insight.why.cluster.view import View
 from control.registry import Registry
 from control.registry.kinds.core import NAMESPACES
 from control.store.history import History, PastWrite
-from steersman.types import Node
+from steersman.types import Node, Pod
 
 MAX_AGE_MS: Final = 86_400_000  # the store knows an object's last write for ever, but an old one explains nothing
 MAX_OBJECTS: Final = 20  # that one object names
@@ -49,12 +49,16 @@ def failure_at(view: View, registry: Registry, key: str) -> Failure | None:
     document = view.get(name_of(resource), namespace, name)
     if document is None:
         return None
-    if resource.kind == Node.KIND and signs.has_rebooted(*(write.kv.value for write in view.writes(*place)[:2])):
+    versions = [write.kv.value for write in view.writes(*place)[:2] if not write.deleted]
+    if resource.kind == Node.KIND and signs.has_rebooted(*versions):
         node = Subject.of(resource, name)
         return Failure(Sign(node, node, signs.REBOOTED, is_certain=True), milliseconds(written.time), view.revision)
     cluster = Cluster(view, written.time)
     ref = Ref.to(resource.api_version, resource.kind, namespace, name)
-    sign = signs.of_health(registry, resource, ref, health_of(resource, document, cluster), cluster)
+    health = health_of(resource, document, cluster)
+    if resource.kind == Pod.KIND and health.state is not State.WRONG and len(versions) == 2:
+        health = signs.of_restart(Pod.decode(versions[0]), Pod.decode(versions[1]), cluster) or health
+    sign = signs.of_health(registry, resource, ref, health, cluster)
     return Failure(sign, milliseconds(written.time), view.revision) if sign is not None and sign.is_certain else None
 
 

@@ -19,6 +19,7 @@ import msgspec
 
 from control.insight.health import Cluster, Health, Reason, State, survey
 from control.insight.health.cluster import last_seen, time_of
+from control.insight.health.containers import SHUTDOWN_CODES
 from control.insight.health.relations import workload_of
 from control.insight.health.snapshot import name_of
 from control.insight.problems.record import Container, Subject, milliseconds
@@ -35,6 +36,7 @@ CERTAIN_FOR_POD: Final = (
     Reason.NODE_NOT_READY,
     Reason.OUT_OF_MEMORY,
 )
+WORKED_S: Final = 60  # a program that fails sooner, and only once, has usually waited for another one
 SILENT_NODE: Final = "NodeStatusUnknown"  # the reason of its Ready condition
 # A write is judged only if it adds one of these to its object. That costs far less than decoding every write.
 MARKERS: Final = {
@@ -42,6 +44,7 @@ MARKERS: Final = {
     "batch/v1/Job": (b'"type":"Failed"',),
     "v1/Node": (SILENT_NODE.encode(),),
 }
+_RESTARTS: Final = re.compile(rb'"restartCount":[1-9][0-9]{0,9}')
 _BOOT_ID: Final = re.compile(rb'"bootID":"[^"]{1,64}"')
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9.:_-]{0,252}")  # an owner reference can have any text as its name
 _WARNING: Final = re.compile(r"[A-Z][A-Za-z0-9]{0,47}")  # so can an event as its reason
@@ -101,7 +104,8 @@ def may_report_failure(resource: Resource, write: store.Event) -> bool:
     if markers is None or write.deleted or write.value is None:
         return False
     before = write.previous.value if write.previous is not None else b""
-    if any(marker in write.value and marker not in before for marker in markers):
+    has_restarted = bool(before) and _RESTARTS.findall(write.value) != _RESTARTS.findall(before)
+    if has_restarted or any(marker in write.value and marker not in before for marker in markers):
         return b'"deletionTimestamp":' not in write.value
     return resource.kind == Node.KIND and has_rebooted(write.value, before)
 
@@ -111,6 +115,23 @@ def has_rebooted(node: bytes, before: bytes = b"") -> bool:
     new_id = _BOOT_ID.findall(node)
     old_id = _BOOT_ID.findall(before)
     return bool(new_id and old_id and new_id != old_id)
+
+
+def of_restart(pod: Pod, before: Pod, cluster: Cluster) -> Health | None:
+    """Judge the run that a container has just ended. Its pod is healthy again at once, so no survey shows that."""
+    counts = {status.name: status.restart_count for status in before.status.container_statuses}
+    for status in pod.status.container_statuses:
+        run = status.last_state.terminated
+        if run is None or status.restart_count <= counts.get(status.name, 0):
+            continue
+        started = time_of(run.started_at)
+        finished = time_of(run.finished_at)
+        has_worked = started is not None and finished is not None and (finished - started).total_seconds() >= WORKED_S
+        has_crashed = has_worked and run.reason == "Error" and run.exit_code not in SHUTDOWN_CODES
+        if has_crashed or run.reason == "OOMKilled":
+            reason = Reason.FAILED if has_crashed else Reason.OUT_OF_MEMORY
+            return Health(State.WRONG, reason, origin=workload_of(pod, cluster))
+    return None
 
 
 def warnings(events: Sequence[store.KeyValue], namespace: str, now: dt.datetime) -> list[Warned]:

@@ -7,6 +7,7 @@ import random
 import pytest
 
 from control.insight.problems import recorder
+from control.simulation.pods.host import Behavior
 from steersman.clock import parse_time
 from tests.sim.controllers.conftest import service
 from tests.sim.health.applications import KINDS, Application
@@ -116,6 +117,37 @@ async def test_a_job_that_fails_and_is_deleted_between_two_looks_is_recorded(wor
     (record,) = await world.records()
     assert summary([record]) == [("Job", "once", 1, True)]
     assert record.log.pod.startswith("once-")
+
+
+@pytest.mark.parametrize(
+    ("run", "reasons"),
+    [
+        (Behavior(run_s=5, exit_code=137, reason="OOMKilled"), [("OutOfMemory",)]),
+        (Behavior(run_s=90, exit_code=1), [("Failed",)]),
+        (Behavior(run_s=5, exit_code=1), []),  # such as a program whose database is not up yet
+        (Behavior(run_s=90, exit_code=0), []),
+    ],
+)
+@simulated
+async def test_a_single_restart_is_recorded_if_it_ended_a_working_program(world, run, reasons, monkeypatch):
+    monkeypatch.setattr(
+        world.cluster.nodes.host, "behavior", lambda _pod, _container, number: Behavior() if number else run
+    )
+    await world.deploy("web", replicas=1)
+    await world.pause(150)
+    records = await world.records()
+    assert [record.reasons for record in records] == reasons
+    assert all(record.end and "--previous" in record.command for record in records)
+
+
+@simulated
+async def test_a_job_that_exceeds_its_deadline_names_its_deleted_pods(world):
+    (job,) = Application("slow", "Job", "healthy", 1, has_service=False).documents()
+    job["spec"]["activeDeadlineSeconds"] = 2
+    await world.apply(job)
+    await world.pause(60)
+    (record,) = await world.records()
+    assert (record.warnings, record.command) == (("DeadlineExceeded",), "steer logs job/slow --deleted -n default")
 
 
 @simulated

@@ -44,6 +44,7 @@ def test_a_full_namespace_loses_the_problem_that_ended_first():
         records.add("shop")
     starts = sorted(record.start for record in decoded(records.stored).values())
     assert starts == [1, 2, *range(8, records.time + 1)]
+    assert bounds.full_namespaces(records.stored) == {"shop"}
 
 
 def test_problems_that_last_are_not_replaced_by_each_other():
