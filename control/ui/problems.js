@@ -4,7 +4,7 @@ import { html, useState } from './vendor/htm-preact.js'
 import { get } from './api.js'
 import { fullTime, span } from './format.js'
 import { Icon } from './icons.js'
-import { Age, CommandLine, Mark, Note, usePolled } from './parts.js'
+import { Age, CommandLine, Mark, Note, Section, usePolled } from './parts.js'
 import { hrefOf } from './route.js'
 import { store } from './store.js'
 
@@ -21,21 +21,22 @@ export function ProblemHistory() {
   const { value, message } = usePolled(() => get(`/problems?${query}`), [query], POLL_MS)
   const records = (value?.records || []).filter(({ firstStart }) => !store.past || Date.parse(firstStart) <= store.past.time)
   const full = (value?.full || []).map((name) => (name ? `namespace ${name}` : 'cluster-scoped objects'))
-  return html`<div class="scroll">
-    <div class="title">
-      <h1>Problem history <small>${value ? records.length : ''}</small></h1>
-      <select aria-label="Period" onChange=${({ target }) => setSince(target.value)}>
-        ${Object.entries(PERIODS).map(([period, text]) => html`<option value=${period} selected=${period === since}>${text}</option>`)}
-      </select>
-    </div>
-    ${message && html`<p class="bad" role="alert">${message}</p>`}
-    ${full.length > 0 && html`<${Note}>Problems may be missing, because the records are at their limit for ${full.join(', ')}.<//>`}
-    ${value && !records.length && html`<${Note}>No problem that you may see was recorded in this period.<//>`}
-    ${records.length > 0 && html`<section class="card">${records.slice(0, MAX_SHOWN).map((record) => html`<${RecordRow} key=${keyOf(record)} record=${record} />`)}</section>`}
-    ${records.length > MAX_SHOWN && html`<${Note}>These are the latest ${MAX_SHOWN}. Choose a namespace to see others.<//>`}
+  const period = html`<select aria-label="Period" onChange=${({ target }) => setSince(target.value)}>
+    ${Object.entries(PERIODS).map(([age, text]) => html`<option value=${age} selected=${age === since}>${text}</option>`)}
+  </select>`
+  return html`<div class="scroll overview">
+    <div class="title"><h1>Problem history</h1></div>
+    <${Section} title="Recorded problems" note=${value && String(records.length)} tools=${period}>
+      ${message && html`<p class="bad" role="alert">${message}</p>`}
+      ${full.length > 0 && html`<${Note}>Problems may be missing, because the records are at their limit for ${full.join(', ')}.<//>`}
+      ${value && !records.length && html`<${Note}>No problem that you may see was recorded in this period.<//>`}
+      ${records.length > MAX_SHOWN && html`<${Note}>These are the latest ${MAX_SHOWN}. Choose a namespace to see others.<//>`}
+      ${records.slice(0, MAX_SHOWN).map((record) => html`<${RecordRow} key=${keyOf(record)} record=${record} />`)}
+    <//>
   </div>`
 }
 
+const duration = ({ start, end }) => (end ? end !== start && `lasted ${span(Date.parse(end) - Date.parse(start))}` : 'ongoing')
 const keyOf = ({ namespace, object, firstStart }) => `${namespace}/${label(object)}/${firstStart}`
 
 function RecordRow({ record }) {
@@ -47,7 +48,7 @@ function RecordRow({ record }) {
       <span>
         <strong>${label(object)}${namespace && ` in ${namespace}`}</strong>
         <span class="cause">
-          ${reasons.join(', ')} · <${Age} since=${Date.parse(start)} ago /> · ${end ? `lasted ${span(Date.parse(end) - Date.parse(start))}` : 'ongoing'}
+          ${reasons.join(', ')} · <${Age} since=${Date.parse(start)} ago />${duration(record) && ` · ${duration(record)}`}
         </span>
       </span>
       ${count > 1 && html`<small class="pill">${count} times</small>`}<${Icon} name="chevron" />

@@ -245,3 +245,14 @@ def test_every_view_is_accessible(lab: Lab, namespace: str, page: Page, width: i
     page.get_by_text("Connected to").wait_for()
     page.keyboard.press("Shift+Tab")
     assert page.locator("select:focus").count() == 1  # the terminal does not trap the keyboard
+
+
+def test_a_problem_stays_in_the_history_after_its_object_is_deleted(lab: Lab, namespace: str, page: Page) -> None:
+    lab.apply(application("web", "exit 1"), namespace=namespace)
+    eventually(lambda: lab.client.problem_records(namespace).records, "the problem is recorded")
+    lab.client.delete("deployments", "web", namespace)
+    go(page, "Problem history")
+    row = page.get_by_role("region", name="Recorded problems").locator("details", has_text="CrashLooping")
+    row.locator("summary").click()
+    assert "admin created Deployment web" in row.inner_text()
+    assert page.evaluate(SERIOUS_VIOLATIONS) == []
