@@ -17,6 +17,7 @@ steersman.annotations.EVENT_CHECK: value
 steersman.annotations.EVENT_FIX: value
 steersman.annotations.EVENT_PULLED_IMAGE: value
 steersman.annotations.EVENT_SECRET: value
+steersman.annotations.EXPECTED_UNREADY: value
 steersman.annotations.FENCING: value
 steersman.annotations.JOB_FAILED: value
 steersman.annotations.KubeObject: steersman.types.meta.KubeObject

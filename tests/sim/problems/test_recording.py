@@ -278,3 +278,16 @@ async def test_an_idle_cluster_is_not_judged_and_a_write_affects_only_its_namesp
     await world.deploy("web", namespace="shop", replicas=3)
     await world.pause(60)
     assert set(looks) == {"shop"}
+
+
+@simulated
+async def test_an_expired_record_is_deleted_in_a_quiet_namespace(world, monkeypatch):
+    monkeypatch.setattr("control.insight.problems.record.KEEP_MS", 100_000)
+    monkeypatch.setattr(recorder, "SWEEP_S", 60)
+    await world.stop_recorder()
+    world.start_recorder()
+    await world.deploy("once", "crashes", "Job")
+    await world.pause(90)
+    assert len(world.stored()) == 1
+    await world.pause(120)
+    assert not world.stored()
