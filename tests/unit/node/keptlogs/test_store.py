@@ -22,7 +22,7 @@ from steersman.types.meta import ObjectMeta
 from steersman_common.nodes.inspections import ListKeptLogs, ReadKeptLog
 from steersman_common.pods.keptlogs import KeptPod, Owner
 from tests.unit.node.conftest import Node, make_pod, settle
-from tests.unit.node.pressure.test_pressure import MI, Disk, writer
+from tests.unit.node.pressure.disks import MI, Disk, writer
 
 DAY_S = 86_400
 
