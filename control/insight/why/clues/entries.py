@@ -204,7 +204,8 @@ class _Reader:
             last.message = f"{last.message} {text}"[:MAX_LINE_LENGTH]
             last.is_open = last.level >= Level.ERROR
         elif last and (_DETAIL.match(text) or (is_bare and (last.is_open or line[0].isspace()))):
-            if last.message.count("\n") + 1 < MAX_LINES:
+            is_repeated = last.message.endswith(f": {text}")  # an exception's text, printed again by its handler
+            if last.message.count("\n") + 1 < MAX_LINES and not is_repeated:
                 last.message += f"\n{text}"
             if (
                 last.level < Level.WORDED

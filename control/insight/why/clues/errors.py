@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Sequence
-from itertools import pairwise
+from itertools import pairwise, takewhile
 from typing import Final, NamedTuple
 
 from control.insight.why.clues import graph
@@ -77,6 +77,7 @@ _UNRESOLVED: Final = re.compile(
     re.IGNORECASE,
 )
 _ADDRESS: Final = re.compile(r"\d\.\d{1,3}\.\d|[a-z]:\d\d|://")
+_COMMAND_ERROR: Final = re.compile(r"[\w.-]{1,40}: (?:error|fatal): ")  # how a command reports its own failure
 _WORD: Final = re.compile(r"\w[\w.-]*")
 _NUMBER: Final = re.compile(r"[0-9a-f-]{8,64}|\d{1,64}")
 
@@ -120,7 +121,7 @@ def read(lines: Sequence[str], *, has_exited: bool, healthy: Sequence[str] = ())
     if has_exited:
         # A bare line after regular entries is the message with which the program exits.
         has_later_words = afterwards > 1 and log[-1].level is Level.PLAIN and log[-2].level is Level.NORMAL
-        is_final = afterwards < FINAL_ENTRIES and not has_later_words
+        is_final = (afterwards < FINAL_ENTRIES and not has_later_words) or _precedes_buffered_output(decisive, log)
         is_telling = is_final or decisive.message.lower().startswith(("panic", "fatal"))
     distinct: dict[str, str] = {}
     for entry in ranked:
@@ -154,6 +155,12 @@ def _last_burst(log: Sequence[Entry], *, has_exited: bool) -> tuple[list[Entry],
             if gap >= RECENT_ENTRIES or (has_reason and (entry.level is Level.NORMAL or gap > 1)):
                 break
     return burst[::-1], afterwards
+
+
+def _precedes_buffered_output(error: Entry, log: Sequence[Entry]) -> bool:
+    """Standard output is buffered until the exit, so it can follow the error that caused the exit. It has no levels."""
+    later = takewhile(lambda entry: entry is not error, reversed(log))
+    return bool(_COMMAND_ERROR.match(error.message)) and all(entry.level is Level.PLAIN for entry in later)
 
 
 def _ranked(burst: Sequence[Entry], log: Sequence[Entry]) -> list[Entry]:

@@ -148,7 +148,9 @@ def with_source(view: View, report: Report, problem: Explanation) -> Explanation
     if source is None:
         return problem
     log = LogReference(pod=source.pod.name, container=source.container.name)
-    remedy = advise_log("read the log of the server, where the error arises", log, report.pod.namespace)
+    remedy = advise_log(
+        "check what this container asks for, or read the log of the server that refuses it", log, report.pod.namespace
+    )
     detail = context(f"the error comes from pod {log.pod} behind Service {source.service}, which logs it too")
     return replace(problem, remedy=remedy, details=(*problem.details, detail))
 

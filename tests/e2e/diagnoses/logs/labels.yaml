@@ -134,3 +134,5 @@ healthy-mosquitto: {}
 healthy-registry: {}
 healthy-go: {}
 healthy-mariadb: {container: {volumeMounts: [{name: data, mountPath: /data}]}}
+postgres-buffered: {error: exists but is not empty, exit_code: 1}
+gunicorn-repeated: {error: "ImportError: cannot import name 'url_quote'", exit_code: 3}

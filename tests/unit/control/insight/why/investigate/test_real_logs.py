@@ -50,6 +50,11 @@ def test_the_decisive_error_is_quoted_above_the_evidence(name):
     assert any(re.search(LABELS[name]["error"], quote) for quote in quotes), quotes
 
 
+@pytest.mark.parametrize("name", ["postgres-buffered", "gunicorn-repeated"])
+def test_what_a_program_prints_after_its_error_stays_out_of_the_cause(name):
+    assert re.search(LABELS[name]["error"], scene_of(name).why("Pod", "web").cause)
+
+
 @pytest.mark.parametrize("name", FAULTS)
 def test_only_a_confirmed_cause_is_stated(name):
     answer = scene_of(name).why("Pod", "web")
