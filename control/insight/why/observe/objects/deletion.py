@@ -199,25 +199,14 @@ def _pod_blocker(view: View, pod: Pod) -> tuple[Grade, Cause, Remedy]:
             cause,
             "the pod will be removed within a minute",
         )
-    if node is not None and deadnodes.is_silent(node) and claim_names(pod):
-        cause = Cause(
-            "node-not-ready", "node {node} is not ready and cannot confirm that the pod has stopped", node=node.name
-        )
-        return Grade.WRONG, cause, deadnodes.recover(node.name)
     if node is not None and not node.ready:
         cause = Cause(
             "node-not-ready", "node {node} is not ready and cannot confirm that the pod has stopped", node=node.name
         )
-        return (
-            Grade.WRONG,
-            cause,
-            advise(
-                "restore the node or, if it is permanently shut down, force the deletion",
-                "steer delete pod {} --force",
-                pod.name,
-                namespace=pod.namespace,
-            ),
-        )
+        if deadnodes.is_silent(node) and claim_names(pod):
+            return Grade.WRONG, cause, deadnodes.recover(node.name)
+        text = "restore the node or, if it is permanently shut down, force the deletion"
+        return Grade.WRONG, cause, advise(text, "steer delete pod {} --force", pod.name, namespace=pod.namespace)
     grace = pod.metadata.deletion_grace_period_seconds or 0
     statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
     if running := [status.name for status in statuses if status.state.running is not None]:

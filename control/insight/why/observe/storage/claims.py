@@ -100,22 +100,17 @@ def of_volume_node(view: View, namespace: str, names: Iterable[str]) -> Reason |
         node = view.get(Node, "", node_name)
         if node is None:
             assert claim is not None
-            if copy := copies.of_lost_claim(view, claim):
-                where, rescue = copy
-                cause = Cause(
-                    "volume-node-deleted",
-                    "the volume of its claim {claim} is on node {node}, which is not in the cluster, but {copy}",
-                    claim=name,
-                    node=node_name,
-                    copy=where,
-                )
-                return cause, reworded(rescue, f"rejoin node {node_name}, or {{}}")
             cause = Cause(
                 "volume-node-deleted",
                 "the volume of its claim {claim} is on node {node}, which is not in the cluster",
                 claim=name,
                 node=node_name,
             )
+            if copy := copies.of_lost_claim(view, claim):
+                where, rescue = copy
+                return cause.wrapped("{cause}, but {copy}", copy=where), reworded(
+                    rescue, f"rejoin node {node_name}, or {{}}"
+                )
             return cause, deadnodes.recover(node_name, f"rejoin node {node_name}")
         if not node.ready:
             cause = Cause(

@@ -122,22 +122,15 @@ def of_named_volume(view: View, claim: PersistentVolumeClaim) -> Reason | None:
     if volume is None:
         from_trash = "if `steer volume list` shows it in this namespace's trash, use `steer volume restore`. Otherwise"
         if view.is_missing(PersistentVolume, "", name):
-            if copy := copies.of_lost_claim(view, claim):
-                where, rescue = copy
-                cause = Cause(
-                    "volume-not-found",
-                    "{object} names PersistentVolume {volume}, which does not exist, but {copy}",
-                    object=Ref.of(claim),
-                    volume=name,
-                    copy=where,
-                )
-                return cause, rescue
             cause = Cause(
                 "volume-not-found",
                 "{object} names PersistentVolume {volume}, which does not exist",
                 object=Ref.of(claim),
                 volume=name,
             )
+            if copy := copies.of_lost_claim(view, claim):
+                where, rescue = copy
+                return cause.wrapped("{cause}, but {copy}", copy=where), rescue
             return cause, reworded(restore, from_trash + " no copy was found: {}")
         cause = Cause(
             "volume-not-found",
