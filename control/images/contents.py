@@ -45,7 +45,15 @@ class ContentError(Exception):
 
 
 class RegistryFullError(ContentError):
-    """The registry, a namespace's quota or the disk is full."""
+    """The registry, a namespace's quota or the disk is full. `shortfall` is the bytes to free, or 0 if that is no help."""
+
+    def __init__(self, message: str, shortfall: int = 0) -> None:
+        super().__init__(message)
+        self.shortfall = shortfall
+
+
+class QuotaError(RegistryFullError):
+    """A namespace's quota is full."""
 
 
 class DigestError(ContentError):
@@ -146,19 +154,25 @@ class Contents:
     async def check_room(self, needed_bytes: int) -> None:
         """Raise RegistryFullError unless there is space for `needed_bytes` additional bytes."""
         used = await self.used()
+        free = await self._free_bytes()
+        floor = await self._floor()
+        shortfall = needed_bytes - min(self._limit - used, free - RESERVE)
+        if floor:
+            shortfall = max(shortfall, needed_bytes - floor.spare_bytes(self._blob_dir))
         if used + needed_bytes > self._limit:
             raise RegistryFullError(
                 f"the cluster's image registry is full: {_gib(used)} of {_gib(self._limit)} GiB are used, and "
                 f"{_gib(needed_bytes)} GiB more are needed. Delete images with `steer image remove`, or raise "
-                "`--image-storage` on the members"
+                "`--image-storage` on the members",
+                shortfall,
             )
-        free = await self._free_bytes()
         if free - needed_bytes < RESERVE:
             raise RegistryFullError(
-                f"the disk of this member is nearly full: the remaining {_gib(free)} GiB are reserved for the Raft log"
+                f"the disk of this member is nearly full: the remaining {_gib(free)} GiB are reserved for the Raft log",
+                shortfall,
             )
-        if (floor := await self._floor()) and (problem := floor.problem(self._blob_dir, needed_bytes)):
-            raise RegistryFullError(f"{problem}, for example with `steer image remove`")
+        if floor and (problem := floor.problem(self._blob_dir, needed_bytes)):
+            raise RegistryFullError(f"{problem}, for example with `steer image remove`", shortfall)
 
     def commit_upload(self, upload: Upload, digest: str) -> None:
         """Move an uploaded blob into place. Runs in a thread."""

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from control.store.interface import Cause, Delete, Put, Store, Txn
+from control.store.interface import Cause, Committed, Delete, Put, Store, Txn
 
 PREFIX: Final = "/images/"
 
@@ -26,6 +26,9 @@ class NamedImage(msgspec.Struct, frozen=True, rename="camel"):
         by: the user who pushed the image.
         absent: manifests that the index lists, but that were not pushed.
         namespace, namespace_uid: the owner. Empty for a cluster-wide image.
+        is_rollback: whether the tag was pointed back to this image.
+        history: the images that the tag had before, newest first.
+        replaced, is_kept: for an entry of a history, when it lost the tag, and whether its blobs were left in place.
     """
 
     name: str
@@ -38,6 +41,10 @@ class NamedImage(msgspec.Struct, frozen=True, rename="camel"):
     absent: tuple[str, ...] = ()
     namespace: str = ""
     namespace_uid: str = ""
+    is_rollback: bool = False
+    history: tuple[NamedImage, ...] = ()
+    replaced: str = ""
+    is_kept: bool = False
 
 
 _decoder = msgspec.json.Decoder(NamedImage)
@@ -58,6 +65,16 @@ class ImageNames:
         """Tag an image. Only the leader can do this. Raises StoreError."""
         key = f"{PREFIX}{image.name}:{image.tag}"
         await self._store.commit([Txn((Put(key, msgspec.json.encode(image)),), Cause(0, image.by))])
+
+    async def update(self, before: NamedImage, after: NamedImage, actor: str) -> bool:
+        """Rewrite a tag's record, unless it has changed. Only the leader can do this. Raises StoreError."""
+        key = f"{PREFIX}{before.name}:{before.tag}"
+        kv = self._store.peek(key)
+        if kv is None or _decoder.decode(kv.value) != before:
+            return False
+        put = Put(key, msgspec.json.encode(after), expect=kv.mod_revision)
+        (result,) = await self._store.commit([Txn((put,), Cause(0, actor))])
+        return isinstance(result, Committed)
 
     async def remove(self, images: Sequence[NamedImage], actor: str) -> None:
         """Delete tags. Only the leader can do this. Raises StoreError."""

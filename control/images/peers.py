@@ -104,11 +104,16 @@ class Peers:
                 log.info("cannot fetch from member %s the blob %s: %s", member, digest, error or type(error).__name__)
         return False
 
-    async def copied(self, digests: Sequence[str]) -> list[str]:
+    async def copied(self, digests: Sequence[str], namespace: str = "") -> list[str]:
         """Ask every other member to download blobs from this member. Return the members that succeeded."""
+        return await self._ask_all({"from": self._name, "digests": list(digests), "namespace": namespace})
 
+    async def erase(self, digests: Sequence[str]) -> None:
+        """Ask every other member to delete unused blobs now. Otherwise its garbage collection does that later."""
+        await self._ask_all({"from": self._name, "digests": [], "erase": list(digests)})
+
+    async def _ask_all(self, request: Mapping[str, Any]) -> list[str]:
         async def copy(member: str) -> bool:
-            request = {"from": self._name, "digests": list(digests)}
             try:
                 async with self.request(member, "POST", COPIES_PATH, aiohttp.JsonPayload(request)) as response:
                     if response.status != 200:

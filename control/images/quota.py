@@ -1,7 +1,8 @@
 """Limits the registry space of each namespace, so that one team cannot keep the others from pushing.
 
 A namespace is charged for everything that it keeps on the disk: its images, its blobs that have no tag, and its uploads
-in progress. Only the leader receives uploads, so only the leader checks the quota.
+in progress. Its replaced images count too, but are deleted when a push needs their space.
+Only the leader receives uploads, so only the leader checks the quota.
 
 Each layer counts once. Cluster-wide images and their layers count for no namespace.
 """
@@ -12,7 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from control.images.contents import RegistryFullError
+from control.images.contents import QuotaError, RegistryFullError
 from control.images.scopes import CLUSTER, Scope
 from control.images.service import ImageRegistry
 from steersman_common.images.namespaces import DEFAULT_QUOTA, QUOTA, parse_quota
@@ -50,10 +51,11 @@ class Quotas:
         def check(size: int) -> None:
             if self._received[namespace] + size > ceiling:
                 command = shell_command("steer annotate namespace {} {} --overwrite", namespace, f"{QUOTA}=SIZE")
-                raise RegistryFullError(
+                raise QuotaError(
                     f'the push exceeds the image quota of namespace "{namespace}": {used / 2**20:.1f} of '
-                    f"{quota / 2**20:.1f} MiB are used, including the last hour's replaced images and failed pushes. "
-                    f"Delete images with `steer image remove`, or ask an administrator to run `{command}`"
+                    f"{quota / 2**20:.1f} MiB are used, including the last hour's failed pushes. "
+                    f"Delete images with `steer image remove`, or ask an administrator to run `{command}`",
+                    self._received[namespace] + size - ceiling,
                 )
 
         def charge(size: int) -> None:

@@ -48,7 +48,7 @@ class RecentBlobs:
         self._added: dict[tuple[Scope, str], float] = {}
 
     def add(self, scope: Scope, digests: Iterable[str]) -> None:
-        """Record blobs that were uploaded to a scope, or that belonged to an image that was just replaced."""
+        """Record blobs that a push to a scope has uploaded or is about to use."""
         self._added.update({(scope, digest): self._clock.monotonic() for digest in digests})
 
     def has(self, scope: Scope, digest: str) -> bool:
@@ -58,6 +58,15 @@ class RecentBlobs:
     def of(self, scope: Scope) -> set[str]:
         """Return the blobs that were recorded for exactly this scope."""
         return {digest for owner, digest in self._added if owner == scope}
+
+    def all(self) -> set[str]:
+        """Return the blobs that were recorded for any scope."""
+        return {digest for _, digest in self._added}
+
+    def release(self, scope: Scope, digests: Iterable[str]) -> None:
+        """Forget a scope's blobs, because a tag now holds them."""
+        for digest in digests:
+            self._added.pop((scope, digest), None)
 
     def discard(self, digests: Iterable[str]) -> None:
         """Forget deleted blobs. Another scope may upload the same bytes later."""

@@ -2,7 +2,7 @@
 
 An image is pushed in three steps: blobs, manifest, tag. The leader writes the tag last, once a majority of the members
 has all of the image's blobs. A successful push therefore survives the loss of a member's disk. Unreferenced blobs are
-removed after an hour.
+removed after an hour. A tag's replaced images are kept for a while (`history.py`).
 
 An index may come with only some of its platforms, as `docker save` writes it. It is stored unchanged, so that its digest
 stays valid. Its tag records which manifests are absent, to tell them from those that a member has yet to copy.
@@ -17,7 +17,9 @@ from contextlib import suppress
 from itertools import compress
 from typing import Final
 
-from control.images import manifests
+from msgspec.structs import replace
+
+from control.images import history, manifests
 from control.images.contents import ContentError, Contents, RegistryFullError, is_digest
 from control.images.manifests import Manifest, ManifestError
 from control.images.names import ImageNames, NamedImage
@@ -45,6 +47,10 @@ class TooFewCopiesError(ContentError):
     """Too few members could store an image."""
 
 
+class NotKeptError(Exception):
+    """A tag cannot be pointed back. The message says why."""
+
+
 class ImageRegistry:
     """One member's view of the cluster's image registry.
 
@@ -66,6 +72,7 @@ class ImageRegistry:
         self.names = names
         self.peers = peers
         self.recent = RecentBlobs(clock)
+        self.writing = asyncio.Lock()  # held to change a tag or to delete blobs, so that no new tag loses a blob
         self._clock = clock
         self._namespace_uid = namespace_uid
         self._is_leader = is_leader
@@ -85,6 +92,10 @@ class ImageRegistry:
         """All images or one repository's, except those of deleted namespaces."""
         return [image for image in self.names.list(name) if self.scope(image.namespace).owns(image)]
 
+    def kept(self, image: NamedImage) -> list[NamedImage]:
+        """Return a tag's replaced images that are still kept, newest first."""
+        return history.kept(image, self._clock.now())
+
     async def belongs_to(self, scope: Scope, digest: str, likely_name: str = "") -> bool:
         """Return whether a scope may use a blob, according to this member. `likely_name` is searched first."""
         # A former leader's records would make a client skip blobs that the new leader does not know.
@@ -92,7 +103,7 @@ class ImageRegistry:
             return True
         for name in dict.fromkeys((likely_name, "")):
             for image in filter(scope.can_use, self.names.list(name)):
-                if digest in await self._parts(image):
+                if digest in await self._parts_with_history(image):
                     return True
         return False
 
@@ -105,7 +116,10 @@ class ImageRegistry:
         own: set[str] = set()
         cluster_wide: set[str] = set()
         for image in filter(scope.can_use, self.names.list()):
-            (own if scope.owns(image) else cluster_wide).update(await self._parts(image))
+            if scope.owns(image):
+                own |= await self._parts_with_history(image)
+            else:
+                cluster_wide |= await self.parts(image)
         return (own | self.recent.of(scope)) - cluster_wide
 
     async def missing(self, images: Iterable[NamedImage]) -> set[str]:
@@ -162,20 +176,69 @@ class ImageRegistry:
         for part in parts:  # a manifest that was uploaded as a blob has not been checked yet
             if not await self.belongs_to(scope, part, name):
                 raise MissingContentError(part)
-        copies = 1 + len(await self.peers.copied(sorted(parts)))
-        members = 1 + len(self.peers.names)
-        if copies <= members // 2:
-            raise TooFewCopiesError(f"only {copies} of {members} members could store the image: a majority is required")
+        await self._replicate(scope, parts)
         top = await self._manifest(digest)
         listed = zip(top.manifests, top.platforms, strict=True)
         platforms = tuple(platform for child, platform in listed if platform and child not in absent)
         size = sum([await self.contents.size(part) or 0 for part in parts])
-        pushed = rfc3339(self._clock.now())
-        image = NamedImage(name, tag, digest, size, platforms, pushed, actor, tuple(sorted(absent)), *scope)
-        replaced = self.names.get(name, tag)
-        if replaced is not None and scope.owns(replaced):  # a node may be in the middle of pulling it
-            self.recent.add(scope, await self._parts(replaced))
+        image = NamedImage(name, tag, digest, size, platforms, "", actor, tuple(sorted(absent)), *scope)
+        async with self.writing:
+            return await self._write_tag(scope, image, parts)
+
+    async def roll_back(self, scope: Scope, current: NamedImage, digest: str, actor: str) -> NamedImage:
+        """Point a tag back to a kept image, if that is complete. Only the leader can do this.
+
+        Raises NotKeptError, TooFewCopiesError, StoreError.
+        """
+        if current.digest == digest:
+            return current
+        entry = next((entry for entry in self.kept(current) if entry.digest == digest), None)
+        if entry is None:
+            raise NotKeptError("the registry does not keep that image for this tag")
+        try:
+            parts = await self._closure(digest, entry.absent)
+            await self._replicate(scope, parts)
+            async with self.writing:
+                latest = self.names.get(current.name, current.tag)
+                if latest is None or latest.digest not in (current.digest, digest):
+                    raise NotKeptError("someone else has just changed the tag")
+                image = replace(entry, by=actor, is_rollback=True, replaced="", is_kept=False)
+                return await self._write_tag(scope, image, parts)
+        except MissingContentError as error:
+            raise NotKeptError(f"that image is incomplete: {error}. Build or load it again") from None
+
+    async def _replicate(self, scope: Scope, parts: set[str]) -> None:
+        """Protect blobs from eviction, and copy them to a majority. Raises MissingContentError, TooFewCopiesError."""
+        async with self.writing:
+            await self._require(parts)
+            self.recent.add(scope, parts)
+        copies = 1 + len(await self.peers.copied(sorted(parts), scope.namespace))
+        members = 1 + len(self.peers.names)
+        if copies <= members // 2:
+            raise TooFewCopiesError(f"only {copies} of {members} members could store the image: a majority is required")
+
+    async def _require(self, parts: Iterable[str]) -> None:
+        """Make sure that this member has blobs, and that garbage collection spares them. Raises MissingContentError."""
+        for part in parts:
+            if not await self.has(part):
+                raise MissingContentError(part)
+            try:
+                await self.contents.touch(part)
+            except FileNotFoundError:
+                raise MissingContentError(part) from None
+
+    async def _write_tag(self, scope: Scope, image: NamedImage, parts: set[str]) -> NamedImage:
+        """Write a tag, and delete the image that its history has no more place for. The caller holds `writing`."""
+        await self._require(parts)
+        image = replace(image, pushed=rfc3339(self._clock.now()))
+        previous = self.names.get(image.name, image.tag)
+        unneeded: set[str] = set()
+        if previous is not None and scope.owns(previous):
+            image = history.succeeding(previous, image)
+            unneeded = await self._parts_with_history(previous) - await self._parts_with_history(image)
         await self.names.put(image)
+        self.recent.release(scope, parts)
+        await self.erase(unneeded)
         return image
 
     async def _manifest(self, digest: str) -> Manifest:
@@ -200,8 +263,17 @@ class ImageRegistry:
             absent |= await self._absent_below(scope, child)
         return absent
 
-    async def _parts(self, image: NamedImage) -> set[str]:
-        """Return all digests of a tagged image, or an empty set if its manifests are lost."""
+    async def _parts_with_history(self, image: NamedImage) -> set[str]:
+        """Return all digests of a tagged image and of its kept predecessors."""
+        parts = await self.parts(image)
+        for entry in self.kept(image):
+            parts |= await self.parts(entry)
+        return parts
+
+    async def parts(self, image: NamedImage) -> set[str]:
+        """Return all digests of an image, or an empty set if its manifests are lost."""
+        if image.replaced and await self.contents.size(image.digest) is None:
+            return set()  # it may be lost for good, so only `tidy` asks the other members
         with suppress(MissingContentError, ManifestError, RegistryFullError):
             return await self._closure(image.digest, image.absent)
         return set()
@@ -223,16 +295,43 @@ class ImageRegistry:
                 and not await self.peers.fetch(digest, self.contents, (member,))
             ):
                 raise MissingContentError(digest)
+            with suppress(FileNotFoundError):
+                await self.contents.touch(digest)
 
     async def remove(self, images: list[NamedImage], actor: str) -> None:
         """Delete tags, and the blobs that only they reference. Only the leader can do this. Raises StoreError."""
+        async with self.writing:
+            unneeded: set[str] = set()
+            for image in images:
+                unneeded |= await self._parts_with_history(image)
+            await self.names.remove(images, actor)
+            if (referenced := await self._referenced()) is not None:
+                self.recent.discard(unneeded - referenced)
+                await self.contents.remove(unneeded - referenced)
+
+    async def forget(self, entries: Iterable[NamedImage], actor: str) -> bool:
+        """Delete replaced images, and return whether there were any. The caller is the leader, and holds `writing`.
+
+        Raises StoreError.
+        """
         unneeded: set[str] = set()
-        for image in images:
-            unneeded |= await self._parts(image)
-        await self.names.remove(images, actor)
-        if (referenced := await self._referenced()) is not None:
-            self.recent.discard(unneeded - referenced)
-            await self.contents.remove(unneeded - referenced)
+        has_changed = False
+        for entry in entries:
+            image = self.names.get(entry.name, entry.tag)
+            if image is not None and await self.names.update(image, history.without(image, [entry.digest]), actor):
+                unneeded |= await self.parts(entry)
+                has_changed = True
+        await self.erase(unneeded)
+        return has_changed
+
+    async def erase(self, digests: set[str]) -> None:
+        """Delete those of these blobs that no image and no push needs. The leader also tells the other members."""
+        if not digests or (referenced := await self._referenced()) is None:
+            return
+        unused = digests - referenced - self.recent.all()
+        await self.contents.remove(unused)
+        if unused and self._is_leader():
+            await self.peers.erase(sorted(unused))
 
     # --- upkeep ---
 
@@ -249,10 +348,15 @@ class ImageRegistry:
         if self._is_leader():
             with suppress(StoreError):  # the next round tries again
                 await self.names.remove([*set(self.names.list()) - set(self.images())], COLLECTOR)
+        for image in self.names.list():
+            for entry in self.kept(image):
+                with suppress(RegistryFullError):
+                    await self.has(entry.digest)
         referenced = await self._referenced()
         if referenced is None:
             return
-        for digest in referenced:
+        tagged = {part for image in self.names.list() for part in await self.parts(image)}
+        for digest in (*tagged, *referenced - tagged):  # replaced images get only the space that is left
             with suppress(RegistryFullError):
                 await self.has(digest)
         freed = await self.contents.sweep(referenced)
@@ -260,7 +364,7 @@ class ImageRegistry:
             log.info("garbage collection removed %d MiB of unreferenced image data", freed >> 20)
 
     async def _referenced(self) -> set[str] | None:
-        """Return all digests that tags reference. Return None if that is unknown, so that nothing is removed."""
+        """Return all digests that tags and their kept images reference, or None if a tag's are unknown."""
         referenced: set[str] = set()
         for image in self.names.list():
             try:
@@ -268,4 +372,5 @@ class ImageRegistry:
             except (MissingContentError, ManifestError, RegistryFullError) as error:
                 log.warning("image %s:%s is incomplete: %s", image.name, image.tag, error)
                 return None
+            referenced |= await self._parts_with_history(image)
         return referenced

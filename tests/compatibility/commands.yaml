@@ -1588,6 +1588,11 @@ steer image rm: {does: command}
 steer image rm --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer image rm -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer image rm <1>: {takes: name, values: -1, required: true}
+steer image rollback: {does: command}
+steer image rollback --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer image rollback --to: {takes: text}
+steer image rollback -o: {takes: choice, choices: [text, json, yaml], default: text}
+steer image rollback <1>: {takes: name, required: true}
 steer image save: {does: command}
 steer image save --output: {takes: text}
 steer image save -o: {takes: text}

@@ -506,13 +506,16 @@ steersman.images.cluster_registry.ClusterRegistry: 'class (server, tls, headers=
 steersman.images.cluster_registry.ClusterRegistry.__enter__: ()
 steersman.images.cluster_registry.ClusterRegistry.blob: '(image, digest)'
 steersman.images.cluster_registry.ClusterRegistry.has_blob: '(image, digest)'
+steersman.images.cluster_registry.ClusterRegistry.history: (image)
 steersman.images.cluster_registry.ClusterRegistry.list: ()
 steersman.images.cluster_registry.ClusterRegistry.manifest: '(image, target='''')'
 steersman.images.cluster_registry.ClusterRegistry.nodes: ()
+steersman.images.cluster_registry.ClusterRegistry.objects: (path)
 steersman.images.cluster_registry.ClusterRegistry.of: (cluster)
 steersman.images.cluster_registry.ClusterRegistry.put_blob: '(image, digest, size, content)'
 steersman.images.cluster_registry.ClusterRegistry.put_manifest: '(image, media_type, data, target='''')'
 steersman.images.cluster_registry.ClusterRegistry.remove: (image)
+steersman.images.cluster_registry.ClusterRegistry.roll_back: '(image, digest)'
 steersman.images.cluster_registry.ClusterRegistry.stored_name: (image)
 steersman.images.cluster_registry.ConfigError: steersman.config.ConfigError
 steersman.images.cluster_registry.ImageNameError: steersman_common.images.reference.ImageNameError
@@ -520,6 +523,7 @@ steersman.images.cluster_registry.MANIFESTS: value
 steersman.images.cluster_registry.READ_TIMEOUT_S: value
 steersman.images.cluster_registry.Reference: steersman_common.images.reference.Reference
 steersman.images.cluster_registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''')'
+steersman.images.cluster_registry.TagHistory: steersman_cli.images.history.TagHistory
 steersman.images.cluster_registry.parse: steersman_common.images.reference.parse
 steersman.images.cluster_registry.server_of: steersman.kubeconfig.server_of
 steersman.images.packing: module
@@ -540,13 +544,16 @@ steersman.images.registry.ClusterRegistry: 'class (server, tls, headers=None, se
 steersman.images.registry.ClusterRegistry.__enter__: ()
 steersman.images.registry.ClusterRegistry.blob: '(image, digest)'
 steersman.images.registry.ClusterRegistry.has_blob: '(image, digest)'
+steersman.images.registry.ClusterRegistry.history: (image)
 steersman.images.registry.ClusterRegistry.list: ()
 steersman.images.registry.ClusterRegistry.manifest: '(image, target='''')'
 steersman.images.registry.ClusterRegistry.nodes: ()
+steersman.images.registry.ClusterRegistry.objects: (path)
 steersman.images.registry.ClusterRegistry.of: (cluster)
 steersman.images.registry.ClusterRegistry.put_blob: '(image, digest, size, content)'
 steersman.images.registry.ClusterRegistry.put_manifest: '(image, media_type, data, target='''')'
 steersman.images.registry.ClusterRegistry.remove: (image)
+steersman.images.registry.ClusterRegistry.roll_back: '(image, digest)'
 steersman.images.registry.ClusterRegistry.stored_name: (image)
 steersman.images.registry.ConfigError: steersman.config.ConfigError
 steersman.images.registry.Held: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''')'
@@ -558,16 +565,20 @@ steersman.images.registry.Registry: 'class (server, tls, headers=None, server_na
 steersman.images.registry.Registry.__enter__: ()
 steersman.images.registry.Registry.blob: '(image, digest)'
 steersman.images.registry.Registry.has_blob: '(image, digest)'
+steersman.images.registry.Registry.history: (image)
 steersman.images.registry.Registry.list: ()
 steersman.images.registry.Registry.manifest: '(image, target='''')'
 steersman.images.registry.Registry.nodes: ()
+steersman.images.registry.Registry.objects: (path)
 steersman.images.registry.Registry.of: (cluster)
 steersman.images.registry.Registry.put_blob: '(image, digest, size, content)'
 steersman.images.registry.Registry.put_manifest: '(image, media_type, data, target='''')'
 steersman.images.registry.Registry.remove: (image)
+steersman.images.registry.Registry.roll_back: '(image, digest)'
 steersman.images.registry.Registry.stored_name: (image)
 steersman.images.registry.SILENT_S: value
 steersman.images.registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''')'
+steersman.images.registry.TagHistory: steersman_cli.images.history.TagHistory
 steersman.images.registry.parse: steersman_common.images.reference.parse
 steersman.images.registry.server_of: steersman.kubeconfig.server_of
 steersman.images.transfer: module

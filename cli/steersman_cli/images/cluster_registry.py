@@ -13,19 +13,22 @@ from __future__ import annotations
 import io
 import json
 import ssl
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
-from steersman import types
+import msgspec
+
+from steersman import _skew, types
 from steersman.config import ClusterConfig
 from steersman.config import ConfigError as ConfigError  # noqa: PLC0414 - released programs import it from here
 from steersman.errors import ApiError
 from steersman.kubeconfig import server_of
 from steersman_cli import https
 from steersman_cli.images import retries
+from steersman_cli.images.history import TagHistory
 from steersman_common.images import client, errors, manifests, namespaces, refusals, transport
 from steersman_common.images.reference import ImageNameError, Reference, parse
 
@@ -132,10 +135,15 @@ class ClusterRegistry:
 
     def nodes(self) -> list[types.Node]:
         """List the cluster's nodes, which report their CPUs and how much of their disks must stay free."""
-        headers = {"Accept": "application/json"}
-        with _as_api_error(), self._api.request("GET", "", "api/v1/nodes", headers) as response:
-            listing = json.loads(response.read(_MAX_LIST_BYTES), object_hook=_without_nulls)
-        return [types.Node.from_dict(node) for node in listing["items"]]
+        return [types.Node.from_dict(node) for node in self.objects("api/v1/nodes")]
+
+    def objects(self, path: str) -> Sequence[dict[str, Any]]:
+        """List the objects at a path of the REST API."""
+        with _as_api_error(), self._api.request("GET", "", path, {"Accept": "application/json"}) as response:
+            items: Sequence[dict[str, Any]] = json.loads(response.read(_MAX_LIST_BYTES), object_hook=_without_nulls)[
+                "items"
+            ]
+        return items
 
     def list(self) -> list[StoredImage]:
         """List the images that the user can see, by the names to use with this client.
@@ -166,6 +174,22 @@ class ClusterRegistry:
         with _as_api_error():
             manifest = self._client.manifest(self._repository(image), target or image.target)
         return manifest.media_type, manifest.digest, manifest.data
+
+    def history(self, image: Reference) -> TagHistory:
+        """Return a tag's history. Raises ApiError `NotFound`, or `MethodNotAllowed` if the member keeps no histories."""
+        with _as_api_error(), self._history_request("GET", image) as response:
+            return msgspec.json.decode(response.read(_MAX_LIST_BYTES), type=TagHistory)
+
+    def _history_request(self, method: str, image: Reference, query: str = "") -> transport.Response:
+        repository = self._repository(image)
+        try:
+            return self._client.request(method, repository, f"_history/{image.tag}{query}")
+        except errors.RegistryError as error:
+            # An older member does not know the path, and asks a namespace's user for a cluster-wide permission.
+            is_unknown = error.status == 404 or repository.partition("/")[0].endswith(namespaces.SUFFIX)
+            if is_unknown and "/_history/" in error.reason:
+                raise ApiError("MethodNotAllowed", _skew.needs_upgrade("the earlier images of a tag")) from None
+            raise
 
     @contextmanager
     def blob(self, image: Reference, digest: str) -> Iterator[io.BufferedReader]:
@@ -202,6 +226,11 @@ class ClusterRegistry:
                 if problem := namespaces.version_problem(version):
                     raise ApiError("MethodNotAllowed", problem)
             self._client.put_manifest(self._repository(image), target or image.target, media_type, data)
+
+    def roll_back(self, image: Reference, digest: str) -> None:
+        """Point a tag back to one of its kept images. Raises ApiError."""
+        with _as_api_error():
+            refusals.drain(self._history_request("PUT", image, f"?digest={quote(digest)}"))
 
     def remove(self, image: Reference) -> None:
         """Remove a tag. Raises ApiError `NotFound`."""

@@ -18,7 +18,7 @@ CATALOG_PATH: Final = "/v2/_catalog"
 
 # A target cannot be "..": a follower's HTTP client would resolve that before the leader sees the path.
 _PATH = re.compile(
-    r"/v2/(?P<name>.+?)/(?:tags/list|(?P<part>manifests|referrers|blobs/uploads|blobs)/(?P<target>(?:[\w-][^/]*)?))"
+    r"/v2/(?P<name>.+?)/(?:tags/list|(?P<part>manifests|_history|referrers|blobs/uploads|blobs)/(?P<target>(?:[\w-][^/]*)?))"
 )
 
 
@@ -28,7 +28,7 @@ class RepositoryPath(NamedTuple):
     Attributes:
         name: the normalised repository, prefixed with `namespace` if that is set (see `namespaces.qualified`).
         cluster_name: the cluster-wide repository of the same name.
-        part: tags, manifests, referrers, blobs or blobs/uploads.
+        part: tags, manifests, _history, referrers, blobs or blobs/uploads.
         target: a tag, a digest or the ID of an upload.
     """
 

@@ -17,6 +17,7 @@ import json
 import re
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import Any, Final
 
 import aiohttp
@@ -32,12 +33,13 @@ from control.api.rest.imagepaths import CATALOG_PATH, LIST_PATH, RepositoryPath
 from control.api.rest.responses import Response
 from control.ca.identity import Caller
 from control.images.contents import ContentError, DigestError, RegistryFullError, Upload, is_digest
+from control.images.eviction import copy_with_room, with_room
 from control.images.manifests import LIMIT, ManifestError
 from control.images.names import NamedImage
 from control.images.peers import CONTENTS_PATH, COPIES_PATH
-from control.images.quota import Quotas
+from control.images.quota import Charge, Quotas
 from control.images.scopes import CLUSTER, Scope
-from control.images.service import ImageRegistry, MissingContentError, TooFewCopiesError
+from control.images.service import ImageRegistry, MissingContentError, NotKeptError, TooFewCopiesError
 from control.store.interface import StoreError
 from steersman.errors import ApiError, bad_request
 from steersman_common.images import namespaces, reference
@@ -137,6 +139,8 @@ class ImageRoutes:
             return _refusal(RegistryError(400, "DIGEST_INVALID", str(error)))
         except MissingContentError as error:
             return _refusal(RegistryError(404, "MANIFEST_BLOB_UNKNOWN", str(error)))
+        except NotKeptError as error:
+            return _refusal(RegistryError(409, "MANIFEST_UNKNOWN", str(error)))
         except ManifestError as error:
             return _refusal(RegistryError(400, "MANIFEST_INVALID", str(error)))
         except (StoreError, ContentError) as error:
@@ -190,6 +194,10 @@ class ImageRoutes:
                 return await self._put_manifest(request, scope, location.name, location.target, actor)
             case "manifests", "DELETE":
                 return await self._remove(location, actor)
+            case "_history", "GET":
+                return await self._history(location, scope)
+            case "_history", "PUT":
+                return await self._roll_back(location, scope, request.query.get("digest", ""), actor)
             case "blobs", "GET" | "HEAD":
                 if not await self._is_readable(location, scope):
                     raise RegistryError(404, "BLOB_UNKNOWN", f"blob {location.target} was not found on any member")
@@ -235,11 +243,8 @@ class ImageRoutes:
             if exists and location.namespace and not fall_back:
                 exists = not await self._is_readable(location._replace(name=name), CLUSTER)
         else:
-            candidates = [
-                self._registry.names.get(repository, location.target)
-                for repository in (location.name, name)[: 1 + fall_back]
-            ]
-            digest = next((image.digest for image in candidates if image is not None and scope.can_use(image)), "")
+            image = self._tagged(location, scope, fall_back=fall_back)
+            digest = image.digest if image else ""
             exists = bool(digest)
             if exists and not await self._registry.has(digest):  # a 404 would send nodes to the public registry
                 raise RegistryError(
@@ -250,6 +255,23 @@ class ImageRoutes:
         manifest, data = await self._registry.manifest(digest)
         headers = {**VERSION, "Docker-Content-Digest": digest, "Content-Type": manifest.media_type}
         return web.Response(body=data, headers=headers)
+
+    def _tagged(self, location: RepositoryPath, scope: Scope, *, fall_back: bool) -> NamedImage | None:
+        for repository in (location.name, location.cluster_name)[: 1 + fall_back]:
+            image = self._registry.names.get(repository, location.target)
+            if image is not None and scope.can_use(image):
+                return image
+        return None
+
+    async def _history(self, location: RepositoryPath, scope: Scope) -> web.Response:
+        """Serve the record of the tag that a pod would use, with the digests to which it can be pointed back."""
+        image = self._tagged(location, scope, fall_back=True)
+        if image is None:
+            raise _not_found(location)
+        kept = self._registry.kept(image)
+        missing = await self._registry.missing(kept)
+        digests = [entry.digest for entry in kept if entry.digest not in missing]
+        return _json(msgspec.to_builtins(image) | {"kept": digests})
 
     async def _contents(self, request: web.Request, digest: str) -> web.StreamResponse:
         contents = self._registry.contents
@@ -285,12 +307,15 @@ class ImageRoutes:
                 if len(data) > LIMIT:
                     message = f"the manifest is larger than the limit of {LIMIT >> 20} MiB"
                     raise RegistryError(413, "SIZE_INVALID", message)
-        charge = await self._quotas.admit(scope, is_new=False)
-        charge(len(data))
         expected_digest = target if is_digest(target) else ""
-        digest = await self._registry.put_manifest(
-            scope, bytes(data), request.headers.get("Content-Type", ""), expected_digest
-        )
+
+        async def store() -> str:
+            charge = await self._quotas.admit(scope, is_new=False)
+            charge(len(data))
+            media_type = request.headers.get("Content-Type", "")
+            return await self._registry.put_manifest(scope, bytes(data), media_type, expected_digest)
+
+        digest = await with_room(self._registry, scope, store)
         if not expected_digest:
             try:
                 reference.parse(f"{name}:{target}")
@@ -300,12 +325,21 @@ class ImageRoutes:
         headers = {**VERSION, "Docker-Content-Digest": digest, "Location": f"/v2/{name}/manifests/{target}"}
         return web.Response(status=201, headers=headers)
 
-    async def _remove(self, location: RepositoryPath, actor: str) -> web.Response:
-        images = [
-            image for image in self._registry.images(location.name) if location.target in (image.tag, image.digest)
-        ]
-        if not images:
+    async def _roll_back(self, location: RepositoryPath, scope: Scope, digest: str, actor: str) -> web.Response:
+        image = self._tagged(location, scope, fall_back=False)
+        if image is None:
             raise _not_found(location)
+        await self._registry.roll_back(scope, image, digest, actor)
+        return _json({})
+
+    async def _remove(self, location: RepositoryPath, actor: str) -> web.Response:
+        tags = self._registry.images(location.name)
+        images = [image for image in tags if location.target in (image.tag, image.digest)]
+        replaced = [entry for image in tags for entry in self._registry.kept(image) if entry.digest == location.target]
+        if not images and not replaced:
+            raise _not_found(location)
+        async with self._registry.writing:
+            await self._registry.forget(replaced, actor)
         await self._registry.remove(images, actor)
         return web.Response(status=202, headers=VERSION)
 
@@ -320,8 +354,12 @@ class ImageRoutes:
             # `steer` declares the size, so that a refusal comes before the content is sent.
             declared_size = request.query.get("size", "")
             expected = int(declared_size) if declared_size.isdecimal() else request.content_length or 0
-            await self._quotas.admit(scope, expected)
-            upload = await contents.start_upload(expected, scope.namespace)
+
+            async def start() -> Upload:
+                await self._quotas.admit(scope, expected)
+                return await contents.start_upload(expected, scope.namespace)
+
+            upload = await with_room(self._registry, scope, start)
             if "digest" not in request.query:
                 return _accepted(name, upload)
         else:
@@ -346,11 +384,21 @@ class ImageRoutes:
 
     async def _append_body(self, request: web.Request, scope: Scope, upload: Upload) -> None:
         """Append a request's body to an upload. An interrupted body ends the upload: it is unknown how much arrived."""
-        try:
-            charge = await self._quotas.admit(scope, is_new=False)
-            async for piece in request.content.iter_chunked(256 << 10):
+        charge: Charge | None = None
+
+        async def append(piece: bytes) -> None:
+            nonlocal charge
+            charge = charge or await self._quotas.admit(scope, is_new=False)
+            try:
                 charge(len(piece))
                 await upload.add(piece)
+            except RegistryFullError:
+                charge = None  # an eviction changes what the namespace uses
+                raise
+
+        try:
+            async for piece in request.content.iter_chunked(256 << 10):
+                await with_room(self._registry, scope, partial(append, piece))
         except BaseException:
             await upload.abort()
             raise
@@ -394,7 +442,11 @@ class ImageRoutes:
             raise RegistryError(403, "DENIED", "only control plane members may use this endpoint")
         if path == COPIES_PATH:
             body = await request.json()
-            await self._registry.copy(body["from"], body["digests"])
+            if body.get("erase"):
+                await self._context.barrier.wait()  # this member's tags may still refer to the blobs
+                await self._registry.erase(set(body["erase"]))
+            scope = self._registry.scope(body.get("namespace", ""))
+            await copy_with_room(self._registry, scope, body["from"], body["digests"])
             return _json({})
         digest = path.removeprefix(CONTENTS_PATH)
         if not is_digest(digest) or await self._registry.contents.size(digest) is None:

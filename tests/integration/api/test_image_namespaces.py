@@ -11,7 +11,7 @@ import pytest
 
 from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
-from steersman_cli.images import retries
+from steersman_cli.images import reach, retries
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_common.images.namespaces import qualified
 from steersman_common.images.reference import parse
@@ -212,3 +212,70 @@ def test_a_team_cannot_exceed_its_quota_with_images_or_with_uploads_of_undeclare
 def test_not_even_an_administrator_may_use_the_members_endpoints(control):
     for method, path in (("GET", f"/v2/_contents/sha256:{'0' * 64}"), ("POST", "/v2/_copies")):
         assert send(control, "admin", method, path)[0] == 403
+
+
+def test_a_team_points_its_tag_back_through_any_member_but_no_other_tag(three, teams):
+    ours, theirs, secret = teams
+    base = parse(f"base:{ours}")
+    good, bad = (noisy_image(f"{ours} {version}", 100) for version in ("good", "bad"))
+    with registry(three, "admin") as admin:
+        for name in (base, qualified(APP, ours)):
+            push(admin, name, good)
+            push(admin, name, bad)
+        push(admin, qualified(APP, theirs), bad)
+    for member, image in zip(three.members, (good, bad, good), strict=True):
+        with registry(three, "alice", member, namespace=ours) as alice, registry(three, "alice", member) as unscoped:
+            assert alice.history(APP).kept == (image.digest,)
+            alice.roll_back(APP, image.digest)
+            assert alice.manifest(APP)[1] == image.digest
+            assert reason_of(alice.roll_back, APP, secret.digest) == "BadRequest"
+            assert reason_of(alice.manifest, APP, secret.digest) == "NotFound"
+            assert reason_of(alice.history, qualified(APP, theirs)) == "Forbidden"
+            assert reason_of(alice.roll_back, qualified(APP, theirs), secret.digest) == "Forbidden"
+            assert reason_of(alice.roll_back, base, good.digest) == "NotFound"
+            assert reason_of(unscoped.roll_back, base, good.digest) == "Forbidden"
+
+
+def test_a_replaced_index_keeps_its_platforms(three, teams):
+    ours, _, _ = teams
+    arm, amd, other = (noisy_image(f"{ours} {number}", 100) for number in range(3))
+    index = index_of((arm.manifest, "linux/arm64"), (amd.manifest, "linux/amd64"))
+    with registry(three, "alice", namespace=ours) as alice:
+        for image in (arm, amd):
+            push(alice, replace(APP, tag="part"), image)
+        alice.put_manifest(APP, index.media_type, index.data)
+        push(alice, APP, other)
+        alice.remove(replace(APP, tag="part"))
+        alice.roll_back(APP, index.digest)
+        assert [image.platforms for image in alice.list() if image.namespace] == [("linux/arm64", "linux/amd64")]
+        assert all(alice.has_blob(APP, image.layers[0].digest) for image in (arm, amd))
+
+
+def test_a_push_takes_the_quota_of_replaced_images_and_every_member_deletes_them(three, teams):
+    ours, _, _ = teams
+    limited = {"metadata": {"name": ours, "annotations": {"steersman.io/image-quota": "250k"}}}
+    assert send(three, "admin", "PUT", f"/api/v1/namespaces/{ours}", limited)[0] == 200
+    versions = [noisy_image(f"{ours} {number}", 100_000) for number in range(3)]
+    with registry(three, "alice", namespace=ours) as alice:
+        for image in versions:
+            push(alice, APP, image)
+        assert alice.history(APP).kept == (versions[1].digest,)
+        copies = [len(list(three.folder.rglob(image.layers[0].digest.partition(":")[2]))) for image in versions]
+        assert copies == [0, 3, 3]
+        alice.remove(replace(APP, tag="", digest=versions[1].digest))
+        assert (alice.history(APP).digest, alice.history(APP).kept) == (versions[2].digest, ())
+
+
+def test_a_cluster_wide_image_names_the_workloads_that_a_namespaces_image_keeps_it_from(three, teams):
+    ours, theirs, _ = teams
+    name = parse(f"app:{ours}")
+    for job, image in (("hidden", name.familiar), ("other", "app:other")):
+        pod = {"restartPolicy": "Never", "containers": [{"name": "main", "image": image}]}
+        create(three, f"/apis/batch/v1/namespaces/{theirs}/jobs", job, spec={"template": {"spec": pod}})
+    with registry(three, "admin") as admin, registry(three, "alice", namespace=ours) as alice:
+        push(admin, name, noisy_image(f"{ours} owner", 100))
+        assert reach.warnings(admin, [name]) == []
+        push(admin, qualified(name, theirs), noisy_image(f"{ours} colleague", 100))
+        (warning,) = reach.warnings(admin, [name])
+        assert f"will not reach job/hidden in namespace {theirs}," in warning
+        assert reach.warnings(alice, [name]) == []

@@ -23,7 +23,7 @@ from steersman_cli.framework.output import (
 )
 from steersman_cli.framework.process import program
 from steersman_cli.framework.session import Session
-from steersman_cli.images import archives, buildah, copying, targets, transfer
+from steersman_cli.images import archives, buildah, copying, history, reach, targets, transfer
 from steersman_cli.images.building import builders
 from steersman_cli.images.building.publishing import Publisher
 from steersman_cli.images.cluster_registry import ClusterRegistry, StoredImage
@@ -32,6 +32,7 @@ from steersman_cli.images.room import ScratchRoom
 from steersman_common.images import namespaces
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import ImageNameError, Reference, parse
+from steersman_common.text.shell import shell_command
 
 
 class _ImageName(click.ParamType):  # type: ignore[type-arg]  # not generic in older releases of click
@@ -68,6 +69,11 @@ def _parse_platforms(texts: Sequence[str]) -> list[Platform]:
         return list(dict.fromkeys(Platform.parse(text) for text in texts))
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--platform") from None
+
+
+def _warn_if_hidden(registry: ClusterRegistry, names: Sequence[Reference]) -> None:
+    for warning in reach.warnings(registry, names):
+        _print_progress(warning)
 
 
 def _print_result(names: Sequence[Reference], verb: str, output: str) -> None:
@@ -224,6 +230,7 @@ def load_images(session: Session, source: str, given: str | None, names: tuple[R
     try:
         with _registry(session) as registry, archives.opened(origin, ScratchRoom(registry.nodes).check) as archive:
             loaded = transfer.load(archive, registry, names, _print_progress)
+            _warn_if_hidden(registry, loaded)
     except FileNotFoundError:
         raise click.ClickException(f"{source}: no such file") from None
     except ValueError as error:
@@ -258,11 +265,10 @@ def list_images(session: Session, output: str) -> None:
 
 def _row(stored: StoredImage) -> list[str]:
     name = namespaces.unqualified(parse(f"{stored.name}:{stored.tag}")).familiar.removesuffix(f":{stored.tag}")
-    digest = stored.digest.removeprefix("sha256:")[:12]
     return [
         name,
         stored.tag,
-        digest,
+        history.short(stored.digest),
         "missing" if stored.missing else f"{stored.size / 1e6:.1f} MB",
         stored.pushed,
         stored.by,
@@ -305,7 +311,52 @@ def tag_image(session: Session, source: Reference, name: Reference, output: str)
     """
     with _registry(session) as registry:
         transfer.tag(registry, source, name)
+        _warn_if_hidden(registry, [name])
     _print_result([name], "tagged", output)
+
+
+@image.command("rollback")
+@click.argument("name", type=NAME)
+@click.option(
+    "--to",
+    "wanted",
+    default="",
+    metavar="DIGEST",
+    help="Digest of the earlier image, or its first digits.  [default: the previous image]",
+)
+@format_option
+@click.pass_obj
+def roll_back_image(session: Session, name: Reference, wanted: str, output: str) -> None:
+    """Point a tag back to an image that it had before.
+
+    The registry keeps the last three replaced images of a tag for a week, unless a push needs their space. Running
+    containers are not affected. Repeating the command changes nothing.
+
+    \b
+    Examples:
+      steer image rollback web:v1
+      steer image rollback web:v1 --to 3f2a9c41d07b
+    """
+    if name.digest:
+        raise click.UsageError("NAME must be a tag, such as web:v1: give the digest with --to")
+    with _registry(session) as registry:
+        tag = registry.history(name)
+        if tag.namespace != namespaces.namespace_of(registry.stored_name(name)):
+            command = shell_command("steer image rollback {}", namespaces.unqualified(name).familiar)
+            raise click.ClickException(
+                f"{name.familiar} is a cluster-wide image: a user who may push those can run `{command}`, without -n"
+            )
+        digest = tag.choose(name, wanted)
+        registry.roll_back(name, digest)
+        _warn_if_hidden(registry, [name])
+    if digest == tag.digest:
+        outcome = f"already points to {history.short(digest)}"
+        if tag.kept and not wanted:
+            _print_progress(f"The tag was rolled back before. {tag.describe_kept()}")
+    else:
+        outcome = f"rolled back to {history.short(digest)}"
+    _print_result([name], outcome, output)
+    _print_progress("Running containers keep their image. To replace them: steer rollout restart TYPE/NAME")
 
 
 @image.command("pull")
@@ -339,6 +390,7 @@ def pull_images(
         chosen = [] if all_platforms else targets.choose(stated, registry, _print_progress)
         for name in names:
             copying.pull(name, registry, chosen, _print_progress)
+        _warn_if_hidden(registry, names)
     _print_result(names, "pulled", output)
 
 
@@ -368,7 +420,7 @@ def push_image(session: Session, name: Reference, to: Reference | None, output: 
 def remove_images(session: Session, names: tuple[Reference, ...], output: str) -> None:
     """Remove images from the cluster's registry.
 
-    Running containers are not affected.
+    A tag's earlier images are removed with it. Running containers are not affected.
 
     \b
     Examples:

@@ -20,6 +20,7 @@ from steersman.types.storage import PersistentVolumeClaim
 from steersman.undoing import CONFIRM_ALL, Undoing
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.insight.changes import change_named
+from steersman_cli.commands.workloads import changed_tags
 from steersman_cli.framework.confirmation import ask, has_terminal, yes_option
 from steersman_cli.framework.options import dry_run_flag
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_warnings
@@ -141,6 +142,7 @@ def _preview(request: _Request, confirmation: str, output: str) -> int:
     else:
         _print_steps(result, " (dry run)", refused=_has_conflicts(result) and not request.partial)
         _print_losses(result, "would delete")
+    _warn_of_changed_tags(request.session, result)
     if result.done or not any(step.conflicts or step.error for step in result.steps):
         return 0
     click.echo(f"error: change {result.revision} cannot be undone completely", err=True)
@@ -163,10 +165,16 @@ def _perform(request: _Request, confirmation: str, output: str) -> int:
     elif not result.confirmation:
         _print_outcome(result, was_asked=confirmation != CONFIRM_ALL)
     marker.remove()
+    if result.undone_by:
+        _warn_of_changed_tags(request.session, result)
     if result.done:
         return 0
     click.echo(f"error: change {result.revision} {_failure(result)}", err=True)
     return 1
+
+
+def _warn_of_changed_tags(session: Session, result: Undoing) -> None:
+    print_warnings(session.run(lambda client: changed_tags.after_undo(session, client, result)))
 
 
 def _user_accepts_losses(result: Undoing) -> bool:

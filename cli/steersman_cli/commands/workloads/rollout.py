@@ -21,7 +21,7 @@ from steersman_cli.commands.workloads.rollout_history import Rollback, current_r
 from steersman_cli.formats.documents import managed_fields_option, output_option
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.options import option_group
-from steersman_cli.framework.output import print_line, print_rows
+from steersman_cli.framework.output import print_line, print_rows, print_warnings
 from steersman_cli.framework.session import Session, Target
 from steersman_cli.framework.units import optional_timeout
 from steersman_cli.updates import Change, Update
@@ -204,14 +204,24 @@ def undo(to_revision: int, write_flags: WriteOptions) -> Step:
       steer rollout undo deploy/web
       steer rollout undo deploy/web --to-revision 3
     """
+    from steersman_cli.commands.workloads import changed_tags  # noqa: PLC0415 - loads the registry's client
 
     async def back(selected: _Selected) -> None:
-        rollback = Rollback(selected.client, to_revision)
-        update = await selected.update(write_flags, rollback.change)
+        session, client = selected.session, selected.client
+        rollback = Rollback(client, to_revision)
+        try:
+            update = await selected.update(write_flags, rollback.change)
+        except click.ClickException:
+            if rollback.revision is None:
+                workload = await client.get(selected.target.key, selected.target.names[0], selected.namespace)
+                print_warnings(await changed_tags.after_failed_rollback(session, client, workload))
+            raise
         outcome = rollback.outcome
         if write_flags.dry_run == "client" and update.patch:
             outcome = template_text(update.after["spec"]["template"], {})
         write_flags.print_result(update.after, outcome)
+        if rollback.revision is not None:
+            print_warnings(await changed_tags.since(session, update.after, rollback.revision.created))
 
     return back
 

@@ -38,6 +38,11 @@ class Revision:
     annotations: dict[str, str]
     source: Document  # the ReplicaSet or ControllerRevision
 
+    @property
+    def created(self) -> str:
+        """When this template was first rolled out, in RFC 3339 format."""
+        return str(self.source["metadata"]["creationTimestamp"])
+
 
 async def revisions(client: AsyncClient, workload: Workload) -> dict[int, Revision]:
     """A workload's revisions by their numbers."""
@@ -66,6 +71,17 @@ def current_revision(workload: Workload, history: dict[int, Revision]) -> int:
     return max(history, default=0)
 
 
+def revision_of_template(history: dict[int, Revision], template: Document) -> Revision | None:
+    """Return the revision that has a workload's pod template, or None."""
+    return next((revision for revision in history.values() if _without_hash(revision.template) == template), None)
+
+
+def _without_hash(template: Document) -> Document:
+    template = copy.deepcopy(template)
+    (template.get("metadata", {}).get("labels") or {}).pop(HASH_LABEL, None)
+    return template
+
+
 @dataclass(slots=True)
 class Rollback:
     """Restores a revision's template. Revision 0 means the previous revision.
@@ -77,6 +93,7 @@ class Rollback:
     client: AsyncClient
     to_revision: int
     outcome: str = "rolled back"
+    revision: Revision | None = None  # the chosen one
     _original: Document | None = None
     _restored: Document | None = None
 
@@ -89,6 +106,7 @@ class Rollback:
             self._restored = copy.deepcopy(document)
             history = await revisions(self.client, workload)
             number = _revision_number(workload, history, self.to_revision)
+            self.revision = history[number]
             if number == current_revision(workload, history):
                 self.outcome = f"skipped rollback (current template already matches revision {number})"
             else:
@@ -121,10 +139,9 @@ def _revision_number(workload: Workload, history: dict[int, Revision], to_revisi
 
 
 def _restore(document: Document, revision: Revision) -> None:
-    template = copy.deepcopy(revision.template)
-    document["spec"]["template"] = template
+    document["spec"]["template"] = copy.deepcopy(revision.template)
     if document["kind"] == "Deployment":
-        (template.get("metadata", {}).get("labels") or {}).pop(HASH_LABEL, None)
+        document["spec"]["template"] = _without_hash(revision.template)
         current = document["metadata"].get("annotations") or {}
         annotations = {key: value for key, value in current.items() if key in DEPLOYMENT_ANNOTATIONS}
         annotations |= {key: value for key, value in revision.annotations.items() if key not in DEPLOYMENT_ANNOTATIONS}

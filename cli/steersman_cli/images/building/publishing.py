@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from steersman.clock import SystemEntropy
-from steersman_cli.images import targets
+from steersman_cli.images import reach, targets
 from steersman_cli.images.building import foreign
 from steersman_cli.images.building.builders import Builder
 from steersman_cli.images.cluster_registry import ClusterRegistry
@@ -57,6 +57,8 @@ class Publisher:
             for name in names:
                 self.builder.push_to_cluster(name)
 
+        for hidden in reach.warnings(self.registry, names):
+            self.say(hidden)
         built = platforms or [self.builder.platform_of(names[0])]
         warning = f"Warning: {names[0].familiar} was built only for {targets.listed(built)}"
         missing = targets.lacking(wanted, built)
