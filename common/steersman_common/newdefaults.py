@@ -166,7 +166,7 @@ DEFAULTS: Final = {
         "0.8.0",
         failover.WAIT,
         "true",
-        f"Pods that may not run twice, such as those of Jobs, are evicted from a silent node after {failover.WAIT_S} s",
+        f"Pods of Jobs, with attached volumes, or that may not run twice leave a silent node after {failover.WAIT_S} s",
         "a node that is silent for 15 seconds fails its Jobs' pods, and its Recreate Deployments run twice",
     ),
     "external-addresses": Default(

@@ -82,6 +82,11 @@ def is_exclusive(claim: PersistentVolumeClaim | None) -> bool:
     return claim is None or SHARED_MODES.isdisjoint(claim.spec.access_modes)
 
 
+def requires_attaching(driver: CSIDriver | None) -> bool:
+    """Whether a driver's volumes are attached. Without a CSIDriver object, they are."""
+    return driver is None or driver.spec.attach_required
+
+
 def unfit(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str | None:
     """Return why a volume does not satisfy a claim, or None if it does."""
     if problem := other_class(volume, claim) or incompatible(volume, claim):

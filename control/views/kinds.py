@@ -67,6 +67,7 @@ class PodSpec(View, frozen=True):
     hostname: str = ""
     subdomain: str = ""
     active_deadline_seconds: int | None = None
+    termination_grace_period_seconds: int | None = None
     priority: int = 0
     preemption_policy: str = "PreemptLowerPriority"
     overhead: dict[str, IntOrString] = field(default_factory=dict)

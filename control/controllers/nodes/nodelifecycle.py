@@ -97,6 +97,7 @@ class View:
         turn: the seconds until the rate limit allows evictions from the node. Infinite while evictions are paused.
         deaf: the leader receives no heartbeats from any node.
         exclusive: the UIDs of pods with a volume that only one node at a time may use.
+        attached: the UIDs of pods that would stay, but are evicted so that a storage driver can move their volumes.
         replaceable: the UIDs of pods with the default toleration that may run twice.
         waiting: the other pods whose eviction is delayed, by UID, with the reason why they get no early replacement.
     """
@@ -110,6 +111,7 @@ class View:
     turn: float = 0.0
     deaf: bool = False
     exclusive: frozenset[str] = frozenset()
+    attached: frozenset[str] = frozenset()
     replaceable: frozenset[str] = frozenset()
     waiting: Mapping[str, str] = field(default_factory=dict)
 
@@ -267,7 +269,13 @@ def _mark_pods_unready(view: View, now: dt.datetime, plan: Plan) -> None:
         if pod.finished or (before is not None and before.reason == NODE_NOT_READY):
             continue
         message = f"Node {view.name} has stopped sending heartbeats."
-        if tainteviction.stays_on_a_lost_node(pod, exclusive=pod.uid in view.exclusive) and not fenced_by_lease(pod):
+        if pod.uid in view.attached:
+            message += (
+                " The pod may still be running there. It becomes Terminating when its toleration ends, by default after "
+                f"{failover.WAIT_S} seconds. Its volumes stay attached until the node returns, their storage driver "
+                f"moves them, or the node gets the taint {tainteviction.OUT_OF_SERVICE}."
+            )
+        elif tainteviction.stays_on_a_lost_node(pod, exclusive=pod.uid in view.exclusive) and not fenced_by_lease(pod):
             message += (
                 " The pod may still be running there. It is not replaced until the node returns, the pod is deleted "
                 f"with --force, or the node gets the taint {tainteviction.OUT_OF_SERVICE}."
@@ -308,6 +316,7 @@ def _mark_pods_unknown(view: View, plan: Plan) -> None:
 def _replace_pods(view: View, taints: tuple[Taint, ...], now: dt.datetime, plan: Plan) -> None:
     """Have the pods of a silent node replaced, where that is safe without the node's confirmation."""
     evictable = []
+    delayed = {*view.replaceable, *view.waiting}
     for pod in view.pods:
         fenced_after_s = tainteviction.fence_over(pod, view.grace)
         if tainteviction.out_of_service(pod, taints):
@@ -320,11 +329,15 @@ def _replace_pods(view: View, taints: tuple[Taint, ...], now: dt.datetime, plan:
             )
         elif fenced_after_s < math.inf:
             plan.again(fenced_after_s - view.silence)
+        elif pod.uid in view.attached:
+            evictable.append(pod)
+            if tainteviction.has_default_toleration(pod):
+                delayed.add(pod.uid)
         elif not tainteviction.stays_on_a_lost_node(pod, exclusive=pod.uid in view.exclusive):
             evictable.append(pod)
             if pod.uid in view.replaceable:
                 tainteviction.supersede(pod, taints, now, plan)
-    tainteviction.evict(evictable, taints, view.name, now, plan, delayed={*view.replaceable, *view.waiting})
+    tainteviction.evict(evictable, taints, view.name, now, plan, delayed, view.attached)
 
 
 def _remove_stranded(view: View, plan: Plan) -> None:
@@ -391,6 +404,13 @@ class NodeLifecycle(Controller[str, View]):
             if node is None or (bound and any(t.effect == NO_EXECUTE for t in node.spec.taints)):
                 enqueue(new.spec.node_name, new.metadata.revision)
 
+        def settings_changed(_old: Namespace | None, new: Namespace | None) -> None:
+            if new is not None and new.name == "kube-system":
+                for node in self._nodes.list():
+                    if not node.ready:
+                        enqueue(node.name, self._namespaces.change_revision)
+
+        self._namespaces.subscribe(settings_changed)
         self._nodes.subscribe(node_changed)
         self._pods.subscribe(pod_changed)
 
@@ -428,10 +448,15 @@ class NodeLifecycle(Controller[str, View]):
         """Add which of a silent node's pods may run twice."""
         cluster_waits = is_on(self._namespaces.get("", "kube-system"), failover.WAIT)
         exclusive = set()
+        attached = set()
         replaceable = set()
         waiting = {}
         for pod in view.pods:
-            if self._owners.has_exclusive_volume(pod):
+            is_exclusive = self._owners.has_exclusive_volume(pod)
+            stays = tainteviction.stays_on_a_lost_node(pod, exclusive=is_exclusive) and not fenced_by_lease(pod)
+            if stays and cluster_waits and self._owners.is_held_by_attachments(pod):
+                attached.add(pod.uid)
+            elif is_exclusive:
                 exclusive.add(pod.uid)
             elif tainteviction.has_default_toleration(pod) and not fenced_by_lease(pod) and not pod.deleting:
                 reason = await self._owners.reason_to_wait(pod)
@@ -439,7 +464,13 @@ class NodeLifecycle(Controller[str, View]):
                     replaceable.add(pod.uid)
                 elif cluster_waits:
                     waiting[pod.uid] = reason
-        return replace(view, exclusive=frozenset(exclusive), replaceable=frozenset(replaceable), waiting=waiting)
+        return replace(
+            view,
+            exclusive=frozenset(exclusive),
+            attached=frozenset(attached),
+            replaceable=frozenset(replaceable),
+            waiting=waiting,
+        )
 
 
 def node_of(pod: Pod) -> tuple[str, ...]:

@@ -6,13 +6,15 @@ from typing import TypeVar
 
 from control.controllers.framework.controller import ControllerContext
 from control.controllers.framework.ownerreferences import controlled_by
-from control.scheduler.volumes import is_exclusive
+from control.scheduler.pod import claims_of
+from control.scheduler.volumes import SHARED_MODES, is_exclusive, requires_attaching
 from control.views.kinds import Deployment, Pod, ReplicaSet, ReplicationController
 from steersman import Cache
 from steersman.types import KubeObject, core
-from steersman.types.storage import PersistentVolumeClaim
+from steersman.types.storage import CSIDriver, PersistentVolume, PersistentVolumeClaim, VolumeAttachment
 from steersman_common.notfound import or_none
 from steersman_common.pods import failover
+from steersman_common.volumes.csi import attachment_name
 
 Owner = TypeVar("Owner", bound=KubeObject)
 
@@ -23,6 +25,9 @@ class PodOwners:
     def __init__(self, context: ControllerContext) -> None:
         self._client = context.client
         self._claims = context.cache(PersistentVolumeClaim)
+        self._volumes = context.cache(PersistentVolume)
+        self._drivers = context.cache(CSIDriver)
+        self._attachments = context.cache(VolumeAttachment)
         self._replica_sets = context.cache(ReplicaSet)
         self._replication_controllers = context.cache(ReplicationController)
         self._deployments = context.cache(Deployment)
@@ -33,6 +38,28 @@ class PodOwners:
             volume.persistent_volume_claim.claim_name for volume in pod.spec.volumes if volume.persistent_volume_claim
         ]
         return any(is_exclusive(self._claims.get(pod.namespace, name)) for name in names)
+
+    def is_held_by_attachments(self, pod: Pod) -> bool:
+        """Whether a controller's pod has only attached claims, so that its eviction cannot start a second writer."""
+        owner = pod.metadata.controller
+        claims = [self._claims.get(pod.namespace, claim.name) for claim in claims_of(pod)]
+        if owner is None or not claims:
+            return False
+        for claim in claims:
+            volume = self._volumes.get("", claim.spec.volume_name) if claim is not None else None
+            if volume is None or not self._is_attached(volume, pod.spec.node_name):
+                return False
+            # A volume with a shared mode is attached to a replacement's node at once, whatever its claim asks for.
+            is_unguarded = is_exclusive(claim) and not SHARED_MODES.isdisjoint(volume.spec.access_modes)
+            if is_unguarded and owner.kind != "StatefulSet":
+                return False
+        return True
+
+    def _is_attached(self, volume: PersistentVolume, node: str) -> bool:
+        source = volume.spec.csi
+        if source is None or not requires_attaching(self._drivers.get("", source.driver)):
+            return False
+        return self._attachments.get("", attachment_name(source.driver, source.volume_handle, node)) is not None
 
     async def reason_to_wait(self, pod: Pod) -> str:
         """Return why a second copy of a pod may do harm, or "" if the pod may run twice."""

@@ -10,6 +10,8 @@ removed when the agent has stopped it. A lost node may still be running its pods
 - A pod that must never run twice is not evicted: a StatefulSet's pod, or one with a volume that only one node may use.
   Neither is a pod without a controller. These pods continue or restart when the node returns. An administrator can
   force-delete them, or add the taint `node.kubernetes.io/out-of-service`.
+- The exception is a controller's pod whose claims are all attached to the node. It is evicted, because a storage driver
+  waits for that before it cuts the node off. Until then, the Terminating pod keeps its name and its attachments.
 - A pod that opts in to lease fencing by annotation is stopped by its own node. See `fence_over`.
 """
 
@@ -92,11 +94,18 @@ def supersede(pod: Pod, taints: Iterable[Taint], now: dt.datetime, plan: Plan) -
 
 
 def evict(
-    pods: Iterable[Pod], taints: Sequence[Taint], node: str, now: dt.datetime, plan: Plan, delayed: Container[str] = ()
+    pods: Iterable[Pod],
+    taints: Sequence[Taint],
+    node: str,
+    now: dt.datetime,
+    plan: Plan,
+    delayed: Container[str] = (),
+    attached: Container[str] = (),
 ) -> None:
     """Gracefully delete the pods that no longer tolerate the taints.
 
-    `delayed` has the UIDs of the pods whose default toleration counts as `failover.WAIT_S`.
+    `delayed` has the UIDs of the pods whose default toleration counts as `failover.WAIT_S`. `attached` has those of
+    the pods that must stay Terminating even if their grace period is 0, which would be a forced deletion.
     """
     no_execute = [taint for taint in taints if taint.effect == NO_EXECUTE]
     if not no_execute:
@@ -124,7 +133,10 @@ def evict(
             last_transition_time=rfc3339(now),
         )
         plan.add(with_condition(pod, condition))
-        plan.add(_deletion(pod), f"evict pod {pod.key}: it does not tolerate the NoExecute taints of node {node}")
+        grace = 1 if pod.uid in attached and pod.spec.termination_grace_period_seconds == 0 else None
+        plan.add(
+            _deletion(pod, grace), f"evict pod {pod.key}: it does not tolerate the NoExecute taints of node {node}"
+        )
 
 
 def remove(pod: Pod, plan: Plan, reason: str) -> None:

@@ -12,8 +12,10 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, enqueue_changed
-from control.controllers.storage.attaching import View, attachment_name_of, reconcile, requires_attaching
+from control.controllers.nodes.nodelifecycle import node_of
+from control.controllers.storage.attaching import View, attachment_name_of, reconcile
 from control.scheduler.pod import claims_of
+from control.scheduler.volumes import requires_attaching
 from control.views.kinds import Pod
 from steersman._reconciliation.intents import Failure
 from steersman.types import Node
@@ -56,7 +58,7 @@ class AttachDetachController(Controller[str, View]):
     def __init__(self, context: ControllerContext) -> None:
         self._client = context.client
         self._clock = context.clock
-        self._pods = context.cache(Pod, claims_on_nodes=_claims)
+        self._pods = context.cache(Pod, claims_on_nodes=_claims, node=node_of)
         self._claims = context.cache(PersistentVolumeClaim)
         self._volumes = context.cache(PersistentVolume, csi_volume=_volume_key)
         self._drivers = context.cache(CSIDriver)
@@ -81,12 +83,15 @@ class AttachDetachController(Controller[str, View]):
                 if key := self._key_of(attachment):
                     enqueue(key, cause)
 
+        def enqueue_claims(keys: Iterable[str], cause: int) -> None:
+            for key in keys:
+                if claim := self._claims.get(*key.split("/", 1)):
+                    enqueue_volume(claim.spec.volume_name, cause)
+
         def pod_changed(old: Pod | None, new: Pod | None) -> None:
             before = set(_claims(old) if old is not None else ())
             after = set(_claims(new) if new is not None else ())
-            for key in before ^ after:
-                if claim := self._claims.get(*key.split("/", 1)):
-                    enqueue_volume(claim.spec.volume_name, self._pods.change_revision)
+            enqueue_claims(before ^ after, self._pods.change_revision)
 
         def claim_changed(old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> None:
             if new is not None and (old is None or not old.spec.volume_name):
@@ -112,6 +117,9 @@ class AttachDetachController(Controller[str, View]):
                 node = new or old
                 assert node is not None
                 enqueue_attachments(self._attachments.by_index("node", node.name), self._nodes.change_revision)
+            if old is not None and _is_unreachable(old) and not _is_unreachable(new):
+                for pod in self._pods.by_index("node", old.name):
+                    enqueue_claims(_claims(pod), self._nodes.change_revision)
 
         def volumes_of(driver: CSIDriver) -> list[str]:
             sources = [volume.spec.csi for volume in self._volumes.list() if volume.spec.csi is not None]
@@ -202,7 +210,9 @@ class AttachDetachController(Controller[str, View]):
             if node := await or_none(self._client.get(Node, name)):
                 nodes[name] = node
         changed = self._changed_statuses(attachments)
-        return View(volumes[0] if volumes else None, driver, pods, attachments, nodes, idle, changed, volumes_by_node)
+        unreachable = frozenset(name for name in pods if _is_unreachable(self._nodes.get("", name)))
+        first = volumes[0] if volumes else None
+        return View(first, driver, pods, attachments, nodes, idle, changed, volumes_by_node, unreachable)
 
     def _pods_of(self, volume: PersistentVolume) -> Iterable[Pod]:
         claim_ref = volume.spec.claim_ref
@@ -220,6 +230,11 @@ class AttachDetachController(Controller[str, View]):
                 self._reported[attachment.uid] = state
                 nodes.add(node)
         return frozenset(nodes)
+
+
+def _is_unreachable(node: Node | None) -> bool:
+    ready = node.condition("Ready") if node is not None else None
+    return ready is not None and ready.status == "Unknown"
 
 
 def _detach_fields(node: Node) -> tuple[Any, ...]:

@@ -5,6 +5,9 @@ unreachable node are unknown. Its volumes stay attached until an administrator m
 minutes after its pods were force-deleted. A volume that only one node may use is detached from the old node before it is
 attached to the new one. Source: Kubernetes' attach/detach controller.
 
+An unreachable node gets no new attachment. A storage driver fails over by deleting the attachment, and waits until it is
+gone. Kubernetes recreates it only at its check every minute, which leaves the driver the time to delete the pod.
+
 A node may begin to use a volume just after the controller has read its status. So each side writes before it reads:
 
     controller:  annotate the attachment as DETACHING ─► read `volumesInUse` ─► delete that version of the attachment
@@ -22,7 +25,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from control.controllers.nodes.tainteviction import OUT_OF_SERVICE
-from control.scheduler.volumes import SHARED_MODES
+from control.scheduler.volumes import SHARED_MODES, requires_attaching
 from control.views.kinds import Pod
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Create, Delete, Patch, Plan, RecordEvent, Result
@@ -53,6 +56,7 @@ class View:
         idle: when each attachment became unneeded, by node.
         status_changed: the nodes whose attachment has a new status from the driver.
         volumes_by_node: the PersistentVolume that a node's pods use. It defaults to `volume`.
+        unreachable: the nodes of `pods` that have stopped sending heartbeats.
     """
 
     volume: PersistentVolume | None
@@ -63,6 +67,7 @@ class View:
     idle: Mapping[str, dt.datetime] = field(default_factory=dict)
     status_changed: frozenset[str] = frozenset()
     volumes_by_node: Mapping[str, PersistentVolume] = field(default_factory=dict)
+    unreachable: frozenset[str] = frozenset()
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
@@ -77,7 +82,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
             _record_silence(view, attachment, now, plan)
         elif not attachment.deleting and _may_detach(view, attachment, now, plan):
             _detach(attachment, plan)
-    for node in sorted(needed - view.attachments.keys()):
+    for node in sorted(needed - view.attachments.keys() - view.unreachable):
         volume = view.volumes_by_node.get(node, view.volume)
         assert volume is not None
         assert volume.spec.csi is not None
@@ -89,11 +94,6 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         if is_exclusive:
             break
     return plan.result()
-
-
-def requires_attaching(driver: CSIDriver | None) -> bool:
-    """Whether a driver's volumes are attached. Without a CSIDriver object, they are."""
-    return driver is None or driver.spec.attach_required
 
 
 def attachment_name_of(volume_in_use: str, node: str) -> str:

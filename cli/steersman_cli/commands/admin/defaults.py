@@ -12,7 +12,7 @@ from steersman.types.apps import ReplicationController
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.core import SecurityContext
 from steersman.types.networking import NetworkPolicy
-from steersman.types.storage import PersistentVolume, StorageClass
+from steersman.types.storage import PersistentVolume, StorageClass, VolumeAttachment
 from steersman_cli.commands.admin import _kubeletrules
 from steersman_cli.compose._claims import PROJECT
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line
@@ -28,6 +28,7 @@ from steersman_common.network.podsources import ALLOWED_SOURCES
 from steersman_common.newdefaults import DEFAULTS, adoptable
 from steersman_common.notfound import ignoring
 from steersman_common.pods import failover, mountablesecrets, podfeatures, surges
+from steersman_common.pods.references import claim_names
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import trash
 from steersman_common.volumes.zones import VOLUME_TOPOLOGY_LABELS
@@ -272,15 +273,42 @@ async def _forecast_internal_networks(client: AsyncClient) -> list[str]:
     return [*effects, "A project that version 0.6.0 or older started is affected from its next `up`."]
 
 
+async def _attached_claims(client: AsyncClient) -> set[tuple[str, str, str]]:
+    """Return the node, the namespace and the name of each claim that has a VolumeAttachment."""
+    claims = {volume.name: volume.spec.claim_ref for volume in await client.list(PersistentVolume)}
+    attached = set()
+    for attachment in await client.list(VolumeAttachment):
+        if claim := claims.get(attachment.spec.source.persistent_volume_name):
+            attached.add((attachment.spec.node_name, claim.namespace, claim.name))
+    return attached
+
+
+def _forecast_storage_failover(pod: Pod) -> str:
+    effect = f"pod/{pod.name} -n {pod.namespace} has attached volumes, and would become Terminating on a silent node"
+    if failover.DEFAULT_TOLERATION in pod.metadata.annotations:
+        return f"{effect} within {failover.WAIT_S} s"
+    return (
+        f"{effect} when its toleration ends. That is {failover.REPLACE_AFTER_S} s for a pod that 0.7.0 or older "
+        f"created: restart it first to get {failover.WAIT_S} s"
+    )
+
+
 async def _forecast_lost_nodes(client: AsyncClient) -> list[str]:
     deployments = {each.uid: each for each in await client.list(Deployment)}
     replica_sets = {
         each.uid: each for each in (*await client.list(ReplicaSet), *await client.list(ReplicationController))
     }
+    attached = await _attached_claims(client)
     effects = []
     for pod in await client.list(Pod):
         owner = pod.metadata.controller
-        if pod.finished or fenced_by_lease(pod) or owner is None or owner.kind in ("DaemonSet", "StatefulSet"):
+        if pod.finished or fenced_by_lease(pod) or owner is None or owner.kind == "DaemonSet":
+            continue
+        claims = {(pod.spec.node_name, pod.namespace, name) for name in claim_names(pod)}
+        if claims and claims <= attached:
+            effects.append(_forecast_storage_failover(pod))
+            continue
+        if owner.kind == "StatefulSet":
             continue
         replica_set = replica_sets.get(owner.uid)
         parent = replica_set.metadata.controller if replica_set else None

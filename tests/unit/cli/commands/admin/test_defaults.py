@@ -150,6 +150,29 @@ async def test_the_mountable_secrets_forecast_names_pods_with_unlisted_secrets()
     assert [effect.split()[0] for effect in row["forecast"]] == ["pod/other"]
 
 
+async def test_the_lost_nodes_forecast_names_the_pods_with_attached_volumes():
+    client = await bootstrapped({})
+    volume = {
+        "capacity": {"storage": "1Gi"},
+        "accessModes": ["ReadWriteOnce"],
+        "csi": {"driver": "disks.example", "volumeHandle": "7"},
+        "claimRef": {"namespace": "default", "name": "attached"},
+    }
+    await client.create({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "v"}, "spec": volume})
+    spec = {"attacher": "disks.example", "nodeName": "node-1", "source": {"persistentVolumeName": "v"}}
+    await client.create(
+        {"apiVersion": "storage.k8s.io/v1", "kind": "VolumeAttachment", "metadata": {"name": "v"}, "spec": spec}
+    )
+    for name in ("attached", "local"):
+        document = pod(name, nodeName="node-1", volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": name}}])
+        owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "s", "controller": True}
+        document["metadata"]["ownerReferences"] = [owner]
+        await client.create(document)
+    (row,) = [row for row in (await review(client))["defaults"] if row["name"] == "wait-for-lost-nodes"]
+    (effect,) = row["forecast"]
+    assert effect.startswith("pod/attached -n default has attached volumes, and would become Terminating")
+
+
 async def test_the_lost_nodes_forecast_names_the_pods_that_would_wait():
     client = await bootstrapped({})
     template = {"metadata": {"labels": {"app": "web"}}, "spec": pod("web")["spec"]}
