@@ -35,7 +35,7 @@ from control.ingress.nginx import globalsettings
 from control.ingress.nginx.values import SETTINGS_KEY
 from control.ingress.ownership import Ownership, reservations
 from control.ingress.reach import Network, Reach
-from control.ingress.statuswriter import StatusWrite, StatusWriter
+from control.ingress.statuswriter import IngressAddresses, StatusWrite, StatusWriter
 from control.ingress.translations import ACTOR, TranslatedIngresses, Translations
 from control.sessions.documents import NetworkPolicyDocument, NodeDocument, PodDocument
 from control.sessions.earliest_timer import EarliestTimer
@@ -111,6 +111,7 @@ class IngressController:
         self._service = proxyservice.ProxyService(client.acting_as(ACTOR))
         self._gateway_services = GatewayServices(self._client, self._lookup)
         self._status_writer = StatusWriter(self._client)
+        self._ingress_addresses = IngressAddresses(self._client, self._ingresses, clock)
         self._retry = EarliestTimer(self._changed.set)
         self._translations = Translations(self._events, self._changed.set)
         self._hosts: dict[str, tuple[Route, ...]] = {}
@@ -228,6 +229,7 @@ class IngressController:
                 *backend_warnings,
                 *self._settings_warnings(settings),
                 *self._status_writer.reports,
+                *self._ingress_addresses.reports(ingress for ingress, _ in translated),
             ]
         )
         assignment = gateways.assignment
@@ -387,16 +389,11 @@ class IngressController:
 
     def _address_writes(self, translated: TranslatedIngresses, addresses: Sequence[str]) -> Iterator[StatusWrite]:
         """Yield patches for the Ingresses' status addresses. An Ingress whose claims were all refused gets no address."""
-        served_at = [{"ip": address} for address in addresses]
         for ingress, _ in translated:
             refusal = self._refusals.get((ingress.KIND, ingress.key))
-            desired = [] if refusal is not None and refusal.whole else served_at
-            if [{"ip": entry.ip} for entry in ingress.status.load_balancer.ingress] != desired:
-                status = {"status": {"loadBalancer": {"ingress": desired}}}
-                request = self._client.patch_request(
-                    Ingress, ingress.name, status, ingress.namespace, subresource="status"
-                )
-                yield StatusWrite(ingress, request)
+            desired = () if refusal is not None and refusal.whole else addresses
+            if write := self._ingress_addresses.write_for(ingress, desired):
+                yield write
 
     def _status_write(self, status: Status) -> StatusWrite:
         """Return a Gateway API status patch. It requires the observed revision, because controllers share status lists."""

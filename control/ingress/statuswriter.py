@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
+from control.controllers.framework import statusconflicts
 from control.ingress.reports import Report
-from steersman import AsyncClient
+from steersman import AsyncClient, Cache
+from steersman.clock import Clock
 from steersman.types import KubeObject
+from steersman.types.ingress import Ingress
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.network.nodebalancer import OTHER_CONTROLLER
 
 log = logging.getLogger(__name__)
 
@@ -24,6 +28,38 @@ class StatusWrite(NamedTuple):
 
     obj: KubeObject
     request: pb.PatchRequest
+
+
+class IngressAddresses:
+    """Keeps the addresses in the status of Ingresses up to date, unless another controller keeps undoing that."""
+
+    def __init__(self, client: AsyncClient, ingresses: Cache[Ingress], clock: Clock) -> None:
+        self._client = client
+        self._conflicts = statusconflicts.StatusConflicts(ingresses, _listed, clock)
+
+    def write_for(self, ingress: Ingress, addresses: Sequence[str]) -> StatusWrite | None:
+        """Return the write that gives an Ingress these addresses, if one is due."""
+        if _listed(ingress) == list(addresses) or self._conflicts.has_yielded(ingress):
+            return None
+        version = ingress.metadata.resource_version
+        self._conflicts.note_write(ingress.uid, version)
+        status = {"loadBalancer": {"ingress": [{"ip": address} for address in addresses]}}
+        patch = {"metadata": {"resourceVersion": version}, "status": status}
+        request = self._client.patch_request(Ingress, ingress.name, patch, ingress.namespace, subresource="status")
+        return StatusWrite(ingress, request)
+
+    def reports(self, ingresses: Iterable[Ingress]) -> Iterator[Report]:
+        message = (
+            f"{statusconflicts.CAUSE}, so the status of this Ingress is left to that controller. Steersman's proxies "
+            "still serve it. Give it that controller's ingressClassName, or stop that controller and recreate the Ingress"
+        )
+        for ingress in ingresses:
+            if self._conflicts.has_yielded(ingress):
+                yield Report(ingress, OTHER_CONTROLLER, message)
+
+
+def _listed(ingress: Ingress) -> list[str]:
+    return [entry.ip for entry in ingress.status.load_balancer.ingress]
 
 
 class StatusWriter:

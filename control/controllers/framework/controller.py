@@ -109,6 +109,9 @@ class Controller(ABC, Generic[Key, View]):
     def reconcile(self, view: View, now: dt.datetime) -> Result:
         """Return the intents that move the view towards the desired state. This must have no side effects."""
 
+    def note_result(self, result: Result) -> None:
+        """Called with the result of `reconcile` before its writes are sent."""
+
 
 def enqueue_changed(
     cache: Cache[K], enqueue: Enqueue, keys: Callable[[K], Iterable[Hashable]] = lambda obj: [(obj.namespace, obj.name)]

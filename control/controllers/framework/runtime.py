@@ -126,4 +126,5 @@ class ControllerRuntime(Runtime[Key], Generic[Key, View]):
             self._slow_keys.add(key)
         else:
             self._slow_keys.discard(key)
+        self._controller.note_result(result)
         return result

@@ -22,9 +22,10 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
+from control.controllers.network import metallb
 from control.controllers.network.addresspool import AddressPool
 from control.controllers.network.endpointslice import service_of
-from control.controllers.network.loadbalancer import addresses
+from control.controllers.network.loadbalancer import addresses, is_left_to_others
 from control.controllers.nodes.nodelifecycle import LEASE_S, REUNION_S, Heartbeats, heartbeat_period
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, Failure, Patch, Plan, RecordEvent, Result
@@ -131,13 +132,14 @@ class Announcer(Controller[str, View]):
         self._services = context.cache(Service, announced=self._announced)
         self._slices = context.cache(EndpointSlice, service=service_of)
         self._nodes = context.cache(Node)
+        self._metallb = metallb.Requests(context)
         self._heartbeats, self._pool, self._clock = options.heartbeats, options.pool, context.clock
         self._lease = options.lease
         self._started_at = self._clock.monotonic()
 
     def _announced(self, service: Service) -> tuple[str, ...]:
         """Index a Service by the addresses that nodes announce for it."""
-        if service.spec.type != "LoadBalancer":
+        if service.spec.type != "LoadBalancer" or is_left_to_others(service):
             return ()
         if service.key == API_SERVICE:
             return addresses(service)
@@ -178,18 +180,23 @@ class Announcer(Controller[str, View]):
                     for address in self._keys((service,)):
                         enqueue(address, self._slices.change_revision)
 
+        def enqueue_all(cause: int) -> None:
+            for address in self._keys(self._services.list()):
+                enqueue(address, cause)
+
         def node_changed(old: Node | None, new: Node | None) -> None:
             if old is not None and new is not None and _is_eligible(old) == _is_eligible(new):
                 return
-            for address in self._keys(self._services.list()):
-                enqueue(address, self._nodes.change_revision)
+            enqueue_all(self._nodes.change_revision)
 
+        self._metallb.subscribe(enqueue_all)
         self._services.subscribe(service_changed)
         self._slices.subscribe(slice_changed)
         self._nodes.subscribe(node_changed)
 
     async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
         first_address, _, services = self._group(key)
+        services = tuple(service for service in services if not self._metallb.has_allocated(service))
         if not services or key != first_address:
             return None
         now, nodes = self._clock.monotonic(), self._nodes.list()

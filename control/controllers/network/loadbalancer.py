@@ -8,7 +8,8 @@ contains it. `announcer` chooses the node that announces each address.
 A dual-stack Service gets an address of each family that the pool has.
 
 An address outside the pool is not announced. If `metadata.managedFields` shows that this controller assigned it, it is
-replaced. Addresses that another controller or a user wrote are never changed.
+replaced. Addresses that another controller or a user wrote are never changed. A Service whose status was cleared gets
+its address back, unless that keeps happening (`yielding`). Nodes stop announcing a Service that another controller has taken.
 
 Services with another `loadBalancerClass` are ignored. Without a pool, no address is assigned, but `nodebalancer` may
 serve the Services.
@@ -22,13 +23,15 @@ import datetime as dt
 import ipaddress
 import json
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
+from control.controllers.framework import conditions
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
 from control.controllers.network import metallb
 from control.controllers.network.addresspool import AddressPool
 from control.controllers.network.allocations import Allocations
+from control.controllers.network.yielding import SERVED_BY_POOL, YIELDED, Conflicts, ServiceConflicts, yield_condition
 from control.views.expiredwarnings import on_warning_expired
 from control.views.kinds import EventAge
 from steersman import Cache
@@ -64,6 +67,7 @@ class View:
         on_nodes: whether Services are served at the nodes' addresses if there is no pool.
         sharing: whether MetalLB's sharing keys apply.
         external: the Services with `externalIPs`.
+        taken: keys of the Services that a node still announces, although another controller has taken them.
     """
 
     services: tuple[Service, ...]
@@ -73,25 +77,41 @@ class View:
     on_nodes: bool = False
     sharing: bool = False
     external: tuple[Service, ...] = ()
+    conflicts: Conflicts = field(default_factory=Conflicts)
+    taken: frozenset[str] = frozenset()
 
 
-def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
+def reconcile(view: View, now: dt.datetime) -> Result:
     """Assign addresses, requested ones first and then by age. Remove them from Services of other types."""
     plan = Plan()
     load_balancers = [service for service in view.services if service.spec.type == "LoadBalancer"]
     for service in view.services:
-        if service.spec.type != "LoadBalancer":
+        if service.key in view.conflicts.yielded:
+            _record_yield(service, view, plan, now)
+        elif service.spec.type != "LoadBalancer":
             plan.add(_status_patch(service, ()), f"{service.key} is no longer of type LoadBalancer")
             if ANNOUNCED_BY in service.metadata.annotations:
                 plan.add(_clear_announcer(service))
-    managed = [service for service in load_balancers if is_managed(service)]
-    if not view.pool:
+    managed = [
+        service for service in load_balancers if is_managed(service) and service.key not in view.conflicts.yielded
+    ]
+    if view.pool:
+        _assign_all(managed, load_balancers, view, plan)
+    else:
         _warn_no_pool(managed, view, plan)
-        return plan.result()
+    patched = {intent.uid for intent in plan.intents if isinstance(intent, Patch)}
+    for service in load_balancers:
+        if service.key in view.taken and service.uid not in patched:
+            _stop_announcing(service, view, plan)
+    return plan.result()
+
+
+def _assign_all(managed: list[Service], load_balancers: list[Service], view: View, plan: Plan) -> None:
     allocations = Allocations(load_balancers, view.external)
     managed.sort(
         key=lambda service: (not service.spec.load_balancer_ip, service.metadata.creation_timestamp, service.key)
     )
+    managed.sort(key=lambda service: not _former_addresses(service, view))
     choices = [
         (service, *_assign(service, view, allocations, plan)) for service in managed if not _is_foreign(service, view)
     ]
@@ -105,7 +125,42 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
             for problem in problems:
                 text = f'Failed to allocate IP for "{service.key}": {problem}'
                 plan.add(RecordEvent(reference(service), WARNING, "AllocationFailed", text))
-    return plan.result()
+
+
+def _is_yield_recorded(service: Service, view: View) -> bool:
+    return yield_condition(service, SERVED_BY_POOL) is not None or service.key in view.conflicts.reported
+
+
+def _record_yield(service: Service, view: View, plan: Plan, now: dt.datetime) -> None:
+    if _is_yield_recorded(service, view):
+        return
+    existing = service.status.conditions
+    condition = conditions.build(existing, SERVED_BY_POOL, "False", nodebalancer.OTHER_CONTROLLER, YIELDED, now)
+    patch = {"status": {"conditions": conditions.documents(conditions.put(existing, condition))}}
+    event = RecordEvent(reference(service), WARNING, nodebalancer.OTHER_CONTROLLER, YIELDED)
+    plan.add(Patch.of(service, patch, subresource="status", if_unchanged=True, done=event))
+
+
+def _stop_announcing(service: Service, view: View, plan: Plan) -> None:
+    event = None
+    if not _is_yield_recorded(service, view):
+        message = "another controller manages this Service's address, so the nodes no longer announce it"
+        event = RecordEvent(reference(service), NORMAL, nodebalancer.OTHER_CONTROLLER, message)
+    plan.add(replace(_clear_announcer(service), revision=service.metadata.resource_version, done=event))
+
+
+def _former_addresses(service: Service, view: View) -> tuple[str, ...]:
+    """Return the addresses that a Service had before somebody else changed its status."""
+    before = view.conflicts.overwritten.get(service.key)
+    return addresses(before) if before is not None else ()
+
+
+def _regained(service: Service, view: View, pool: AddressPool, allocations: Allocations) -> str:
+    """Return a former address that the Service can have again, or ""."""
+    for address in _former_addresses(service, view):
+        if address in pool and not allocations.conflict(address, service):
+            return address
+    return ""
 
 
 def _is_foreign(service: Service, view: View) -> bool:
@@ -138,6 +193,7 @@ def _assign(service: Service, view: View, allocations: Allocations, plan: Plan) 
         kept = [address for address in family.select(assigned) if address in pool or not outdated]
         if not kept or request not in ("", *kept):
             try:
+                request = request or _regained(service, view, pool, allocations)
                 shared = _shared(service, pool, allocations, plan) if view.sharing and not request else ""
                 kept = [shared or _choose(service, request, pool, allocations)]
                 allocations.add(kept[0], service)
@@ -163,9 +219,14 @@ def _families(service: Service, pool: AddressPool) -> Sequence[Family]:
 
 def is_managed(service: Service) -> bool:
     """Whether this controller gives the Service its address."""
-    return service.spec.load_balancer_class in (None, CLASS) and not any(
-        ingress.hostname for ingress in service.status.load_balancer.ingress
-    )
+    has_hostname = any(ingress.hostname for ingress in service.status.load_balancer.ingress)
+    return service.spec.load_balancer_class in (None, CLASS) and not has_hostname and not is_left_to_others(service)
+
+
+def is_left_to_others(service: Service) -> bool:
+    """Whether a Service names another project's class, or the pool has yielded it."""
+    has_other_class = not (service.spec.load_balancer_class or CLASS).startswith("steersman.io/")
+    return has_other_class or yield_condition(service, SERVED_BY_POOL) is not None
 
 
 def is_on_nodes(namespaces: Cache[Namespace]) -> bool:
@@ -301,6 +362,7 @@ class LoadBalancerController(Controller[str, View]):
         self._client = context.client
         self._pool = options.pool
         self._changed: set[str] = set()
+        self._conflicts = ServiceConflicts(self._services, SERVED_BY_POOL, context.clock)
 
     def watch(self, enqueue: Enqueue) -> None:
         def changed(old: Service | None, new: Service | None) -> None:
@@ -322,17 +384,45 @@ class LoadBalancerController(Controller[str, View]):
 
         self._services.subscribe(changed)
         on_warning_expired(self._events, NAME, warn_again)
-        self._metallb.watch(enqueue, ALL)
+        self._metallb.subscribe(lambda cause: enqueue(ALL, cause))
+
+    def note_result(self, result: Result) -> None:
+        self._conflicts.note_writes(result)
 
     async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
-        services = tuple(map(self._metallb.resolve, self._services.by_index("balanced", key)))
+        stored = tuple(self._services.by_index("balanced", key))
+        services = tuple(map(self._metallb.resolve, stored))
+        conflicts = self._conflicts.observe(stored)
         changed = frozenset(self._changed)
         outdated = frozenset([service.key for service in services if await self._is_outdated(service)])
+        taken = frozenset([service.key for service in stored if await self._is_taken(service)])
         self._changed -= changed
         external = tuple(self._services.by_index("external", key))
         return View(
-            services, self._pool, changed, outdated, is_on_nodes(self._namespaces), self._metallb.enabled, external
+            services,
+            self._pool,
+            changed,
+            outdated,
+            is_on_nodes(self._namespaces),
+            self._metallb.enabled,
+            external,
+            conflicts,
+            taken,
         )
+
+    async def _is_taken(self, service: Service) -> bool:
+        """Whether a node announces a Service that belongs to another controller. `announcer` ignores such Services."""
+        if ANNOUNCED_BY not in service.metadata.annotations:
+            return False
+        if is_left_to_others(service) or self._metallb.has_allocated(service):
+            return True
+        assigned = addresses(service)
+        is_outside = assigned and not any(address in self._pool for address in assigned)
+        if not is_outside or service.spec.load_balancer_class not in (None, CLASS):
+            return False
+        # The address may be from a former leader's pool, so wait for evidence that somebody else wrote it.
+        document = await or_none(self._client.get("services", service.name, service.namespace))
+        return document is not None and bool(_address_writers(document) - {NAME})
 
     async def _is_outdated(self, service: Service) -> bool:
         """Whether the Service has an address that this controller assigned and the pool no longer contains."""
@@ -347,11 +437,15 @@ class LoadBalancerController(Controller[str, View]):
 
 def has_assigned(document: Document) -> bool:
     """Whether this controller wrote the addresses in a Service's status."""
-    return any(
-        entry.get("manager") == NAME
-        and "f:ingress" in entry.get("fieldsV1", {}).get("f:status", {}).get("f:loadBalancer", {})
+    return NAME in _address_writers(document)
+
+
+def _address_writers(document: Document) -> set[str]:
+    return {
+        entry.get("manager", "")
         for entry in document["metadata"].get("managedFields", ())
-    )
+        if "f:ingress" in entry.get("fieldsV1", {}).get("f:status", {}).get("f:loadBalancer", {})
+    }
 
 
 def _external(service: Service) -> tuple[str, ...]:

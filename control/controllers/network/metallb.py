@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from msgspec.structs import replace
 
-from control.controllers.framework.controller import ControllerContext, Enqueue
+from control.controllers.framework.controller import ControllerContext
 from control.views.kinds import ValidatingWebhookConfiguration
 from steersman.types import KubeObject, Namespace, Service
 from steersman_common import foreign
@@ -22,11 +23,13 @@ class Requests:
         self._namespaces = context.cache(Namespace)
         self._webhooks = context.cache(ValidatingWebhookConfiguration)
 
-    def watch(self, enqueue: Enqueue, key: str) -> None:
+    def subscribe(self, on_change: Callable[[int], None]) -> None:
+        """Call `on_change` with the revision of each change of kube-system or of MetalLB's presence."""
+
         def changed(old: KubeObject | None, new: KubeObject | None) -> None:
             obj = new or old
             if obj is not None and obj.name in ("kube-system", values.METALLB_WEBHOOK):
-                enqueue(key, (self._namespaces if isinstance(obj, Namespace) else self._webhooks).change_revision)
+                on_change((self._namespaces if isinstance(obj, Namespace) else self._webhooks).change_revision)
 
         self._namespaces.subscribe(changed)
         self._webhooks.subscribe(changed)
@@ -35,6 +38,11 @@ class Requests:
     def enabled(self) -> bool:
         system = self._namespaces.get("", "kube-system")
         return system is not None and foreign.is_enabled(system.metadata.annotations)
+
+    def has_allocated(self, service: Service) -> bool:
+        """Whether the real MetalLB has given a Service its address, or has adopted the address that it had."""
+        is_marked = bool(values.metallb_key(service.metadata.annotations, "ip-allocated-from-pool"))
+        return is_marked and self._webhooks.get("", values.METALLB_WEBHOOK) is not None
 
     def resolve(self, service: Service) -> Service:
         """Copy `loadBalancerIPs` to spec.loadBalancerIP, or leave an annotated Service to the real MetalLB."""

@@ -4,7 +4,8 @@ A port belongs to one Service on all nodes, and stays with the Service that has 
 that are free, and its condition `ServedByNodes` explains why the others are not served. The Service of the Ingress proxies
 competes for ports in the same way, but gets no address: the proxies listen on the nodes already.
 
-A status that another controller wrote, replaced or cleared is left alone, so two controllers never fight over it.
+Addresses that another controller wrote are left alone. A status that was cleared is written again, unless that keeps
+happening (`yielding`).
 
 If a node has a public address, the nodes with only private ones do not serve, as in k3s: external-dns publishes every
 address in the status. `loadBalancerIP` selects the node with that address. With externalTrafficPolicy Local, only nodes
@@ -19,12 +20,15 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
+from msgspec.structs import replace
+
 from control.controllers.framework import conditions
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
 from control.controllers.network import metallb
 from control.controllers.network.announcer import EXCLUDED
 from control.controllers.network.endpointslice import service_of
 from control.controllers.network.loadbalancer import ALL, CLASS, Options, balanced, is_on_nodes
+from control.controllers.network.yielding import YIELDED, Conflicts, ServiceConflicts, yield_condition
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from steersman.types import EndpointSlice, Namespace, Node, Service
@@ -97,6 +101,7 @@ class View:
     taken: Mapping[str, str] = field(default_factory=dict)
     k3s: bool = False
     prefers_public: bool = False
+    conflicts: Conflicts = field(default_factory=Conflicts)
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
@@ -104,17 +109,21 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     plan, managed = Plan(), []
     for service in sorted(view.services, key=lambda service: (service.metadata.creation_timestamp, service.key)):
         eligible = service.spec.type == "LoadBalancer" and service.spec.load_balancer_class in (None, CLASS)
-        if not view.enabled or not eligible or _foreign_entries(service):
+        if not view.enabled or not eligible or _foreign_entries(_as_last_written(service, view)):
             _withdraw(service, plan)
-        elif not _has_other_controller(service):
+        elif yield_condition(service, SERVED_BY_NODES) is not None or service.key in view.conflicts.reported:
+            continue
+        elif service.key in view.conflicts.yielded:
+            _write(service, (), OTHER_CONTROLLER, YIELDED, now, plan)
+        elif service.spec.load_balancer_class == CLASS or CLOUD_FINALIZER not in service.metadata.finalizers:
             managed.append(service)
         else:
             message = (
-                f"another controller manages this Service: it cleared the address or added the finalizer {CLOUD_FINALIZER}. "
+                f"another controller manages this Service: it added the finalizer {CLOUD_FINALIZER}. "
                 f"To use the nodes' addresses instead, recreate the Service with loadBalancerClass {CLASS}"
             )
             _write(service, (), OTHER_CONTROLLER, message, now, plan)
-    owners = _port_owners(managed)
+    owners = _port_owners([_as_last_written(service, view) for service in managed])
     for service in managed:
         _serve(service, view, owners, now, plan)
     return plan.result()
@@ -127,14 +136,13 @@ def _foreign_entries(service: Service) -> tuple[LoadBalancerIngress, ...]:
     return tuple(entry for entry in entries if not (marked and entry.ip_mode == "Proxy" and entry.ports))
 
 
-def _has_other_controller(service: Service) -> bool:
-    condition = condition_of(service)
-    if service.spec.load_balancer_class == CLASS:
-        return False
-    if CLOUD_FINALIZER in service.metadata.finalizers:
-        return True
-    cleared = condition is not None and condition.status == HAS_ADDRESS and not service.status.load_balancer.ingress
-    return cleared or (condition is not None and condition.reason == OTHER_CONTROLLER)
+def _as_last_written(service: Service, view: View) -> Service:
+    """Return a Service with the addresses and the condition that somebody has just removed, so that it keeps its ports."""
+    before = view.conflicts.overwritten.get(service.key)
+    if before is None or _foreign_entries(before):
+        return service
+    is_removal = set(service.status.load_balancer.ingress) <= set(before.status.load_balancer.ingress)
+    return replace(service, status=before.status) if is_removal else service
 
 
 def _name(port: ServicePort | PortStatus) -> str:
@@ -348,6 +356,7 @@ class NodeBalancerController(Controller[str, View]):
         self._namespaces = context.cache(Namespace)
         self._metallb = metallb.Requests(context)
         self._pool = options.pool
+        self._conflicts = ServiceConflicts(self._services, SERVED_BY_NODES, context.clock)
 
     def _is_enabled(self) -> bool:
         return not self._pool and is_on_nodes(self._namespaces)
@@ -371,7 +380,10 @@ class NodeBalancerController(Controller[str, View]):
         self._services.subscribe(service_changed)
         self._slices.subscribe(slice_changed)
         self._nodes.subscribe(node_changed)
-        self._metallb.watch(enqueue, ALL)  # includes every change of kube-system
+        self._metallb.subscribe(lambda cause: enqueue(ALL, cause))  # includes every change of kube-system
+
+    def note_result(self, result: Result) -> None:
+        self._conflicts.note_writes(result)
 
     async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
         services = tuple(map(self._metallb.resolve, self._services.by_index("on_nodes", key)))
@@ -388,7 +400,10 @@ class NodeBalancerController(Controller[str, View]):
         disabled = disabled_nodes({node.name: node.metadata.labels for node in nodes}) if k3s else ()
         hosts = tuple(host for host in filter(None, map(_host, nodes)) if host.name not in disabled)
         prefers_public = is_on(self._namespaces.get("", "kube-system"), externaladdresses.ENABLED)
-        return View(services, hosts, serving=serving, taken=taken, k3s=k3s, prefers_public=prefers_public)
+        conflicts = self._conflicts.observe(services)
+        return View(
+            services, hosts, serving=serving, taken=taken, k3s=k3s, prefers_public=prefers_public, conflicts=conflicts
+        )
 
     def _serving(self, service: Service) -> frozenset[str]:
         """Return the nodes with serving endpoints.

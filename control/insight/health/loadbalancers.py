@@ -6,6 +6,7 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from control.controllers.network.loadbalancer import is_managed
+from control.controllers.network.yielding import SERVED_BY_POOL, yield_condition
 from control.insight.health.cluster import Cluster
 from control.insight.health.result import Health, Reason, waiting, wrong
 from steersman.types import Service
@@ -49,6 +50,8 @@ def fault_of(service: Service, cluster: Cluster) -> Fault | None:
 
 
 def _without_address(service: Service, cluster: Cluster) -> Fault:
+    if condition := yield_condition(service, SERVED_BY_POOL):
+        return Fault(Case.NOT_SERVED, wrong(Reason.NOT_SERVED, condition.message))
     if is_managed(service) and (event := cluster.last_event(service, FAILURES)):
         return Fault(Case.ALLOCATION_FAILED, wrong(Reason.NOT_SERVED, event.message))
     case = Case.NO_ADDRESS if is_managed(service) else Case.FOREIGN_CLASS

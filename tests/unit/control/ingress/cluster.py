@@ -101,7 +101,7 @@ class IngressCluster:
     async def addresses(self, ingress: str, namespace: str = "default") -> list[str]:
         """Return the addresses in an Ingress's status."""
         status = (await self.client.get("ingresses", ingress, namespace)).get("status", {})
-        return [entry["ip"] for entry in status.get("loadBalancer", {}).get("ingress", ())]
+        return [entry.get("ip", "") for entry in status.get("loadBalancer", {}).get("ingress", ())]
 
     async def wait_for_addresses(self, ingress: str, *expected: str) -> None:
         async def has_addresses() -> bool:

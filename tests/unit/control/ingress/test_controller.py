@@ -9,6 +9,7 @@ from cryptography import x509
 from prometheus_client import REGISTRY
 
 from control.ca.certificates import CertificateAuthority
+from control.controllers.framework.statusconflicts import UNDONE_MAX
 from control.ingress import ledger, proxyservice
 from steersman.errors import ApiError
 from steersman_common import foreign
@@ -273,3 +274,24 @@ async def test_the_status_lists_a_public_address_once_and_without_private_ones(c
     settings = {"metadata": {"annotations": {externaladdresses.ENABLED: "true"}}}
     await cluster.client.patch("namespaces", "kube-system", settings)
     await cluster.wait_for_addresses("a", NODE_ADDRESS, "203.0.113.1")
+
+
+@pytest.mark.parametrize("entries", [None, [{"ip": "203.0.113.7"}], [{"hostname": "lb.example"}]])
+async def test_an_ingress_stays_served_when_its_status_is_left_to_another_controller(
+    cluster: IngressCluster, agent: Agent, entries: object
+) -> None:
+    async def reports() -> list[int]:
+        events = await cluster.client.list("events", "default")
+        return [event.get("count", 1) for event in events if event["reason"] == "OtherController"]
+
+    await cluster.create_ingress("web", "web.example")
+    patch = {"status": {"loadBalancer": {"ingress": entries}}}
+    for _ in range(UNDONE_MAX):
+        await cluster.wait_for_addresses("web", NODE_ADDRESS)
+        theirs = await cluster.client.patch("ingresses", "web", patch, "default", subresource="status")
+    await until(reports, "the conflict is reported")
+    await cluster.create_ingress("later", "later.example")
+    await cluster.wait_for_addresses("later", NODE_ADDRESS)
+    assert await cluster.client.get("ingresses", "web", "default") == theirs
+    assert await reports() == [1]
+    assert agent.routes(HTTP, "web.example")

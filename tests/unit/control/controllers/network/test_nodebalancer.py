@@ -97,7 +97,6 @@ def test_a_local_traffic_policy_and_a_requested_address_select_nodes():
     ("change", "left"),
     [
         ({"status": {"loadBalancer": {"ingress": [{"ip": "198.51.100.1"}]}}}, {"198.51.100.1": []}),
-        ({"status": {"loadBalancer": {"ingress": None}}}, {}),
         ({"metadata": {"finalizers": [CLOUD_FINALIZER]}}, {}),
     ],
 )

@@ -1,0 +1,244 @@
+"""The pool and the node balancer repair a status that was edited, but do not fight another controller over it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+import pytest
+
+from control.api.simulations import Settings
+from control.controllers.framework.statusconflicts import UNDONE_MAX, WINDOW_S
+from control.controllers.manager import ControllerManager
+from control.controllers.network import announcer, loadbalancer
+from control.controllers.network.addresspool import parse_pool
+from control.simulation.cluster import SimulatedCluster
+from control.simulation.loop import SimulatedLoop
+from steersman.clock import ManualClock
+from steersman.types import Service
+from steersman_common.annotations import ANNOUNCED_BY
+from steersman_common.foreign.values import METALLB_WEBHOOK
+from steersman_common.network import nodebalancer
+from steersman_common.process.cancellation import cancel_all
+
+POOL = "192.0.2.1-192.0.2.9"
+CLEARED = {"loadBalancer": {"ingress": None}}
+WIPED = CLEARED | {"conditions": None}
+FOREIGN = {"loadBalancer": {"ingress": [{"ip": "203.0.113.7"}]}}
+BALANCERS = pytest.mark.parametrize("pool", [POOL, ""], ids=["pool", "nodes"])
+
+
+class Cluster:
+    """The real API and controllers, whose leader can change."""
+
+    def __init__(self, clock: ManualClock) -> None:
+        self.plane = SimulatedCluster(clock=clock, settings=Settings())
+        self.client = self.plane.client
+        self.other = self.client.acting_as("other")
+        self.leader: list[asyncio.Task[None]] = []
+
+    async def change_leader(self, pool: str) -> None:
+        await cancel_all(*self.leader)
+        addresses = parse_pool(pool)
+        options = [loadbalancer.Options(addresses), *([announcer.Options(self.plane.nodes, addresses)] if pool else [])]
+        controllers = ControllerManager(self.client, self.plane.clock, self.plane.entropy, options)
+        self.leader = [asyncio.create_task(controllers.run()), asyncio.create_task(self.plane.nodes.keep_beating())]
+        await asyncio.sleep(5)
+
+    async def create(self, name: str, **spec) -> Service:
+        spec = {"type": "LoadBalancer", "ports": [{"port": 80}], **spec}
+        await self.client.create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": spec})
+        return await self.settled(name)
+
+    async def settled(self, name: str = "web") -> Service:
+        await asyncio.sleep(3)
+        return await self.client.get(Service, name)
+
+    async def edit(self, status) -> Service:
+        await self.other.patch(Service, "web", {"status": status}, subresource="status")
+        return await self.settled()
+
+    async def reports(self) -> int:
+        events = await self.client.list("events", "default")
+        return sum(event.get("count", 1) for event in events if event["reason"] == "OtherController")
+
+
+@asynccontextmanager
+async def running(clock: ManualClock, pool: str) -> AsyncIterator[Cluster]:
+    cluster = Cluster(clock)
+    for name in ("default", "kube-system"):
+        metadata = {"name": name, "annotations": {nodebalancer.ENABLED: "true"}}
+        await cluster.plane.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+    await cluster.plane.nodes.add("node-1")
+    status = {"addresses": [{"type": "InternalIP", "address": "198.51.100.1"}]}
+    await cluster.client.patch("nodes", "node-1", {"status": status}, subresource="status")
+    await cluster.change_leader(pool)
+    try:
+        yield cluster
+    finally:
+        await cancel_all(*cluster.leader)
+
+
+def simulate(pool, test) -> None:
+    clock = ManualClock()
+    loop = SimulatedLoop(clock)
+
+    async def run() -> None:
+        async with running(clock, pool) as cluster:
+            await test(cluster)
+
+    try:
+        loop.run_until_complete(run())
+    finally:
+        loop.close()
+
+
+def served(service: Service):
+    """What nodes need in order to serve a Service."""
+    is_marked = nodebalancer.condition_of(service) is not None
+    return loadbalancer.addresses(service), service.metadata.annotations.get(ANNOUNCED_BY), is_marked
+
+
+@BALANCERS
+@pytest.mark.parametrize("status", [CLEARED, WIPED], ids=["address", "address and conditions"])
+def test_a_controller_that_keeps_clearing_the_status_wins_and_is_reported_once(pool, status):
+    async def test(cluster):
+        assert loadbalancer.addresses(await cluster.create("web"))
+        has_address = [bool(loadbalancer.addresses(await cluster.edit(status))) for _ in range(UNDONE_MAX + 2)]
+        assert has_address == [True] * (UNDONE_MAX - 1) + [False] * 3
+        before = await cluster.settled()
+        assert ANNOUNCED_BY not in before.metadata.annotations
+        await asyncio.sleep(2 * WINDOW_S)
+        assert await cluster.edit(status) == before
+        assert await cluster.reports() == 1
+
+    simulate(pool, test)
+
+
+def test_a_controller_that_keeps_removing_only_the_condition_is_reported():
+    async def test(cluster):
+        await cluster.create("web")
+        for _ in range(UNDONE_MAX + 2):
+            await cluster.edit({"conditions": None})
+        assert await cluster.reports() == 1
+
+    simulate("", test)
+
+
+@BALANCERS
+def test_a_new_leader_does_not_resume_the_fight(pool):
+    async def test(cluster):
+        await cluster.create("web")
+        for _ in range(UNDONE_MAX):
+            before = await cluster.edit(CLEARED)
+        await cluster.change_leader(pool)
+        assert await cluster.settled() == before
+        assert not loadbalancer.addresses(before)
+        assert await cluster.reports() == 1
+
+    simulate(pool, test)
+
+
+@pytest.mark.parametrize(
+    "entry",
+    [{"ip": "203.0.113.7"}, {"ip": "192.0.2.5", "ports": [{"port": 80, "protocol": "TCP"}]}],
+    ids=["another address", "the same address with ports, as kube-vip writes it"],
+)
+def test_the_pool_does_not_fight_over_a_requested_address(entry):
+    async def test(cluster):
+        await cluster.create("web", loadBalancerIP="192.0.2.5")
+        for _ in range(UNDONE_MAX):
+            web = await cluster.edit({"loadBalancer": {"ingress": [entry]}})
+        assert served(web) == ((entry["ip"],), None, False)
+        assert await cluster.reports() == 1
+
+    simulate(POOL, test)
+
+
+@BALANCERS
+@pytest.mark.parametrize("status", [CLEARED, WIPED, {"conditions": None}], ids=["address", "both", "conditions"])
+def test_occasional_edits_never_cost_a_service_its_address(pool, status):
+    """Neither a lower free address nor an older Service that waits for the same port changes the outcome."""
+
+    async def test(cluster):
+        await cluster.create("older", ports=[{"port": 81}])
+        await cluster.create("deleted", ports=[{"port": 82}])
+        before = served(await cluster.create("web"))
+        assert before[0]
+        await cluster.client.delete(Service, "deleted")
+        await cluster.client.patch(Service, "older", {"spec": {"ports": [{"port": 80}]}})
+        for _ in range(UNDONE_MAX + 1):
+            assert served(await cluster.edit(status)) == before
+            await asyncio.sleep(WINDOW_S * 0.6)
+        await cluster.change_leader(pool)
+        assert served(await cluster.edit(status)) == before
+        assert await cluster.reports() == 0
+
+    simulate(pool, test)
+
+
+@BALANCERS
+def test_replacing_and_restoring_a_service_is_no_conflict(pool):
+    async def test(cluster):
+        before = served(await cluster.create("web"))
+        for _ in range(UNDONE_MAX + 1):
+            saved = await cluster.client.get("services", "web")
+            await cluster.other.update({**saved, "metadata": {"name": "web"}, "status": {}})
+            assert served(await cluster.settled()) == before
+            await cluster.client.delete(Service, "web")
+            await cluster.other.create({**saved, "metadata": {"name": "web"}})
+            assert served(await cluster.settled()) == before
+        assert await cluster.reports() == 0
+
+    simulate(pool, test)
+
+
+def test_the_balancers_own_changes_are_no_conflict():
+    async def test(cluster):
+        before = served(await cluster.create("web"))
+        for label in ["", None] * (UNDONE_MAX + 1):
+            await cluster.client.patch("nodes", "node-1", {"metadata": {"labels": {announcer.EXCLUDED: label}}})
+            web = await cluster.settled()
+        assert served(web) == before
+
+    simulate("", test)
+
+
+@pytest.mark.parametrize("next_pool", [POOL, ""])
+def test_nodes_stop_announcing_only_when_another_controller_has_written_the_address(next_pool):
+    async def test(cluster):
+        before = served(await cluster.create("web"))
+        assert before == (("192.0.2.1",), "node-1", False)
+        await cluster.change_leader(next_pool)
+        assert served(await cluster.settled()) == before
+        assert served(await cluster.edit(FOREIGN)) == (("203.0.113.7",), None, False)
+        assert await cluster.reports() == 1
+
+    simulate(POOL, test)
+
+
+def test_an_address_that_metallb_adopts_is_not_announced_while_metallb_is_installed():
+    async def test(cluster):
+        before = served(await cluster.create("web"))
+        annotations = {"metallb.io/ip-allocated-from-pool": "lan"}
+        await cluster.other.patch(Service, "web", {"metadata": {"annotations": annotations}})
+        assert served(await cluster.settled()) == before
+        kind = "ValidatingWebhookConfiguration"
+        await cluster.client.create(
+            {"apiVersion": "admissionregistration.k8s.io/v1", "kind": kind, "metadata": {"name": METALLB_WEBHOOK}}
+        )
+        assert served(await cluster.settled()) == (before[0], None, False)
+        await cluster.client.delete(kind, METALLB_WEBHOOK)
+        assert served(await cluster.settled()) == before
+
+    simulate(POOL, test)
+
+
+def test_another_class_is_not_announced_even_at_an_address_of_the_pool():
+    async def test(cluster):
+        await cluster.create("web", loadBalancerClass="example.com/other")
+        web = await cluster.edit({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}})
+        assert served(web) == (("192.0.2.1",), None, False)
+
+    simulate(POOL, test)
