@@ -15,7 +15,7 @@ DEFAULT = "lab"
 
 
 def _current(context: click.Context, parameter: click.Parameter, name: str) -> str:
-    """Return the default lab name, which is the current cluster if that is a lab."""
+    """Return the default lab name, which is the cluster that `steer --cluster` names, or else the current one if it is a lab."""
     from lab import (  # noqa: PLC0415
         cluster,
         contexts,
@@ -25,6 +25,10 @@ def _current(context: click.Context, parameter: click.Parameter, name: str) -> s
 
     assert parameter.name is not None
     if context.get_parameter_source(parameter.name) is ParameterSource.DEFAULT:
+        if selected := getattr(context.obj, "cluster", ""):
+            return str(
+                selected
+            )  # even if it is no lab, because another lab must not be stopped or deleted in its place
         with suppress(ConfigError):
             current = contexts.current(invoker.current())
             if current in cluster.names():
@@ -36,7 +40,7 @@ which_lab = click.option(
     "--name",
     default=DEFAULT,
     callback=_current,
-    help="Name of the lab.  [default: the current cluster if it is a lab, otherwise lab]",
+    help="Name of the lab.  [default: the one in --cluster, or the current cluster if it is a lab, or lab]",
 )
 
 

@@ -6,6 +6,7 @@ from click.testing import CliRunner
 from lab import cluster
 from lab.commands import lab
 from steersman import config
+from steersman_cli.framework.session import Session
 
 
 @pytest.fixture
@@ -31,3 +32,11 @@ def test_the_cluster_in_use_is_meant_if_it_is_a_lab(looked_up, tmp_path, current
     CliRunner().invoke(lab, ["status"])
     CliRunner().invoke(lab, ["status", "--name", "other"])
     assert looked_up == [meant, "other"]
+
+
+@pytest.mark.parametrize("selected", ["first", "machines"])
+def test_a_selected_cluster_is_never_replaced_by_the_current_lab(looked_up, tmp_path, selected):
+    path = tmp_path / "pki"
+    config.save(config.ClusterConfig("second", ("192.0.2.1:7443",), path, path, path))
+    CliRunner().invoke(lab, ["status"], obj=Session(cluster=selected))
+    assert looked_up == [selected]
