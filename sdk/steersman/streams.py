@@ -271,8 +271,11 @@ async def copy_to(
     namespace: str = "",
     container: str = "",
     preserve: bool = True,
+    only_contents: bool = False,
 ) -> None:
     """Copy a file or a directory into a container; into `target` when that is a directory there, else as `target`.
+
+    With `only_contents`, a directory's files go directly into `target`.
 
     Raises:
         ApiError: `tar` failed in the container. The error has its message.
@@ -281,10 +284,11 @@ async def copy_to(
     os.stat(source)  # noqa: PTH116 - raises if the source is missing
     destination = PurePosixPath(target)
     probe = await run(client, pod, ["test", "-d", target], namespace=namespace, container=container)
+    directory, name = destination.parent, destination.name
     if probe.code == 0:
-        destination /= source.resolve().name  # noqa: ASYNC240 - a few stats
+        directory, name = destination, "." if only_contents else source.resolve().name  # noqa: ASYNC240 - a few stats
     options = [] if preserve else ["--no-same-permissions", "--no-same-owner"]
-    command = ["tar", *options, "-xmf", "-", "-C", str(destination.parent)]
+    command = ["tar", *options, "-xmf", "-", "-C", str(directory)]
     start = pb.ExecStart(
         namespace=namespace or client.namespace,
         pod=pod,
@@ -300,7 +304,7 @@ async def copy_to(
 
     def pack(pipe: IO[bytes]) -> None:
         try:
-            _pack(pipe, source, destination.name)
+            _pack(pipe, source, name)
         except BrokenPipeError:
             raise
         except Exception as error:  # the input still ends, so that the container's tar does not wait for ever

@@ -897,7 +897,7 @@ steersman.streams.PortForward: 'class (client, pod, ports, *, namespace='''', ad
 steersman.streams.PortForward.__aenter__: async ()
 steersman.streams.TYPE_CHECKING: value
 steersman.streams.copy_from: 'async (client, pod, source, target, *, namespace='''', container='''')'
-steersman.streams.copy_to: 'async (client, pod, source, target, *, namespace='''', container='''', preserve=True)'
+steersman.streams.copy_to: 'async (client, pod, source, target, *, namespace='''', container='''', preserve=True, only_contents=False)'
 steersman.streams.ended: (frame)
 steersman.streams.renamed_parameters: steersman.deprecation.renamed_parameters
 steersman.streams.run: 'async (client, pod, command, *, namespace='''', container='''', stdin=None)'

@@ -278,6 +278,11 @@ def test_steer_does_the_same_over_grpc(shell: Shell, tmp_path: Path) -> None:
     assert hashlib.md5(data).hexdigest() in lab.steer("exec", *space, "web", "-c", "main", "--", "md5sum", "/tmp/big")
     lab.steer("cp", *space, "web:/tmp/big", str(tmp_path / "back"), "-c", "main")
     assert (tmp_path / "back").read_bytes() == data
+    (tmp_path / "saved").mkdir()
+    (tmp_path / "saved" / "rows").write_text("kept")
+    lab.steer("exec", *space, "web", "-c", "main", "--", "mkdir", "/tmp/data")
+    lab.steer("cp", *space, f"{tmp_path}/saved/.", "web:/tmp/data", "-c", "main")
+    assert lab.steer("exec", *space, "web", "-c", "main", "--", "cat", "/tmp/data/rows") == "kept"
     words = ("debug", *space, "-i", "web", f"--image={BUSYBOX}", "--target=main", "--", "sh")
     assert "httpd -p 8080" in lab.steer(*words, stdin="ps; exit\n")
     with (

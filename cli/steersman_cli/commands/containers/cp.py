@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import sys
 from pathlib import Path
@@ -26,7 +27,8 @@ from steersman_cli.framework.session import Session
 def cp(session: Session, source: str, target: str, container: str, no_preserve: bool) -> None:
     """Copy files and directories to and from containers.
 
-    A path in a container is written [NAMESPACE/]POD:PATH. The image must contain `tar`.
+    A path in a container is written [NAMESPACE/]POD:PATH. The image must contain `tar`. A local DIRECTORY/. stands for its
+    contents.
 
     \b
     Examples:
@@ -61,7 +63,14 @@ async def _copy(
     if not Path(source).exists():  # noqa: ASYNC240 - a stat
         raise click.ClickException(f"{source} doesn't exist in local filesystem")
     await streams.copy_to(
-        client, pod.name, Path(source), path, namespace=pod.namespace, container=container_name, preserve=preserve
+        client,
+        pod.name,
+        Path(source),
+        path,
+        namespace=pod.namespace,
+        container=container_name,
+        preserve=preserve,
+        only_contents=source.endswith(("/.", f"{os.sep}.")),
     )
 
 
