@@ -21,13 +21,12 @@ from steersman.types.core import Pod
 from steersman_common.annotations import EXPECTED_UNREADY
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
 from steersman_common.kubelet.streams import DEFAULT_CONTAINER, RefusedError
-from steersman_common.pods.keptlogs import KeptLog, KeptPod, Owner
+from steersman_common.pods.keptlogs import LOST, KeptLog, KeptPod, Owner
 
 MAX_LOGS: Final = 64  # instances of one pod
 MAX_LABEL_BYTES: Final = 2 << 10
 MAX_NAME: Final = 253
 UNREADY_S: Final = 10  # after its probes have begun, a container that is unready for less was only starting
-LOST: Final = "ContainerStatusUnknown"  # the instance ended with its host
 
 
 def record_origin(pod: Pod, local: PodLocal, assignments: Assignments) -> bool:

@@ -10,6 +10,7 @@ from msgspec import Struct
 from steersman.v1.objects_pb2 import KeptLogsRequest
 
 KEPT_DAYS: Final = 7
+LOST: Final = "ContainerStatusUnknown"  # the reason of an instance that ended with its host
 MAX_LISTED: Final = 100  # pods in one answer: this many that failed, and this many others
 
 
@@ -125,5 +126,10 @@ def newest(pods: Iterable[KeptPod]) -> tuple[KeptPod, ...]:
 
 
 def last_failed(pods: Sequence[KeptPod]) -> KeptPod | None:
-    """Return the first failed pod of an answer."""
-    return next((pod for pod in pods if pod.failed), None)
+    """Return the first failed pod of an answer. One that only ended with its host comes last: its log has no error."""
+    failed = [pod for pod in pods if pod.failed]
+    return min(failed, key=lambda pod: not pod.reason and _has_only_lost_logs(pod), default=None)
+
+
+def _has_only_lost_logs(pod: KeptPod) -> bool:
+    return all(log.reason == LOST for log in pod.logs if log.failed)

@@ -66,6 +66,7 @@ def test_two_commands_show_what_failed_and_why(tmp_path: Path) -> None:
         lab.leader(other_than=leader)
 
         listing = lab.steer("why", "--since", "12h")
+        assert "CrashLooping" in lab.steer("why", "deployment/web", "--since", "12h")
         rows = {words[-1]: line for line in listing.splitlines() if (words := re.findall(r"^\d.* (\w+/\S+)", line))}
         assert rows.keys() == {"deployment/web", "cronjob/nightly", f"node/{node}"}
         assert "CrashLooping" in rows["deployment/web"]

@@ -17,6 +17,7 @@ import shutil
 import sys
 import textwrap
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from functools import partial
 from typing import Any, Final
 
 import click
@@ -135,18 +136,18 @@ def why(
             namespace = namespace_for(target.info, session)
             return [(await api.why(target.key, name, namespace, verb=what[0], timeout=session.timeout), [])]
         target, name = await _find_target(session, api, what)
-        if options["since"] and not options["at"] and output not in DATA_FORMATS:
-            await _print_own_records(session, api, target, name, options["since"])
+        shows_records = options["since"] and not options["at"] and output not in DATA_FORMATS
+        has_records = shows_records and await _print_own_records(session, api, target, name, options["since"])
         pod = options["client"].removeprefix("pod/").removeprefix("pods/")
-        answer = await api.why(
-            target.key,
-            name,
-            namespace_for(target.info, session),
-            at=options["at"],
-            since=options["since"],
-            client=pod,
-            timeout=session.timeout,
-        )
+        namespace = namespace_for(target.info, session)
+        ask = partial(api.why, target.key, name, namespace, at=options["at"], client=pod, timeout=session.timeout)
+        try:
+            answer = await ask(since=options["since"])
+        except ApiError as error:
+            if error.reason != "Expired" or not has_records:
+                raise
+            print_line(f"The records reach further back than the history of changes: {error.message}\n", err=True)
+            answer = await ask()
         has_log = answer.log is not None and not options["at"]
         return [(answer, await last_lines(api, answer.object.namespace, answer.log) if has_log and answer.log else [])]
 
@@ -194,19 +195,22 @@ def _list_records(session: Session, since: str, output: str) -> None:
     warn_if_full(listing)
 
 
-async def _print_own_records(session: Session, api: AsyncClient, target: Target, name: str, since: str) -> None:
-    """Print an object's records first, because they reach further back than the history that explains it."""
+async def _print_own_records(session: Session, api: AsyncClient, target: Target, name: str, since: str) -> bool:
+    """Print an object's records of problems. Return whether the cluster keeps records."""
     namespace = namespace_for(target.info, session)
     try:
         listing = await api.problem_records(namespace, since=since, timeout=session.timeout)
     except ApiError as error:
         if error.reason in ("MethodNotAllowed", "BadRequest"):
-            return  # the cluster is too old to have records, or the question itself will be refused
+            return False  # the cluster is too old to have records, or the question itself will be refused
         raise
     own = [record for record in listing.records if (record.object.kind, record.object.name) == (target.info.kind, name)]
     if own:
         print_records(replace(listing, records=tuple(own)))
-        click.echo()
+    else:
+        click.echo(f"No problem of {target.info.kind} {name} was recorded in that time.")
+    click.echo()
+    return True
 
 
 async def _problems(session: Session, api: AsyncClient, at: str) -> Answer:

@@ -120,7 +120,10 @@ def _of_misplaced(pod: Pod, data: MisplacedData, workload: str) -> Explanation:
         claim_path=data.claim_path,
     )
     # No patch, and no command: the edit replaces the pod, and so deletes the files.
-    remedy = f"copy these files out of pod {pod.name} before you change the claim's mountPath in {workload}, which deletes them"
+    remedy = (
+        f"copy these files to {data.claim_path} in pod {pod.name} while nothing writes to them, and only then mount the "
+        f"claim at the VOLUME's path in {workload}"
+    )
     return _hazard("will lose its data when it restarts", cause, remedy)
 
 

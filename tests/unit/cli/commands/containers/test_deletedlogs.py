@@ -12,7 +12,7 @@ from steersman.errors import ApiError, unavailable
 from steersman_cli.commands.containers import logs as command
 from steersman_cli.commands.insight.why import _find_target
 from steersman_cli.framework.session import Session
-from steersman_common.pods.keptlogs import Owner
+from steersman_common.pods.keptlogs import KeptLog, KeptPod, Owner, last_failed
 from tests.unit.control.api.conftest import WEB, ApiUnderTest
 from tests.unit.control.api.reads.keepingnodes import KeepingNodes
 
@@ -121,3 +121,11 @@ async def test_a_new_job_does_not_show_the_output_of_an_earlier_one(cluster: Clu
     await cluster.api.client.create(job)
     with pytest.raises(click.ClickException, match="has no pods"):
         await cluster.logs("job/nightly-1")
+
+
+def test_a_crash_is_chosen_before_a_later_pod_that_ended_with_its_host() -> None:
+    lost, crashed = (
+        KeptPod(reason, "uid", "node-1", "", (KeptLog("main", exit_code=137, reason=reason, failed=True),))
+        for reason in ("ContainerStatusUnknown", "OOMKilled")
+    )
+    assert (last_failed([lost, crashed]), last_failed([lost])) == (crashed, lost)
