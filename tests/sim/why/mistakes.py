@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -128,3 +129,8 @@ OTHERS = {
 async def install(cluster, app):
     await cluster.apply(*app.documents())
     await cluster.pause(SETTLE_S)
+
+
+def sample(cases):
+    """Return the first case, or all of them in the suite `why`."""
+    return list(cases)[: None if os.environ.get("STEERSMAN_WHY_MISTAKES") == "all" else 1]

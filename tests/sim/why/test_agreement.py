@@ -2,8 +2,7 @@
 
 import pytest
 
-from tests.sim.why.mistakes import OTHERS, TYPOS, Application, install
-from tests.sim.why.test_following import sample
+from tests.sim.why.mistakes import OTHERS, TYPOS, Application, install, sample
 
 MISTAKES = TYPOS | OTHERS
 ALWAYS = ("backend-port", "scheduler")

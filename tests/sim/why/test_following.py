@@ -1,11 +1,9 @@
 """Following the advice of `steer why` repairs an application, and a guess is never offered as a patch."""
 
-import os
-
 import pytest
 
 from steersman_cli.commands.insight.fix import apply_fix
-from tests.sim.why.mistakes import OTHERS, SETTLE_S, TYPOS, Application, install
+from tests.sim.why.mistakes import OTHERS, SETTLE_S, TYPOS, Application, install, sample
 
 OF_TEMPLATE = ("config-map", "claim", "account", "image", "node-label")
 
@@ -38,11 +36,6 @@ FURTHER = [
     ("ds", "image"),
     ("pod", "claim"),
 ]
-
-
-def sample(cases):
-    """Return the first case, or all of them in the suite `why`."""
-    return list(cases)[: None if os.environ.get("STEERSMAN_WHY_MISTAKES") == "all" else 1]
 
 
 @pytest.mark.parametrize(
