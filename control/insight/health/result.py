@@ -32,7 +32,6 @@ class Reason(StrEnum):
     COMPLETED = "Completed"
     STOPPED = "Stopped"
     STANDBY = "Standby"
-    UNUSED = "Unused"
     # With the state unknown.
     FORBIDDEN = "Forbidden"
     NO_STATUS = "NoStatus"
@@ -62,6 +61,7 @@ class Reason(StrEnum):
     NOT_OBSERVED = "NotObserved"
     NOT_READY = "NotReady"
     TERMINATING = "Terminating"
+    UNUSED = "Unused"
     UNSCHEDULABLE = "Unschedulable"
     # Only in the answers of `steer why`, which has found more than the objects show.
     DIAGNOSED = "Diagnosed"

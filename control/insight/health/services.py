@@ -205,7 +205,7 @@ def _without_selector(service: Service, cluster: Cluster) -> Health:
 
 
 def _if_needed(service: Service, message: str, cluster: Cluster) -> Health:
-    """A Service without endpoints does no harm, unless something uses it or its selector has missed its pods."""
+    """A Service without endpoints does harm if something uses it, or its selector has missed its pods."""
     if demand.has_missed_pods(service, cluster) or demand.is_needed(service, cluster):
         return wrong(Reason.NO_BACKENDS, message)
-    return fine(Reason.UNUSED, message)
+    return unknown(Reason.UNUSED, message)  # its clients may be in another namespace, or may know it from their image

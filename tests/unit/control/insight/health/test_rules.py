@@ -31,10 +31,10 @@ def test_one_restart_by_a_probe_is_no_crash_loop(restarts, expected):
 @pytest.mark.parametrize(
     ("other_pod", "expected"),
     [
-        ({}, ("fine", "Unused")),
+        ({}, ("unknown", "Unused")),
         ({"labels": {"app": "shop"}}, ("wrong", "NoBackends")),
         ({"container": {"env": [{"name": "URL", "value": "http://web:80/"}]}}, ("wrong", "NoBackends")),
-        ({"container": {"env": [{"name": "ROOT", "value": "/srv/web"}]}}, ("fine", "Unused")),
+        ({"container": {"env": [{"name": "ROOT", "value": "/srv/web"}]}}, ("unknown", "Unused")),
     ],
 )
 def test_a_service_without_pods_is_wrong_only_if_it_is_needed(other_pod, expected):

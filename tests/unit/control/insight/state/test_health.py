@@ -104,9 +104,7 @@ async def test_a_service_may_have_an_owner_of_any_kind(world, scrape, api_versio
     owner = {"apiVersion": api_version, "kind": kind, "name": "x", "uid": "x", "controller": True}
     metadata = {"name": "web", "ownerReferences": [owner]}
     world.put({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {"selector": {"app": "web"}}})
-    assert {sample.labels["state"]: sample.value for sample in await scrape(health.OBJECTS)}[
-        "fine"
-    ] == 2  # and its namespace
+    assert {sample.labels["state"]: sample.value for sample in await scrape(health.OBJECTS)}["unknown"] == 1
 
 
 async def test_a_probe_may_allow_more_time_than_a_date_can_hold(world, scrape):

@@ -33,7 +33,9 @@ def test_a_rule_reports_its_case_unless_that_is_harmless_or_intended(rule):
     assert case["change"] in answer.patch.changes[0] if "change" in case else answer.patch is None
     assert 0 < len(answer.fix.split()) <= 30
     world.change(kind, name, metadata={"annotations": {IGNORE: f"another, {rule}"}})
-    assert not world.why(kind, name).severity
+    ignored = world.why(kind, name)
+    assert ignored.code != rule
+    assert not ignored.severity or ignored.reason == "Unused"  # health knows that such a Service cannot work
     assert not measured_application(**merge_patch(case["given"], case["unless"])).why(kind, name).severity
 
 
