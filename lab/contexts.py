@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 from dataclasses import replace
+from pathlib import Path
 
 from lab.topology import LOCALHOST, STATE_ROOT, Topology
 from steersman import config as configuration
@@ -75,7 +76,9 @@ def remove(name: str, invoker: Invoker, progress: Progress) -> None:
         successor = ""
         for path in steer_files(invoker):
             with opened(path, invoker):
-                configuration.forget(name, path)
+                entry = configuration.read(path)["clusters"].get(name) or {}
+                if Path(entry.get("ca") or "").is_relative_to(Topology(name).directory):  # else it is no lab
+                    configuration.forget(name, path)
                 successor = configuration.read(path).get("current") or ""
         path = kubectl_file(invoker)
         with opened(path, invoker):

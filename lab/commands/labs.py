@@ -10,7 +10,7 @@ import click
 from click.core import ParameterSource
 
 import steersman_servers
-from lab.commands.options import DEFAULT, timeout_option, which_lab
+from lab.commands.options import lab_to_start, timeout_option, which_lab
 from lab.topology import GRPC_PORT, MACHINE_NAME, PROFILES, PROMETHEUS_PORT, REST_PORT, STORES, LabError, Topology
 from monitoring.images import image_options
 from monitoring.options import notification_options
@@ -36,7 +36,7 @@ MONITORING_OPTIONS = (
 
 
 @click.command()
-@click.option("--name", default=DEFAULT, show_default=True, help="Name of the lab.")
+@lab_to_start
 @click.option(
     "--control", default=3, show_default=True, help="Number of control plane members. Must be odd: 1, 3, 5, …"
 )

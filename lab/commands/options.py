@@ -36,6 +36,16 @@ def _current(context: click.Context, parameter: click.Parameter, name: str) -> s
     return name
 
 
+def _resumed(context: click.Context, _parameter: click.Parameter, name: str) -> str:
+    """Return the name of the lab to start. Only --name creates a lab, because that takes over the name's configuration."""
+    from lab import cluster  # noqa: PLC0415
+
+    selected = str(getattr(context.obj, "cluster", ""))
+    is_default = context.get_parameter_source("name") is ParameterSource.DEFAULT
+    return selected if is_default and selected and selected in cluster.names() else name
+
+
+lab_to_start = click.option("--name", default=DEFAULT, show_default=True, callback=_resumed, help="Name of the lab.")
 which_lab = click.option(
     "--name",
     default=DEFAULT,

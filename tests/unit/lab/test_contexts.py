@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from lab import contexts
-from steersman import kubeconfig
+from lab.topology import Topology
+from steersman import config, kubeconfig
 from steersman.config import ClusterConfig, ConfigError
 from steersman_cli.machine.invoker import Invoker
 
@@ -51,6 +53,14 @@ def test_another_cluster_of_the_same_name_is_neither_replaced_nor_removed(user: 
         contexts.add_to_kubectl(cluster(user, "lab"), user, switch=False)
     contexts.remove("lab", user, pytest.fail)
     assert path.read_bytes() == before
+
+
+@pytest.mark.parametrize("is_lab", [False, True])
+def test_only_a_lab_is_removed_from_the_configuration_of_steer(user: Invoker, is_lab: bool) -> None:
+    entry = cluster(user, "shop")
+    config.save(replace(entry, ca=Topology("shop").directory / "pki" / "ca.crt") if is_lab else entry)
+    contexts.remove("shop", user, pytest.fail)
+    assert ("shop" in config.read(config.default_path())["clusters"]) != is_lab
 
 
 def test_a_resumed_lab_keeps_its_namespace_and_a_linked_kubeconfig_stays_a_link(user: Invoker) -> None:
