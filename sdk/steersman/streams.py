@@ -330,7 +330,10 @@ async def copy_to(
 def _pack(pipe: IO[bytes], source: Path, name: str) -> None:
     with tarfile.open(fileobj=pipe, mode="w|", bufsize=_TAR_BUFFER_BYTES) as archive:
         archive.copybufsize = _TAR_BUFFER_BYTES  # type: ignore[attr-defined]
-        archive.add(source, arcname=name, filter=_without_shared_write if sys.platform == "win32" else None)
+        # An entry for "." would give the target the owner and the mode of the local directory.
+        members = {child.name: child for child in source.iterdir()} if name == "." else {name: source}
+        for member, path in members.items():
+            archive.add(path, arcname=member, filter=_without_shared_write if sys.platform == "win32" else None)
 
 
 def _without_shared_write(member: tarfile.TarInfo) -> tarfile.TarInfo:

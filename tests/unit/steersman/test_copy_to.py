@@ -1,6 +1,7 @@
 """Copying files into a container."""
 
 import asyncio
+import io
 import tarfile
 
 import pytest
@@ -44,3 +45,11 @@ async def test_a_file_that_cannot_be_read_ends_the_copy_with_its_error(tmp_path,
     monkeypatch.setattr(tarfile, "bltn_open", refuse)  # root can read every real file
     with pytest.raises(PermissionError, match="secret"):
         await streams.copy_to(Client(), "web", tmp_path, "/srv")
+
+
+def test_the_contents_of_a_directory_are_packed_without_its_own_owner_and_mode(tmp_path):
+    (tmp_path / "rows").touch()
+    pipe = io.BytesIO()
+    streams._pack(pipe, tmp_path, ".")
+    with tarfile.open(fileobj=io.BytesIO(pipe.getvalue())) as archive:
+        assert archive.getnames() == ["rows"]

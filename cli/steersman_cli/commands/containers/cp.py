@@ -62,6 +62,7 @@ async def _copy(
         return
     if not Path(source).exists():  # noqa: ASYNC240 - a stat
         raise click.ClickException(f"{source} doesn't exist in local filesystem")
+    only_contents = source.endswith(("/.", f"{os.sep}.")) and Path(source).is_dir()  # noqa: ASYNC240 - a stat
     await streams.copy_to(
         client,
         pod.name,
@@ -70,7 +71,7 @@ async def _copy(
         namespace=pod.namespace,
         container=container_name,
         preserve=preserve,
-        only_contents=source.endswith(("/.", f"{os.sep}.")),
+        only_contents=only_contents,
     )
 
 
