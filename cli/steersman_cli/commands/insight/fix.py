@@ -92,6 +92,11 @@ async def outcome(
     return await wait_for_repair(ask, before, timeout, SystemClock())
 
 
+def is_harmless(answer: Answer) -> bool:
+    """Whether no harm is known. Some objects stay unknown, whatever is repaired."""
+    return answer.state == "fine" or answer.reason in ("NotUnderstood", "Unused")
+
+
 async def wait_for_repair(
     ask: Callable[[], Awaitable[Answer]], before: Answer, timeout: float, clock: Clock
 ) -> tuple[bool, Answer]:
@@ -99,8 +104,7 @@ async def wait_for_repair(
     failed_at = started = clock.monotonic()
     while True:
         answer = await ask()
-        is_harmless = answer.state == "fine" or answer.reason == "NotUnderstood"  # such a status never becomes fine
-        if not is_harmless or (answer.cause and answer.cause == before.cause):  # a note is "fine" too
+        if not is_harmless(answer) or (answer.cause and answer.cause == before.cause):  # a note is "fine" too
             failed_at = clock.monotonic()
             if failed_at - started >= timeout:
                 return False, answer

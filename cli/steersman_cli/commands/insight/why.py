@@ -260,12 +260,12 @@ async def _refusals(session: Session, api: AsyncClient, files: Sequence[str], *,
 
 
 def _fix(session: Session, answer: Answer, *, yes: bool) -> None:
-    from steersman_cli.commands.insight.fix import confirm_and_apply  # noqa: PLC0415 - loads the simulation's client
+    from steersman_cli.commands.insight.fix import confirm_and_apply, is_harmless  # noqa: PLC0415 - loads the simulation's client
 
     _print_parts(replace(answer, command="") if answer.patch else answer)
     if answer.patch is not None:
         confirm_and_apply(session, answer.patch, yes=yes)
-    elif answer.state != "fine" or answer.managed_by:
+    elif not is_harmless(answer) or answer.managed_by:
         reason = "this problem has no automatic fix" if answer.problem else "the cluster is too old to offer fixes"
         reason = f"{answer.managed_by} would revert the change, so make it there" if answer.managed_by else reason
         raise click.ClickException(f"nothing was changed: {printable(reason)}")

@@ -38,14 +38,6 @@ def is_ready(status: Any) -> bool | None:
     return None if summary is None else _status_of(summary) == "True"
 
 
-def is_accepted(status: Any) -> bool:
-    """Whether a controller has put the spec into effect. The Gateway API has these conditions in place of Ready."""
-    return any(
-        entry.get("type") in ("Accepted", "Programmed") and _status_of(entry) == "True"
-        for entry in conditions_of(status)
-    )
-
-
 def signs_of(status: Any, cluster: Cluster) -> Iterator[Sign]:
     """Yield the signs of the conditions. A summary comes last, because the others say more."""
     conditions = sorted(conditions_of(status), key=lambda condition: condition.get("type") in SUMMARIES)

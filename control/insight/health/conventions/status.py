@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from control.ingress.gateway.definitions import GROUP as GATEWAY_API
 from control.insight.health.cluster import Cluster
 from control.insight.health.conventions import conditions, fields, runs
 from control.insight.health.conventions.signs import NOT_UNDERSTOOD, Sign
@@ -25,8 +26,8 @@ def decisive_sign(resource: Resource, document: Document, cluster: Cluster) -> S
     sign = _own_sign(document, cluster, has_subresource=expects_status(resource))
     if sign is None or sign.health == HEALTHY:
         return None
-    if sign.health.reason is Reason.NOT_UNDERSTOOD and not resource.is_custom:
-        return None  # all failures of the built-in kinds follow the conventions
+    if sign.health.reason is Reason.NOT_UNDERSTOOD and (not resource.is_custom or resource.group == GATEWAY_API):
+        return None  # all failures of these kinds follow the conventions
     if sign.health.reason is Reason.FAILED and _is_superseded(document, cluster):
         return Sign(fine(Reason.COMPLETED, "it has failed, but a later run has succeeded"), sign.source)
     return sign
@@ -99,8 +100,6 @@ def _own_sign(document: Document, cluster: Cluster, *, has_subresource: bool) ->
 def _counted(signs: list[Sign], status: dict[str, Any]) -> list[Sign]:
     """Leave out the signs that the status outweighs by what it says about the whole object."""
     signs = [sign for sign in signs if not (sign.is_partial and sign.health.reason is Reason.STOPPED)]
-    if conditions.is_accepted(status):
-        signs = [sign for sign in signs if not (sign.is_partial and sign.health == NOT_UNDERSTOOD)]
     is_ready = conditions.is_ready(status)
     if is_ready is False or not (is_ready or fields.is_ready(status)):
         return signs

@@ -25,11 +25,11 @@ def conditions(*entries, **fields):
     return {"conditions": list(entries), **fields}
 
 
-def judge(status, spec=None, *, age_s=3600, generation=1, expects_status=True, is_custom=True):
+def judge(status, spec=None, *, age_s=3600, generation=1, expects_status=True, is_custom=True, group="example.com"):
     metadata = {"generation": generation, "creationTimestamp": ago(age_s)}
     document = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": metadata, "spec": spec, "status": status}
     objects = SimpleNamespace(list=lambda _kind, _namespace: [document])
-    resource = SimpleNamespace(is_custom=is_custom, subresources=("status",) if expects_status else ())
+    resource = SimpleNamespace(is_custom=is_custom, group=group, subresources=("status",) if expects_status else ())
     return of_resource(resource, document, Cluster(objects, NOW))
 
 
@@ -93,8 +93,6 @@ def test_a_reported_failure_is_wrong(status):
         {"phase": "Running", "error": ""},
         {"readyToUse": True},
         {"phase": "Active"},
-        conditions(condition("Programmed", "True"), condition("example.com/OwnAddress", "False")),
-        conditions(condition("Accepted", "True"), condition("SupportedVersion", "True")),
         conditions({"type": "OrphanedResourceWarning"}, health={"status": "Healthy"}),
         conditions(READY, condition("BackupReady", "False", "Disabled"), tlsStatus="Disabled"),
         {"replicas": 3, "readyReplicas": 3, "updatedReadyReplicas": 1},
@@ -122,12 +120,18 @@ def test_a_reported_success_is_fine(status):
         {"backup": {"state": "Suspended"}},
         {"noMatchingInstances": True},
         {"phase": "PartiallyReady"},
+        conditions(condition("Accepted", "True"), condition("Running", "False")),
         conditions(condition("VulnerabilitiesFound", "True")),
         conditions(condition("Drifted", "True", "ScanCompleted")),
     ],
 )
 def test_a_status_that_reports_neither_success_nor_failure_is_unknown(status):
     assert judge(status)[:2] == ("unknown", "NotUnderstood")
+
+
+def test_a_gateway_may_have_further_conditions():
+    status = conditions(condition("Programmed", "True"), condition("example.com/OwnAddress", "False"))
+    assert judge(status, group="gateway.networking.k8s.io").state == "fine"
 
 
 def test_a_built_in_kind_without_a_failure_is_fine():

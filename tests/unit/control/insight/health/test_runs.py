@@ -12,7 +12,7 @@ from control.insight.health.snapshot import Snapshot
 from control.registry import Resource
 from tests.unit.control.insight.why.world import START
 
-BACKUPS = SimpleNamespace(is_custom=True, subresources=("status",))
+BACKUPS = SimpleNamespace(is_custom=True, group="example.com", subresources=("status",))
 COMPLETED = {"phase": "Completed"}
 
 
