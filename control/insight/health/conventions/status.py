@@ -104,11 +104,12 @@ def _counted(signs: list[Sign], status: dict[str, Any]) -> list[Sign]:
     if is_ready is False or not (is_ready or fields.is_ready(status)):
         return signs
     counted = [sign for sign in signs if not sign.is_partial or sign.health == HEALTHY]
+    # Nothing says whether the failure of a part matters. A phase such as Running says even less than Ready does.
+    doubts = [sign for sign in signs if sign.is_partial and sign.health != HEALTHY]
     if is_ready:
-        return [sign for sign in counted if sign.health != NOT_UNDERSTOOD]
-    # A phase such as Running does not say whether the failure of a part matters.
-    failed_parts = [sign for sign in signs if sign.is_partial and sign.health.state is State.WRONG]
-    return counted + [Sign(NOT_UNDERSTOOD, sign.source) for sign in failed_parts]
+        counted = [sign for sign in counted if sign.health != NOT_UNDERSTOOD]
+        doubts = [sign for sign in doubts if sign.health.state is State.WRONG]
+    return counted + [Sign(NOT_UNDERSTOOD, sign.source) for sign in doubts]
 
 
 def _of_suspension(spec: Any) -> Sign | None:
