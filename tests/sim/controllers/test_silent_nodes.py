@@ -7,23 +7,10 @@ import random
 import pytest
 
 from steersman.types import EndpointSlice, Namespace, Node
-from tests.sim.controllers.conftest import bring_back, deployment, service
+from tests.sim.controllers.conftest import bring_back, service
+from tests.sim.controllers.silences import SELECTOR, UNREACHABLE, start, undeleted, web
 
-UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute"}
 COMPOSE = {"compose.steersman.io/project": "shop"}
-SELECTOR = {"matchLabels": {"app": "web"}}
-SETTINGS = {"name": "kube-system", "annotations": {"steersman.io/wait-for-lost-nodes": "true"}}
-
-
-def web(strategy="RollingUpdate", labels=None, annotations=None, read_only=False, replicas=1, **pod_spec):
-    document = deployment(replicas=replicas, strategy={"type": strategy})
-    template = document["spec"]["template"]
-    template["metadata"] = {"labels": {"app": "web", **(labels or {})}, "annotations": annotations or {}}
-    template["spec"] |= pod_spec
-    if "volumes" in pod_spec:
-        mount = {"name": "data", "mountPath": "/data", "readOnly": read_only}
-        template["spec"]["containers"][0]["volumeMounts"] = [mount]
-    return document
 
 
 def workload(api_version, kind, restart_policy="Always", **spec):
@@ -58,15 +45,6 @@ MAY_NOT_RUN_TWICE = {
 }
 
 
-async def start(world, *documents):
-    await world.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": SETTINGS})
-    for name in ("node-1", "node-2", "node-3"):
-        await world.nodes.add(name)
-        await world.client.patch(Node, name, {"metadata": {"labels": {"rack": "a"}}})
-    await world.apply(*documents)
-    await world.fixpoint()
-
-
 async def silence(world, *documents):
     """Start one pod, and silence its node. No other pod starts until the test allows it."""
     await start(world, *documents)
@@ -74,10 +52,6 @@ async def silence(world, *documents):
     world.nodes.starts = lambda pod: pod.uid == original.uid
     world.nodes.alive.discard(original.spec.node_name)
     return original
-
-
-def undeleted(world):
-    return {pod.uid for pod in world.pods() if not pod.deleting}
 
 
 @pytest.mark.parametrize("name", MAY_RUN_TWICE)

@@ -12,7 +12,7 @@ import pytest
 
 from steersman.types import Namespace, Node
 from tests.sim.controllers.conftest import bring_back
-from tests.sim.controllers.test_silent_nodes import SELECTOR, UNREACHABLE, start, undeleted, web
+from tests.sim.controllers.silences import SELECTOR, UNREACHABLE, start, undeleted, web
 from tests.support.seeds import seeds
 
 OUT_OF_SERVICE = {"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}
