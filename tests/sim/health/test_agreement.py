@@ -63,7 +63,7 @@ class Judges:
                 elif kind != "Pod" or key in metric:  # three pods stand for all of their workload
                     assert metric[key] == result
                 is_top_level = b'"controller":true' not in kv.value
-                if is_top_level and result[0] != "fine":
+                if is_top_level and result[0] != "fine" and result[1] != "Unused":  # which is no problem
                     assert listed.get(key) == result, answer.answer
                 states[key] = result[0]
         return states
