@@ -10,8 +10,9 @@ KINDS = ("Deployment", "ReplicaSet", "Pod", "Service", "Ingress", "PersistentVol
 
 
 @pytest.mark.parametrize("name", [*ALWAYS, *sample(name for name in MISTAKES if name not in ALWAYS)])
-def test_why_has_the_state_of_health(simulate, name):
+def test_why_has_the_state_of_health(simulate, name, monkeypatch):
     async def play(cluster, namespace):
+        monkeypatch.setattr(cluster.nodes, "detailed", True)  # only an event shows a failed mount
         app = Application("deploy", namespace)
         MISTAKES[name].make(app)
         await install(cluster, app)
