@@ -124,7 +124,7 @@ def test_without_a_terminal_the_exact_command_is_printed_if_sudo_needs_a_passwor
 
 def test_the_users_relative_configuration_is_changed_and_stays_theirs(station: Workstation) -> None:
     set_sudoers(station, f"{USER} ALL=(ALL) NOPASSWD: ALL", 'Defaults env_keep += "HOME XDG_CACHE_HOME"')
-    configuration = "current: absent\nclusters: {absent: {members: ['127.0.0.1:1']}}\n"
+    configuration = "current: absent\nclusters: {absent: {ca: /var/lib/steersman/lab/absent/pki/ca.crt}}\n"
     station.output("sh", "-c", "cat >mine.yaml", stdin=configuration)
     station.output(*DOWN.split(), STEERSMAN_CONFIG="mine.yaml")
     assert "absent" not in (station.home / "mine.yaml").read_text()
