@@ -24,6 +24,7 @@ from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.commands.admin.drain import drain_node
+from steersman_cli.errors import OperationError
 
 
 class Effect(StrEnum):
@@ -149,7 +150,7 @@ def _leave(host: Host, effect: Effect, timeout_s: float, *, force: bool) -> Jour
     def attempt(failure: str, remedy: str) -> Iterator[None]:
         try:
             yield
-        except (ApiError, ConfigError, click.ClickException) as error:
+        except (ApiError, ConfigError, click.ClickException, OperationError) as error:
             if not force:
                 raise InstallError(f"{failure}: {error}. Fix that, or add --force") from None
             host.warn(f"{failure}: {error}. {remedy}")

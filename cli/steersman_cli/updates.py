@@ -13,14 +13,13 @@ import json
 from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple
 
-import click
-
 from steersman._client.conflicts import retry_on_conflict
 from steersman._mergepatch import create_merge_patch, merge_patch
 from steersman.client import AsyncClient, encode
 from steersman.document import Document
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
+from steersman_cli.errors import OperationError
 
 # Edits the object in place and returns None, or returns a strategic merge patch. It may be called several times.
 Change = Callable[[Document], Awaitable[Document | None] | Document | None]
@@ -59,7 +58,7 @@ async def update_object(
 
     Raises:
         ApiError: also `Conflict`, if others keep writing for `timeout` seconds.
-        click.ClickException: the UID differs, or `change` refuses.
+        OperationError: the UID differs.
     """
     sent = Update({}, {}, {})
 
@@ -68,7 +67,7 @@ async def update_object(
         readable = "" if subresource == APPROVAL else subresource
         before: Document = await client.get(kind, name, namespace, subresource=readable, timeout=timeout)
         if uid and before["metadata"].get("uid") != uid:
-            raise click.ClickException(f"{before['kind']} {name} was deleted and created again, and was not changed")
+            raise OperationError(f"{before['kind']} {name} was deleted and created again, and was not changed")
         uid = before["metadata"].get("uid", "")
         if sent.patch and not exclusive and merge_patch(before, sent.patch) == before:
             return sent._replace(after=before)  # the response was lost, and the repeated write conflicted with itself

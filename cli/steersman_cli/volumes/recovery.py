@@ -11,8 +11,6 @@ from contextlib import suppress
 from pathlib import PurePosixPath
 from typing import Final
 
-import click
-
 from steersman import quantity
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
@@ -20,6 +18,7 @@ from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolume, StorageClass
+from steersman_cli.errors import OperationError
 from steersman_cli.updates import update_object
 from steersman_cli.volumes import replacement
 from steersman_common.notfound import or_none
@@ -38,8 +37,8 @@ POLL_S: Final = 0.2
 WAIT_S: Final = 120.0  # how long to wait for a node; deleting many files is slow
 
 
-class VolumeError(click.ClickException):
-    """An operation is refused or did not finish. The message says why, and what to do."""
+class VolumeError(OperationError):
+    """An operation on a volume is refused or did not finish. The message says why, and what to do."""
 
 
 def matching(volumes: Iterable[Volume], name: str, namespace: str) -> list[Volume]:

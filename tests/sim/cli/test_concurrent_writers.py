@@ -20,6 +20,7 @@ from steersman_cli.commands.insight import dashboardactions as dashboard
 from steersman_cli.commands.insight.fix import apply_fix
 from steersman_cli.compose._removal import Remover
 from steersman_cli.compose.convert import PROJECT, SERVICE
+from steersman_cli.errors import OperationError
 from steersman_cli.framework.session import Session
 from steersman_cli.updates import update_object
 from steersman_cli.volumes import recovery
@@ -312,7 +313,7 @@ def test_a_dashboard_action_keeps_another_writers_change(race, stored, action, f
 
 @pytest.mark.usefixtures("steer")
 def test_an_object_that_was_created_again_is_not_changed(namespace):
-    with pytest.raises(click.ClickException, match="deleted and created again"):
+    with pytest.raises(OperationError, match="deleted and created again"):
         Session().run(lambda client: update_object(client, "dbs", "web", namespace, dict.clear, uid="former"))
 
 

@@ -28,6 +28,7 @@ from steersman.document import Document
 from steersman.simulation import Simulation as Copy
 from steersman.v1 import simulation_pb2 as pb
 from steersman_cli.commands.admin.drain import drain_node
+from steersman_cli.errors import OperationError
 from tests.support.seeds import seeds
 
 ADMIN = Caller("admin", frozenset((MASTERS,)))
@@ -94,7 +95,7 @@ def something(dice: random.Random, nodes: list[str], objects: list[Document]) ->
 async def tried(act: Act, client: AsyncClient, kill: Kill) -> None:
     try:
         await act(client, kill)
-    except (ApiError, click.ClickException):
+    except (ApiError, click.ClickException, OperationError):
         pass  # what became of it counts
 
 

@@ -31,6 +31,7 @@ from steersman_cli.commands.insight.dashboardcommands import Run, arguments_of, 
 from steersman_cli.commands.insight.fix import outcome
 from steersman_cli.commands.insight.undo import with_time_to_simulate
 from steersman_cli.commands.insight.whatif import forecast_rows
+from steersman_cli.errors import OperationError
 from steersman_cli.framework.errors import message_of
 from steersman_cli.framework.onechange import CommandTransport
 from steersman_cli.framework.session import Session
@@ -189,5 +190,5 @@ async def _attempt(action: Action, client: AsyncClient) -> Document:
     """Perform an action, and return its warnings and its error in the words of the command line."""
     try:
         return {"warnings": await action.perform(client), "error": ""}
-    except (ApiError, click.ClickException) as error:
+    except (ApiError, click.ClickException, OperationError) as error:
         return {"warnings": [], "error": message_of(error).removeprefix("error: ")}

@@ -21,6 +21,7 @@ from steersman.undoing import CONFIRM_ALL, Undoing
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.insight.changes import change_named
 from steersman_cli.commands.workloads import changed_tags
+from steersman_cli.errors import OperationError
 from steersman_cli.framework.confirmation import ask, has_terminal, yes_option
 from steersman_cli.framework.options import dry_run_flag
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_warnings
@@ -213,7 +214,7 @@ async def _wait_for_data(client: AsyncClient, result: Undoing) -> None:
             ) from None
         try:
             await await_confirmation(client, about.namespace, about.name)
-        except click.ClickException as error:
+        except OperationError as error:
             raise click.ClickException(f"change {result.revision} was undone: {error.message}") from None
 
 

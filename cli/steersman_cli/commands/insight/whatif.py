@@ -18,6 +18,7 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.simulation import Simulation, simulate
 from steersman.v1 import simulation_pb2 as pb
+from steersman_cli.errors import OperationError
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.output import DATA_FORMATS, aligned, format_option, print_data, print_line
 from steersman_cli.framework.session import Session, label_of
@@ -91,7 +92,7 @@ class _Whatif(LazyGroup):
         with redirect_stdout(output), redirect_stderr(problems):
             try:
                 code = super().invoke(ctx)
-            except (ApiError, click.ClickException) as error:
+            except (ApiError, click.ClickException, OperationError) as error:
                 failure = error
             except click.exceptions.Exit as finished:  # --help
                 code = finished.exit_code

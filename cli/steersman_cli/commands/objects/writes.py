@@ -14,6 +14,7 @@ from steersman.client import AsyncClient, encode
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_cli.errors import OperationError
 from steersman_cli.formats.documents import managed_fields_option, output_option, print_documents
 from steersman_cli.framework.errors import print_errors, with_context
 from steersman_cli.framework.options import F, dry_run_option, option_group
@@ -187,7 +188,7 @@ async def run_all(writes: Iterable[tuple[str, Coroutine[Any, Any, None]]]) -> in
     for prefix, write in writes:
         try:
             await write
-        except (ApiError, click.ClickException) as error:
+        except (ApiError, click.ClickException, OperationError) as error:
             failures.append(with_context(prefix, error) if prefix and isinstance(error, ApiError) else error)
     print_errors(*failures)
     return 1 if failures else 0

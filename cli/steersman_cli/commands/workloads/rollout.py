@@ -18,6 +18,7 @@ from steersman_cli.commands.objects.descriptions.workloads import template_text
 from steersman_cli.commands.objects.selection import SELECTION_PARAMETERS, select_objects, selection_options
 from steersman_cli.commands.objects.writes import WriteOptions, run_all, write_options
 from steersman_cli.commands.workloads.rollout_history import Rollback, current_revision, revisions
+from steersman_cli.errors import OperationError
 from steersman_cli.formats.documents import managed_fields_option, output_option
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.options import option_group
@@ -211,7 +212,7 @@ def undo(to_revision: int, write_flags: WriteOptions) -> Step:
         rollback = Rollback(client, to_revision)
         try:
             update = await selected.update(write_flags, rollback.change)
-        except click.ClickException:
+        except (click.ClickException, OperationError):
             if rollback.revision is None:
                 workload = await client.get(selected.target.key, selected.target.names[0], selected.namespace)
                 print_warnings(await changed_tags.after_failed_rollback(session, client, workload))

@@ -20,6 +20,7 @@ from steersman_cli.compose import _imagevolumes, _transfer
 from steersman_cli.compose._watching import Rule
 from steersman_cli.compose.containers import command_in
 from steersman_cli.compose.running import START_TIMEOUT_S, StartError, UpOptions
+from steersman_cli.errors import OperationError
 from steersman_cli.framework.output import json_option, print_line, print_warnings
 
 SCAN_S: Final = 0.5  # interval between scans; changes within one interval are handled together
@@ -67,7 +68,7 @@ class Watcher:
                 try:
                     if written or deleted:
                         await self._update(client, rule, written, deleted)
-                except (ApiError, OSError, StartError, click.ClickException) as error:
+                except (ApiError, OSError, StartError, click.ClickException, OperationError) as error:
                     print_warnings([f"service {rule.service}: {rule.action} failed: {error}"])
 
     async def _update(self, client: AsyncClient, rule: Rule, written: list[Path], deleted: list[Path]) -> None:
