@@ -6,7 +6,6 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from control.ca.certificates import ca_hash, pem_blocks
 from control.ca.rotation import cluster_identity
 from installer import agent, bootstrap, founding, member, natcheck, reachability, setup, system
 from installer.bootstrap import Bootstrap, Offer
@@ -30,9 +29,9 @@ def join(host: Host, options: Options, server: str, token: JoinToken, *, control
     """
     server = bootstrap.resolve(server)
     name, _ = setup.own_name_and_address(host, options, Flags(), host_of(server))
-    keys, identity = setup.existing_keys(host), agent.identity(host)
-    trusted = [*map(ca_hash, pem_blocks(keys.get("ca.crt", b"")))]
-    trusted += [f"sha256:{known}" for known in credentials.known_hashes(identity)] if identity else []
+    keys = setup.existing_keys(host)
+    identity = agent.identity(host)
+    trusted = setup.trusted_ca_hashes(host)
     if trusted and token.ca_hash not in trusted:
         raise InstallError(
             f"this host belongs to another cluster ({setup.recorded_cluster(host)}): run `steer cluster uninstall` first"

@@ -34,6 +34,7 @@ from installer.hostfacts import Requirements
 from installer.move import Move
 from installer.settings import RANGES, Settings, check_not_reserved, host_family, with_own_listeners
 from installer.units import AGENT, MEMBER
+from node.controlplane import credentials
 from steersman import Client
 from steersman.clock import SystemClock
 from steersman_cli.machine.jointokens import JoinToken
@@ -266,6 +267,14 @@ def recorded_cluster(host: Host) -> str:
 def existing_keys(host: Host) -> dict[str, bytes]:
     pki = PkiFolder(host.layout.pki)
     return pki.shared_files() if pki.ca_certificate.exists() else {}
+
+
+def trusted_ca_hashes(host: Host) -> list[str]:
+    """Return the hashes of the CAs that this host's member trusts, and of those that its agent has ever trusted."""
+    hashes = [ca_hash(pem) for pem in pem_blocks(existing_keys(host).get("ca.crt", b""))]
+    if identity := agent.identity(host):
+        hashes += [f"sha256:{known}" for known in credentials.known_hashes(identity)]
+    return hashes
 
 
 def _new_keys(host: Host) -> dict[str, bytes]:

@@ -47,18 +47,20 @@ def _reported() -> Iterator[None]:
 
 @contextmanager
 def this_host(timeout_s: float) -> Iterator[Host]:
-    """Yield the local host while holding the installer's lock. This requires Linux and root."""
+    """Yield the local host while holding the installer's lock. This needs Linux, root, and that no other cluster is selected."""
     if sys.platform != "linux":
         raise click.ClickException("this command needs Linux with systemd")
     sudo.require_root("it manages this machine's services")
     from control.config.member import ConfigError
-    from installer import units
+    from installer import selection, units
     from installer.host import Host, Layout, prepare_environment
     from steersman_cli.machine.progress import timed
 
     prepare_environment()
     with _reported():
         host = Host(units.installed_layout(Layout()), timed(), timeout_s=timeout_s)
+        if session := click.get_current_context().find_object(Session):
+            selection.check(host, session.cluster, session.config)
         try:
             with host.locked():
                 yield host

@@ -9,47 +9,62 @@ import click
 from click.core import ParameterSource
 
 from steersman_cli.framework.options import F
+from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import FLOAT_SECONDS
+from steersman_common.text.shell import shell_command
 
 DEFAULT = "lab"
 
 
-def _current(context: click.Context, parameter: click.Parameter, name: str) -> str:
-    """Return the default lab name, which is the cluster that `steer --cluster` names, or else the current one if it is a lab."""
-    from lab import (  # noqa: PLC0415
-        cluster,
-        contexts,
-    )
+def _selected(context: click.Context) -> str:
+    """Return the cluster in `steer --cluster`, unless --name is given. It need not be a lab."""
+    session = context.find_object(Session)
+    if session is None or _is_named(context):
+        return ""
+    return session.cluster
+
+
+def _is_named(context: click.Context) -> bool:
+    return context.get_parameter_source("name") is not ParameterSource.DEFAULT
+
+
+def _existing_lab(context: click.Context, _parameter: click.Parameter, name: str) -> str:
+    """Return the lab to act on. A selected cluster that is no lab is returned too, so that no other lab is stopped."""
+    from lab import cluster, contexts  # noqa: PLC0415
     from steersman.config import ConfigError  # noqa: PLC0415
     from steersman_cli.machine import invoker  # noqa: PLC0415
 
-    assert parameter.name is not None
-    if context.get_parameter_source(parameter.name) is ParameterSource.DEFAULT:
-        if selected := getattr(context.obj, "cluster", ""):
-            return str(
-                selected
-            )  # even if it is no lab, because another lab must not be stopped or deleted in its place
-        with suppress(ConfigError):
-            current = contexts.current(invoker.current())
-            if current in cluster.names():
-                return current
+    if _is_named(context):
+        return name
+    if selected := _selected(context):
+        return selected
+    with suppress(ConfigError):
+        current = contexts.current(invoker.current())
+        if current in cluster.names():
+            return current
     return name
 
 
-def _resumed(context: click.Context, _parameter: click.Parameter, name: str) -> str:
-    """Return the name of the lab to start. Only --name creates a lab, because that takes over the name's configuration."""
+def _lab_to_start(context: click.Context, _parameter: click.Parameter, name: str) -> str:
+    """Return the lab to start. Only --name creates a lab, because that takes over the name's configuration."""
     from lab import cluster  # noqa: PLC0415
 
-    selected = str(getattr(context.obj, "cluster", ""))
-    is_default = context.get_parameter_source("name") is ParameterSource.DEFAULT
-    return selected if is_default and selected and selected in cluster.names() else name
+    selected = _selected(context) or name
+    if selected != name and selected not in cluster.names():
+        create = shell_command("steer lab up --name {}", selected)
+        raise click.ClickException(
+            f"the cluster {selected!r} is not a lab. To create a lab with this name, run `{create}`"
+        )
+    return selected
 
 
-lab_to_start = click.option("--name", default=DEFAULT, show_default=True, callback=_resumed, help="Name of the lab.")
+lab_to_start = click.option(
+    "--name", default=DEFAULT, show_default=True, callback=_lab_to_start, help="Name of the lab."
+)
 which_lab = click.option(
     "--name",
     default=DEFAULT,
-    callback=_current,
+    callback=_existing_lab,
     help="Name of the lab.  [default: the one in --cluster, or the current cluster if it is a lab, or lab]",
 )
 

@@ -13,6 +13,7 @@ from lab import cluster, monitoring_setup, startup
 from lab.commands import lab
 from lab.topology import Topology
 from steersman_cli.framework import confirmation
+from steersman_cli.framework.session import Session
 
 
 @pytest.fixture
@@ -106,3 +107,9 @@ def test_starting_a_control_host_waits_for_the_api_if_it_can_answer(monkeypatch,
     result = CliRunner().invoke(lab, ["start", host, "--name", "lab", "--timeout", "0.01s"])
     assert ("started in lab" in result.output) != waits
     assert ("its API did not answer" in result.output) == waits
+
+
+def test_up_starts_no_other_lab_than_the_one_in_cluster(calls) -> None:
+    result = CliRunner().invoke(lab, ["up"], obj=Session(cluster="no-such-lab"))
+    assert "--name no-such-lab" in result.output
+    assert not calls

@@ -206,8 +206,6 @@ def recover(session: Session, apply: bool, yes: bool, timeout: float, output: st
       steer cluster recover --apply
     """
     if apply:
-        if session.cluster:
-            raise click.UsageError("--apply recovers the member on this machine: leave out --cluster and --context")
         for point in entry_points(group="steersman.installer", name="recover"):
             point.load()(yes=yes, timeout_s=timeout, output=output)
             return
