@@ -24,8 +24,8 @@ from steersman.clock import SystemClock, rfc3339
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman_common.annotations import AGENT_RESTARTED_AT
+from steersman_common.wellknown import CONTROL_PLANE_LABEL
 
-CONTROL_PLANE_LABEL: Final = "node-role.kubernetes.io/control-plane"
 SESSION_IS_UP: Final = b"\nsteersman_node_session_up 1"  # in the agent's metrics
 ANNOTATE_ATTEMPTS: Final = 3  # after a timeout, the client asks the next member
 

@@ -19,11 +19,11 @@ from net.services.rules import balancer_addresses
 from net.view import NetworkView, NodeEndpoint
 from steersman.types import Node, Service
 from steersman_common.annotations import ANNOUNCED_BY, DNS_GROUP
-from steersman_common.labels import ZONE_LABEL
 from steersman_common.network import externaladdresses
 from steersman_common.network.mesh import API, STRICT
 from steersman_common.network.nodebalancer import condition_of
 from steersman_common.newdefaults import is_on
+from steersman_common.wellknown import ZONE_LABEL
 
 
 class ClusterState:

@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from steersman_common.wellknown import REGION_LABEL, ZONE_LABEL
+
 _POLICY: Final = "use a MutatingAdmissionPolicy or ValidatingAdmissionPolicy instead"
 _BANDWIDTH: Final = "Steersman does not limit a pod's bandwidth"
 
@@ -27,9 +29,7 @@ WITHOUT_EFFECT: Final[Mapping[str, Mapping[str, str]]] = {
     "Pod": {"kubernetes.io/egress-bandwidth": _BANDWIDTH, "kubernetes.io/ingress-bandwidth": _BANDWIDTH},
 }
 # Kubernetes copies these labels from a node to its pods, so that they can read them through the downward API.
-_TOPOLOGY_LABELS: Final = {
-    f"metadata.labels['{label}']": label for label in ("topology.kubernetes.io/region", "topology.kubernetes.io/zone")
-}
+_TOPOLOGY_LABELS: Final = {f"metadata.labels['{label}']": label for label in (REGION_LABEL, ZONE_LABEL)}
 
 
 def of_object(group: str, kind: str, document: Mapping[str, Any]) -> Iterator[str]:

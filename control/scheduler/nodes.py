@@ -31,6 +31,7 @@ from steersman.types import Namespace, Node
 from steersman.types.core import Taint
 from steersman_common.newdefaults import KUBE_SCHEDULER_RULES, is_on
 from steersman_common.volumes.trash import SETTINGS_NAMESPACE
+from steersman_common.wellknown import HOSTNAME
 
 Mask = npt.NDArray[np.bool_]
 Amounts = npt.NDArray[np.int64]
@@ -39,7 +40,6 @@ Marks = npt.NDArray[np.uint32]
 
 FIRST_ROWS = 16
 BASIC = ("cpu", "memory", "ephemeral-storage", PODS)
-HOSTNAME = "kubernetes.io/hostname"
 
 
 class NodeTable:

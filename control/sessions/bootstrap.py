@@ -29,7 +29,7 @@ from control.ca.users import UserRecord, UserRecords
 from control.sessions import joinaddresses
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.lease import NodeLease
-from control.sessions.servingcertificates import CONTROL_PLANE_LABEL, serving_names
+from control.sessions.servingcertificates import serving_names
 from control.store.interface import NoLeaderError, StoreError
 from control.transport.rpc import Service
 from steersman.client import AsyncClient
@@ -40,6 +40,7 @@ from steersman.v1 import node_pb2
 from steersman_common.network.ipfamilies import host_of
 from steersman_common.network.nat import Addresses
 from steersman_common.notfound import or_none
+from steersman_common.wellknown import CONTROL_PLANE_LABEL
 
 log = logging.getLogger(__name__)
 

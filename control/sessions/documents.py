@@ -22,7 +22,6 @@ from steersman.types.node import RuntimeClass
 from steersman.types.storage import CSIDriver, PersistentVolume, PersistentVolumeClaim, VolumeAttachment
 from steersman_common.annotations import OBSERVED_ADDRESS
 from steersman_common.kubelet.admission import NodeLabels, needs_node_labels
-from steersman_common.labels import ZONE_LABEL
 from steersman_common.network import podencryption, proxyhealth
 from steersman_common.network.externaladdresses import ExternalPorts
 from steersman_common.network.ipfamilies import Family, family_of, pod_cidrs
@@ -33,6 +32,7 @@ from steersman_common.pods.references import Reference, pod_references
 from steersman_common.volumes.listing import hostname_of
 from steersman_common.volumes.local import JOURNAL, is_local, node_of
 from steersman_common.volumes.trash import TrashedVolume
+from steersman_common.wellknown import ZONE_LABEL
 
 ANY_HOST = "*"
 

@@ -69,7 +69,7 @@ from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 from steersman_common import corefile
 from steersman_common.nodes.nodelabels import EXCLUDED
-from steersman_common.volumes.listing import HOSTNAME
+from steersman_common.wellknown import HOSTNAME
 
 log = logging.getLogger(__name__)
 

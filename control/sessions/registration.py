@@ -16,11 +16,11 @@ from steersman.errors import ApiError, bad_request, forbidden
 from steersman.types import Node
 from steersman.v1 import node_pb2
 from steersman_common.annotations import OBSERVED_ADDRESS
-from steersman_common.labels import NODE_RESTRICTION
 from steersman_common.network.ipfamilies import pod_cidrs
 from steersman_common.nodes import conditionfields
 from steersman_common.nodes.nodelabels import may_label
 from steersman_common.notfound import or_none
+from steersman_common.wellknown import NODE_RESTRICTION
 
 log = logging.getLogger(__name__)
 

@@ -8,13 +8,11 @@ agent, which is recognized by a label that nodes cannot set.
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Final
 
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman_common.text.shell import shell_command
-
-CONTROL_PLANE_LABEL: Final = "node-role.kubernetes.io/control-plane"
+from steersman_common.wellknown import CONTROL_PLANE_LABEL
 
 
 def serving_names(node: Node, peer: str, api_names: Collection[str]) -> list[str]:

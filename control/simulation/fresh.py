@@ -19,8 +19,9 @@ from control.simulation.session import Simulation
 from steersman._timeouts import TICK_S
 from steersman.clock import ManualClock
 from steersman.v1 import objects_pb2
+from steersman_common.wellknown import ARCH_LABEL, OS_LABEL
 
-NODE_LABELS: Final = {"kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64"}
+NODE_LABELS: Final = {OS_LABEL: "linux", ARCH_LABEL: "amd64"}
 
 
 class FreshSimulation(Simulation):

@@ -18,6 +18,7 @@ from steersman import AsyncClient
 from steersman.clock import rfc3339
 from steersman.types import Node
 from steersman.v1 import node_pb2
+from steersman_common.wellknown import HOSTNAME
 
 BEAT_S: Final = 1.0  # between heartbeats
 DEAF_S: Final = 4.0  # the same as in `control.sessions.heartbeats`
@@ -55,7 +56,7 @@ class SimulatedNodes(Kubelets):
     async def add(self, name: str, cpu: str = "4", memory: str = "8Gi", **labels: str) -> None:
         """Add a ready node."""
         now = rfc3339(self._clock.now())
-        metadata = {"name": name, "labels": {"kubernetes.io/hostname": name, **labels}}
+        metadata = {"name": name, "labels": {HOSTNAME: name, **labels}}
         await self._client.create({"apiVersion": "v1", "kind": "Node", "metadata": metadata})
         amounts = {"cpu": cpu, "memory": memory, "pods": "110"}
         ready = {"type": "Ready", "status": "True", "reason": "KubeletReady", "lastTransitionTime": now}

@@ -9,6 +9,7 @@ from steersman.document import Document
 from steersman.types import Node
 from steersman.version import KUBERNETES_VERSION, VERSION
 from steersman_common.kubelet.nodeconditions import node_conditions
+from steersman_common.wellknown import ARCH_LABEL, BETA_ARCH_LABEL, BETA_OS_LABEL, HOSTNAME, OS_LABEL
 
 # Large, so that a chart with a production's requests fits.
 CAPACITY: Final = {"cpu": "32", "memory": "128Gi", "ephemeral-storage": "500Gi", "pods": "250"}
@@ -30,19 +31,19 @@ def completed(document: Document, address: str, now: str) -> Document:
     metadata, status = document["metadata"], document.get("status", {})
     name = metadata["name"]
     labels = {
-        "kubernetes.io/hostname": name,
-        "kubernetes.io/os": "linux",
-        "kubernetes.io/arch": "amd64",
-        "beta.kubernetes.io/os": "linux",
-        "beta.kubernetes.io/arch": "amd64",
+        HOSTNAME: name,
+        OS_LABEL: "linux",
+        ARCH_LABEL: "amd64",
+        BETA_OS_LABEL: "linux",
+        BETA_ARCH_LABEL: "amd64",
         **metadata.get("labels", {}),
     }
     node_info = {
         "osImage": "Simulated",
         "containerRuntimeVersion": f"simulated://{VERSION}",
         "kubeletVersion": f"{KUBERNETES_VERSION}+steersman.{VERSION}",
-        "operatingSystem": labels["kubernetes.io/os"],
-        "architecture": labels["kubernetes.io/arch"],
+        "operatingSystem": labels[OS_LABEL],
+        "architecture": labels[ARCH_LABEL],
     }
     node_info |= {key: value for key, value in status.get("nodeInfo", {}).items() if value}
     conditions = {

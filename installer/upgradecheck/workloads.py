@@ -19,6 +19,7 @@ from steersman_cli.compose.convert import PROJECT
 from steersman_common.kubelet import admission
 from steersman_common.kubelet.security import security_contexts
 from steersman_common.pods.resources import sidecars
+from steersman_common.wellknown import OS_LABEL
 
 KINDS: Final = (
     "pods",
@@ -124,7 +125,7 @@ def _pod_of(workload: Document) -> Pod:
 def pod_os(cluster: Cluster) -> Iterator[Affected]:
     """Find workloads that name another operating system, but whose node selector allows Linux nodes."""
     for name, pod, nodes in workloads(cluster):
-        selects_linux = pod.spec.node_selector.get(admission.OS_LABEL, admission.NODE_OS) == admission.NODE_OS
+        selects_linux = pod.spec.node_selector.get(OS_LABEL, admission.NODE_OS) == admission.NODE_OS
         if admission.os_rejection(pod) and selects_linux:
             yield Affected(name, breaks=bool(nodes))
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from steersman.document import Document
+from steersman_common.wellknown import HOSTNAME
 
 BUSYBOX: Final = "registry.lab/library/busybox:1.36"
 FRONTEND: Final = "registry.lab/guestbook/frontend"
@@ -20,7 +21,7 @@ def pod(
     container = {"name": "c", "image": BUSYBOX, "command": ["sh", "-c", script], **spec.pop("container", {})}
     body = {"terminationGracePeriodSeconds": 1, "containers": [container], **spec}
     if node:
-        body["nodeSelector"] = {"kubernetes.io/hostname": node}
+        body["nodeSelector"] = {HOSTNAME: node}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": labels or {}}, "spec": body}
 
 

@@ -19,6 +19,7 @@ from steersman.document import Document
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.machine.progress import Progress
+from steersman_common.wellknown import HOSTNAME
 
 DISK_HEADROOM_BYTES: Final = 200 << 20  # well above a lab's eviction threshold
 ROW_BYTES: Final = 4096
@@ -68,7 +69,7 @@ def _writer(node: str, image: str) -> Document:
     document = database(image)
     spec = document["spec"]["template"]["spec"]
     spec["containers"][0]["command"][-1] = WRITER
-    spec["nodeSelector"] = {"kubernetes.io/hostname": node}
+    spec["nodeSelector"] = {HOSTNAME: node}
     return document
 
 

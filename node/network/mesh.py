@@ -29,10 +29,10 @@ from steersman._wallclock import Alarm
 from steersman.clock import Clock
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
-from steersman_common.labels import ZONE_LABEL
 from steersman_common.network import mesh
 from steersman_common.network.ipfamilies import pod_cidrs
 from steersman_common.newdefaults import is_on
+from steersman_common.wellknown import ZONE_LABEL
 
 if TYPE_CHECKING:
     from node.envoy.mesh import Member

@@ -29,6 +29,7 @@ from steersman_common.network.nodebalancer import PORTS_IN_USE, PortsInUse, form
 from steersman_common.nodes import conditionfields
 from steersman_common.nodes.conditionfields import ConditionFields, PodNetworkProblem
 from steersman_common.volumes.room import DiskFloor, DiskFloors
+from steersman_common.wellknown import ARCH_LABEL, BETA_ARCH_LABEL, BETA_OS_LABEL, HOSTNAME, OS_LABEL
 
 MAX_IMAGES = 50  # the status lists only the largest images, as the kubelet's does
 POD_NETWORK_PROBLEM = PodNetworkProblem.TYPE
@@ -238,11 +239,11 @@ class NodeStatus:
             "metadata": {
                 "name": self._name,
                 "labels": {
-                    "kubernetes.io/hostname": self._name,
-                    "kubernetes.io/os": "linux",
-                    "kubernetes.io/arch": self._facts.architecture,
-                    "beta.kubernetes.io/os": "linux",
-                    "beta.kubernetes.io/arch": self._facts.architecture,
+                    HOSTNAME: self._name,
+                    OS_LABEL: "linux",
+                    ARCH_LABEL: self._facts.architecture,
+                    BETA_OS_LABEL: "linux",
+                    BETA_ARCH_LABEL: self._facts.architecture,
                     **self._registration.labels,
                 },
             },

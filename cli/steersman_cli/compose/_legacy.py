@@ -21,6 +21,7 @@ from steersman_cli.compose._states import Service
 from steersman_cli.compose.convert import IMAGE_DIGEST_ANNOTATION, Conversion
 from steersman_cli.compose.storage import object_name
 from steersman_common.changes import LAST_APPLIED
+from steersman_common.wellknown import ARCH_LABEL
 
 
 def is_unchanged(old: Document, conversion: Conversion, name: str, service: Document) -> bool:
@@ -79,7 +80,7 @@ def _pod(template: Document) -> list[Any]:
         [spec.get(key) for key in ("hostNetwork", "hostPID", "hostIPC", "terminationGracePeriodSeconds")],
         spec.get("topologySpreadConstraints"),
         # 0.2.0 did not convert `platform` to this constraint.
-        [match for match in constraints if match["key"] != "kubernetes.io/arch"],
+        [match for match in constraints if match["key"] != ARCH_LABEL],
         "" if spec.get("hostNetwork") else object_name(spec.get("hostname") or spec.get("hostnameOverride") or ""),
         [alias for alias in spec.get("hostAliases", ()) if alias["ip"] != _pods.LAB_MACHINE_ADDRESS],
         [dns.get("nameservers", [])[:2], dns.get("searches"), spec.get("securityContext", {}).get("sysctls")],

@@ -20,9 +20,9 @@ from steersman_cli.compose.project import Project
 from steersman_common.pods.containeroptions import Join, NamespaceKind
 from steersman_common.pods.sysctls import IPC_PREFIXES
 from steersman_common.text.shell import shell_command
+from steersman_common.wellknown import HOSTNAME
 
 GROUP: Final = "compose.steersman.io/group"  # label of the pods that must be on one node: the name of one owner
-_HOSTNAME: Final = "kubernetes.io/hostname"
 # The keys and sysctls that configure a namespace, and so belong to its owner. Docker refuses most of them too.
 _OWNERS_KEYS: Final = {
     "network": ("ports", "hostname", "dns", "dns_opt", "dns_search", "extra_hosts"),
@@ -163,4 +163,4 @@ def colocate(template: Document, project: Project, sharing: Sharing) -> None:
 
 
 def _same_node(labels: dict[str, str]) -> Document:
-    return {"topologyKey": _HOSTNAME, "labelSelector": {"matchLabels": dict(labels)}}
+    return {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": dict(labels)}}

@@ -8,6 +8,7 @@ from typing import Final
 from steersman.document import Document
 from steersman_cli.compose._gpus import uses_gpus
 from steersman_cli.compose.notes import Notes
+from steersman_common.wellknown import HOSTNAME, OS_LABEL
 
 _CONSTRAINT: Final = re.compile(r"\s*([\w.\-/]+)\s*(==|!=)\s*(\S(?:.*\S)?)\s*")
 
@@ -40,11 +41,11 @@ def placement(service: Document, selector: Document, notes: Notes) -> Document:
     if placement.get("max_replicas_per_node"):
         max_per_node = int(placement["max_replicas_per_node"])
         if max_per_node == 1:
-            term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": selector}}
+            term = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": selector}}
             anti = {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
             fields.setdefault("affinity", {})["podAntiAffinity"] = anti
         else:
-            spread.append(_spread("kubernetes.io/hostname", max_per_node, "DoNotSchedule", selector))
+            spread.append(_spread(HOSTNAME, max_per_node, "DoNotSchedule", selector))
     if spread:
         fields["topologySpreadConstraints"] = spread
     return fields
@@ -58,7 +59,7 @@ def _spread(key: str, skew: int, when_unsatisfiable: str, selector: Document) ->
 def _label(name: str, notes: Notes, key: str) -> str:
     """Translate a Swarm node attribute to a Kubernetes node label. Return "" if it has none."""
     if name in ("node.hostname", "node.id"):
-        return "kubernetes.io/hostname"
+        return HOSTNAME
     if name in ("node.platform.os", "node.platform.arch"):
         return name.replace("node.platform.", "kubernetes.io/")
     if name.startswith("node.platform."):
@@ -101,7 +102,7 @@ def protect_data(service: Document, pod: Document, selector: Document, notes: No
         notes.leave_out(reason, "deploy", "update_config", "order")
     if replicas(service) <= 1 and deploy.get("mode") != "global":
         # All nodes have the same value of this label, and in a lab they all see the same bind mounts.
-        term = {"topologyKey": "kubernetes.io/os", "labelSelector": {"matchLabels": selector}}
+        term = {"topologyKey": OS_LABEL, "labelSelector": {"matchLabels": selector}}
         pod.setdefault("affinity", {})["podAntiAffinity"] = {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
 
 

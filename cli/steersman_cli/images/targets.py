@@ -10,6 +10,7 @@ from steersman_cli.images.stored import stored_manifests
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import Reference
 from steersman_common.notfound import ignoring
+from steersman_common.wellknown import ARCH_LABEL
 
 
 def choose(stated: Sequence[Platform], registry: ClusterRegistry, say: Callable[[str], None]) -> list[Platform]:
@@ -25,7 +26,7 @@ def choose(stated: Sequence[Platform], registry: ClusterRegistry, say: Callable[
 def of_nodes(registry: ClusterRegistry) -> list[Platform] | None:
     """Return the nodes' platforms, or None if the user may not list nodes. Raises ApiError."""
     with ignoring("Forbidden"):
-        architectures = {node.metadata.labels.get("kubernetes.io/arch", "") for node in registry.nodes()}
+        architectures = {node.metadata.labels.get(ARCH_LABEL, "") for node in registry.nodes()}
         return [Platform.local(architecture) for architecture in sorted(architectures - {""})]
     return None
 

@@ -27,6 +27,7 @@ from steersman_common.backups import savedobjects as objects
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.notfound import or_none
 from steersman_common.volumes import local
+from steersman_common.wellknown import ARCH_LABEL
 
 TARGET_KINDS: Final = (
     "v1/Namespace",
@@ -99,8 +100,7 @@ def draft(options: Options, current: Inventory, target: Inventory, served: set[t
                 f"{COMPLETED}",
             )
     before, after = (
-        {labels_of(node).get("kubernetes.io/arch", "") for node in cluster.of_kind("Node")}
-        for cluster in (current, target)
+        {labels_of(node).get(ARCH_LABEL, "") for node in cluster.of_kind("Node")} for cluster in (current, target)
     )
     if new := ", ".join(sorted(after - before)):
         plan.note(

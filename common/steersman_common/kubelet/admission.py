@@ -16,10 +16,10 @@ from steersman_common.kubelet.security import security_contexts
 from steersman_common.pods import sysctls
 from steersman_common.pods.nodeselector import selects
 from steersman_common.pods.resources import as_integers, qos_class, total_requests
+from steersman_common.wellknown import OS_LABEL
 
 CRITICAL_PRIORITY: Final = 2_000_000_000  # the value of the PriorityClass system-cluster-critical
 MEMORY_TAINT: Final = "node.kubernetes.io/memory-pressure"
-OS_LABEL: Final = "kubernetes.io/os"
 NODE_OS: Final = "linux"
 SHUTTING_DOWN: Final = "Pod was rejected as the node is shutting down."
 SYSCTL_FORBIDDEN: Final = "SysctlForbidden"

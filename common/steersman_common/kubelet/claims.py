@@ -13,6 +13,7 @@ from steersman_common.gate.mounting import UseClaim
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.pods.intree import DRIVERS
 from steersman_common.pods.references import claim_name, claim_names
+from steersman_common.wellknown import HOSTNAME
 
 SERVED_SOURCES: Final = ("csi", "hostPath", "local", "nfs")
 UNSUPPORTED_SOURCES: Final = (
@@ -26,7 +27,6 @@ UNSUPPORTED_SOURCES: Final = (
     "scaleIO",
     "storageos",
 )
-HOSTNAME: Final = "kubernetes.io/hostname"  # the label that holds a node's name
 
 
 class StoredVolume(Protocol):

@@ -4,24 +4,36 @@ from __future__ import annotations
 
 from typing import Final
 
-from steersman_common.labels import NODE_RESTRICTION
+from steersman_common.wellknown import (
+    ARCH_LABEL,
+    BETA_ARCH_LABEL,
+    BETA_INSTANCE_TYPE_LABEL,
+    BETA_OS_LABEL,
+    BETA_REGION_LABEL,
+    BETA_ZONE_LABEL,
+    HOSTNAME,
+    NODE_RESTRICTION,
+    OS_LABEL,
+    REGION_LABEL,
+    ZONE_LABEL,
+)
 
 # A node with this label serves no load balancer, Ingress or Gateway, and does not receive their TLS keys.
 EXCLUDED: Final = "node.kubernetes.io/exclude-from-external-load-balancers"
 
 _OWN_LABELS: Final = frozenset(
     (
-        "kubernetes.io/hostname",
-        "kubernetes.io/os",
-        "kubernetes.io/arch",
-        "beta.kubernetes.io/os",
-        "beta.kubernetes.io/arch",
-        "beta.kubernetes.io/instance-type",
+        HOSTNAME,
+        OS_LABEL,
+        ARCH_LABEL,
+        BETA_OS_LABEL,
+        BETA_ARCH_LABEL,
+        BETA_INSTANCE_TYPE_LABEL,
         "node.kubernetes.io/instance-type",
-        "topology.kubernetes.io/zone",
-        "topology.kubernetes.io/region",
-        "failure-domain.beta.kubernetes.io/zone",
-        "failure-domain.beta.kubernetes.io/region",
+        ZONE_LABEL,
+        REGION_LABEL,
+        BETA_ZONE_LABEL,
+        BETA_REGION_LABEL,
     )
 )
 _OWN_LABEL_NAMESPACES: Final = ("kubelet.kubernetes.io", "node.kubernetes.io")

@@ -22,8 +22,8 @@ from steersman.document import Document, annotations_of
 from steersman.types import Node
 from steersman_common.volumes import local
 from steersman_common.volumes.classes import class_name
-from steersman_common.volumes.listing import HOSTNAME
 from steersman_common.volumes.trash import CLASS_PERIOD, PERIOD
+from steersman_common.wellknown import HOSTNAME
 
 SINGLE_NODE_MODES: Final = frozenset(("ReadWriteOnce", "ReadWriteOncePod"))
 HEADROOM: Final = 1.25  # a volume for existing data is at least this much larger than the data

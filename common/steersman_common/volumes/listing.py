@@ -15,8 +15,8 @@ from steersman_common.volumes import local
 from steersman_common.volumes.data import data_id, deletion_claim, is_provisioned
 from steersman_common.volumes.lineage import Lineage
 from steersman_common.volumes.trash import TrashedVolume
+from steersman_common.wellknown import HOSTNAME
 
-HOSTNAME: Final = "kubernetes.io/hostname"
 ORPHANED: Final = "Orphaned"
 MISSING: Final = "Missing"
 TERMINATING: Final = "Terminating"

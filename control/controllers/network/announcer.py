@@ -32,10 +32,10 @@ from steersman._reconciliation.intents import NORMAL, Failure, Patch, Plan, Reco
 from steersman.types import EndpointSlice, Node, Service
 from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.network.ipfamilies import IPV4
+from steersman_common.nodes.nodelabels import EXCLUDED
 
 NAME: Final = "announcer"
 SILENT_S: Final = 2.2  # two missed heartbeats of a second each, plus a margin: under 3 s including the takeover
-EXCLUDED: Final = "node.kubernetes.io/exclude-from-external-load-balancers"  # a node's label
 # The Service for `--api-address`, and its load balancer class.
 API_SERVICE, API_CLASS = "kube-system/api-address", "steersman.io/api-address"
 

@@ -44,7 +44,7 @@ from steersman.selectors import from_labels
 from steersman.types import EndpointSlice, KubeObject, Node, Service, core
 from steersman.types.apps import Endpoint, EndpointConditions, EndpointHints, EndpointPort, ForNode, ForZone
 from steersman.types.core import ObjectReference, ServicePort
-from steersman_common.labels import ZONE_LABEL
+from steersman_common.wellknown import CONTROL_PLANE_LABEL, MASTER_LABEL, ZONE_LABEL
 
 NAME = "endpointslice-controller"
 SLICE_MAX = 100  # endpoints per slice, as in Kubernetes: a change sends at most this many to every node
@@ -55,7 +55,7 @@ HEADLESS_LABEL = "service.kubernetes.io/headless"
 # Annotation: when the pod or Service changed that caused the last write. Proxies measure their latency from it.
 TRIGGER_TIME = "endpoints.kubernetes.io/last-change-trigger-time"
 # Nodes with these labels do not count towards a zone's CPUs.
-CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
+CONTROL_PLANE = (CONTROL_PLANE_LABEL, MASTER_LABEL)
 GENERATED_BASE_MAX = 57  # a slice's name ends in "-" and five more characters
 
 Group = tuple[str, tuple[EndpointPort, ...]]  # address type and ports: what all endpoints of a slice share

@@ -25,7 +25,6 @@ from msgspec.structs import replace
 from control.controllers.framework import conditions
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
 from control.controllers.network import metallb
-from control.controllers.network.announcer import EXCLUDED
 from control.controllers.network.endpointslice import service_of
 from control.controllers.network.loadbalancer import ALL, CLASS, Options, balanced, is_on_nodes
 from control.controllers.network.yielding import YIELDED, Conflicts, ServiceConflicts, yield_condition
@@ -51,6 +50,7 @@ from steersman_common.network.nodebalancer import (
     reserved_web_ports,
 )
 from steersman_common.newdefaults import is_on
+from steersman_common.nodes.nodelabels import EXCLUDED
 
 NAME: Final = "node-lb-controller"
 # A cloud controller adds this finalizer before creating a load balancer.

@@ -17,7 +17,7 @@ from collections import defaultdict
 from typing import Final
 
 from steersman.types import Node
-from steersman_common.labels import REGION_LABEL, ZONE_LABEL
+from steersman_common.wellknown import REGION_LABEL, ZONE_LABEL
 
 EVICTION_INTERVAL_S: Final = 10.0  # --node-eviction-rate=0.1
 SLOW_EVICTION_INTERVAL_S: Final = 100.0  # --secondary-node-eviction-rate=0.01

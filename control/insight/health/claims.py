@@ -13,6 +13,7 @@ from control.views.kinds import NODE_NOT_READY
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_common.volumes.local import RESIZE_ERROR, SELECTED_NODE, node_of
+from steersman_common.wellknown import HOSTNAME
 
 
 def of_claim(claim: PersistentVolumeClaim, cluster: Cluster) -> Health:
@@ -68,7 +69,7 @@ def only_node(volume: PersistentVolume) -> str:
         value
         for term in required.node_selector_terms
         for expression in term.match_expressions
-        if (expression.key, expression.operator) == ("kubernetes.io/hostname", "In")
+        if (expression.key, expression.operator) == (HOSTNAME, "In")
         for value in expression.values
     }
     return node_of(volume) or (names.pop() if len(names) == 1 else "")

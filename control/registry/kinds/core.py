@@ -23,6 +23,7 @@ from control.registry.resources import Column, Resource
 from control.registry.tables import NONE, UNKNOWN, created
 from steersman.document import Document
 from steersman_common.nodes import conditionfields
+from steersman_common.wellknown import ROLE_LABEL
 
 NAME = Column("Name", format="name", description="Name of the object")
 AGE = Column("Age", description="Time since the object was created")
@@ -194,8 +195,8 @@ def node_status_text(document: Mapping[str, Any]) -> str:
 def _node_row(document: Document, now: dt.datetime) -> list[Any]:
     status, labels = document.get("status", {}), document["metadata"].get("labels", {})
     roles = {label[len(ROLE_PREFIX) :] for label in labels if label.startswith(ROLE_PREFIX)}
-    if labels.get("kubernetes.io/role"):
-        roles.add(labels["kubernetes.io/role"])
+    if labels.get(ROLE_LABEL):
+        roles.add(labels[ROLE_LABEL])
     info = status.get("nodeInfo", {})
     kernel = info.get("kernelVersion") or UNKNOWN
     addresses: dict[str, str] = {}

@@ -14,10 +14,10 @@ import numpy as np
 from control.scheduler.counts import Counts
 from control.scheduler.filters.node_affinity import allowed
 from control.scheduler.filters.pod_topology_spread import included, with_labels
-from control.scheduler.nodes import HOSTNAME, Mask, NodeTable, Scores
+from control.scheduler.nodes import Mask, NodeTable, Scores
 from control.scheduler.plugin import MAX_NODE_SCORE, Score
 from control.scheduler.pod import PodInfo
-from steersman_common.labels import ZONE_LABEL
+from steersman_common.wellknown import HOSTNAME, ZONE_LABEL
 
 DEFAULT_NODE_SKEW = 3
 DEFAULT_ZONE_SKEW = 5

@@ -17,13 +17,14 @@ from steersman.document import Document
 from steersman.types import Node
 from steersman.types.core import ConfigMap, Container, Namespace, Pod, Secret, Service
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim
-from steersman_common.kubelet.admission import NODE_OS, OS_LABEL, NodeState, Port
+from steersman_common.kubelet.admission import NODE_OS, NodeState, Port
 from steersman_common.kubelet.claims import Storage
 from steersman_common.kubelet.obstacles import Obstacle, Step, container_obstacle, find_obstacle, running_obstacles
 from steersman_common.kubelet.sources import Sources
 from steersman_common.newdefaults import KUBELET_RULES, is_on
 from steersman_common.pods import podfeatures, sysctls
 from steersman_common.pods.references import claim_names
+from steersman_common.wellknown import OS_LABEL
 
 CHECKED_KINDS: Final = (
     "ConfigMap",

@@ -18,7 +18,6 @@ import pytest
 from control.api import kubeletaccess
 from control.api.authentication.authenticator import Authenticator
 from control.api.authorization import ClusterAuthorizer
-from control.sessions.servingcertificates import CONTROL_PLANE_LABEL
 from node.controlplane import imagetracker
 from node.host import mounts
 from node.kubeletapi import certificate, server
@@ -31,6 +30,7 @@ from node.runtime.interface import ImageUser, PullSecret, RegistryAuth, RuntimeF
 from steersman.types import Node
 from steersman_common.images.platforms import Platform
 from steersman_common.transport import httpserver
+from steersman_common.wellknown import CONTROL_PLANE_LABEL
 from tests.integration.agent.conftest import Host, eventually
 from tests.integration.registries import MockRegistry, index_of, noisy_image
 from tests.integration.runtime.conftest import Containerd as Daemon

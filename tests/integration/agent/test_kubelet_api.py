@@ -18,10 +18,10 @@ from control.api.authentication.tokens import StaticTokens
 from control.api.authorization import ClusterAuthorizer
 from control.ca.identity import holder_of
 from control.ca.users import UserRecord, UserRecords
-from control.sessions.servingcertificates import CONTROL_PLANE_LABEL
 from node.kubeletapi import certificate, server
 from steersman.types import Node
 from steersman_common.transport import httpserver
+from steersman_common.wellknown import CONTROL_PLANE_LABEL
 from tests.integration.agent.conftest import Host, Plane, eventually
 
 RBAC = "rbac.authorization.k8s.io"

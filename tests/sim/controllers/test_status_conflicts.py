@@ -20,6 +20,7 @@ from steersman.types import Service
 from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.foreign.values import METALLB_WEBHOOK
 from steersman_common.network import nodebalancer
+from steersman_common.nodes.nodelabels import EXCLUDED
 from steersman_common.process.cancellation import cancel_all
 
 POOL = "192.0.2.1-192.0.2.9"
@@ -198,7 +199,7 @@ def test_the_balancers_own_changes_are_no_conflict():
     async def test(cluster):
         before = served(await cluster.create("web"))
         for label in ["", None] * (UNDONE_MAX + 1):
-            await cluster.client.patch("nodes", "node-1", {"metadata": {"labels": {announcer.EXCLUDED: label}}})
+            await cluster.client.patch("nodes", "node-1", {"metadata": {"labels": {EXCLUDED: label}}})
             web = await cluster.settled()
         assert served(web) == before
 

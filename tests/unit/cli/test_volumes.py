@@ -7,9 +7,10 @@ import pytest
 
 from steersman_cli.volumes import erasure, hints, moving, recovery, removal
 from steersman_common.volumes.lineage import Lineage
-from steersman_common.volumes.listing import HOSTNAME, Disks, Listing, Presence, Volume, compare, from_trash, join
+from steersman_common.volumes.listing import Disks, Listing, Presence, Volume, compare, from_trash, join
 from steersman_common.volumes.local import DATA_MISSING, FINALIZER, LEFT_ON, PROBLEM
 from steersman_common.volumes.trash import TrashedVolume
+from steersman_common.wellknown import HOSTNAME
 
 NODES = [{"metadata": {"name": name, "labels": {HOSTNAME: f"{name}.lan"}}} for name in ("n1", "n2")]
 

@@ -18,6 +18,7 @@ from control.registry.kinds.pods.resources import validate_pod_level, validate_r
 from control.registry.resources import SubresourceUpdate
 from steersman.document import Document
 from steersman_common.pods.resources import from_spec, qos_class
+from steersman_common.wellknown import OS_LABEL
 
 RESIZABLE = ("cpu", "memory")
 LISTS = ("containers", "initContainers")
@@ -48,10 +49,7 @@ def _names(containers: Sequence[Document]) -> list[str | None]:
 
 def _validate(new: Document, old: Document, errors: ErrorList) -> None:
     requested, stored = new["spec"], old["spec"]
-    if (
-        stored.get("nodeSelector", {}).get("kubernetes.io/os") == "windows"
-        or stored.get("os", {}).get("name") == "windows"
-    ):
+    if stored.get("nodeSelector", {}).get(OS_LABEL) == "windows" or stored.get("os", {}).get("name") == "windows":
         errors.forbidden("", "windows pods cannot be resized")
         return
     if MIRROR in old["metadata"].get("annotations", ()):

@@ -19,18 +19,26 @@ from control.registry.kinds.pods.resources import validate_pod_level
 from steersman import quantity
 from steersman.document import Document
 from steersman_common.volumes.classes import OLD_CLASS
+from steersman_common.wellknown import (
+    BETA_ARCH_LABEL,
+    BETA_INSTANCE_TYPE_LABEL,
+    BETA_OS_LABEL,
+    BETA_REGION_LABEL,
+    BETA_ZONE_LABEL,
+    MASTER_LABEL,
+)
 
 Part = Mapping[str, Any]
 
 NODE_LABELS: Final = {
-    "beta.kubernetes.io/arch": 'deprecated since v1.14; use "kubernetes.io/arch" instead',
-    "beta.kubernetes.io/os": 'deprecated since v1.14; use "kubernetes.io/os" instead',
-    "failure-domain.beta.kubernetes.io/region": 'deprecated since v1.17; use "topology.kubernetes.io/region" instead',
-    "failure-domain.beta.kubernetes.io/zone": 'deprecated since v1.17; use "topology.kubernetes.io/zone" instead',
-    "beta.kubernetes.io/instance-type": 'deprecated since v1.17; use "node.kubernetes.io/instance-type" instead',
+    BETA_ARCH_LABEL: 'deprecated since v1.14; use "kubernetes.io/arch" instead',
+    BETA_OS_LABEL: 'deprecated since v1.14; use "kubernetes.io/os" instead',
+    BETA_REGION_LABEL: 'deprecated since v1.17; use "topology.kubernetes.io/region" instead',
+    BETA_ZONE_LABEL: 'deprecated since v1.17; use "topology.kubernetes.io/zone" instead',
+    BETA_INSTANCE_TYPE_LABEL: 'deprecated since v1.17; use "node.kubernetes.io/instance-type" instead',
     "app.kubernetes.io/created-by": "deprecated since v1.9",
     "scheduler.alpha.kubernetes.io/preferAvoidPods": "deprecated since v1.22; use Taints and Tolerations instead",
-    "node-role.kubernetes.io/master": 'use "node-role.kubernetes.io/control-plane" instead',
+    MASTER_LABEL: 'use "node-role.kubernetes.io/control-plane" instead',
 }
 ANNOTATIONS: Final = {
     "scheduler.alpha.kubernetes.io/critical-pod": 'non-functional in v1.16+; use the "priorityClassName" field instead',

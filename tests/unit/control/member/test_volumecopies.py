@@ -4,7 +4,8 @@ import pytest
 
 from control.member.volumecopies import LOST, hold_of, narrowed, other_copy
 from steersman_common.volumes import local
-from steersman_common.volumes.listing import HOSTNAME, Disks, join
+from steersman_common.volumes.listing import Disks, join
+from steersman_common.wellknown import HOSTNAME
 
 NODES = [{"metadata": {"name": name}} for name in ("n1", "n2")]
 CLAIM = {"metadata": {"uid": "1"}, "spec": {"volumeName": "pvc-1"}}

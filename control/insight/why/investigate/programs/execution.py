@@ -11,6 +11,7 @@ from control.insight.why.fixes import fix_container
 from control.insight.why.investigate.programs import files
 from control.insight.why.investigate.programs.failure import Failure
 from steersman.types import Node
+from steersman_common.wellknown import ARCH_LABEL
 
 # The words of runc and crun before they run a program, of the two after the kernel refused it, and of shells.
 _LOOKUP: Final = re.compile(r'exec: "(?P<runc>.{1,999}?)": |executable file `(?P<crun>[^`]{1,999})`')
@@ -54,7 +55,7 @@ def explain(failure: Failure) -> Explanation | None:
 
 def _wrong_format(failure: Failure, program: str) -> Explanation:
     node = failure.view.get(Node, "", failure.pod.spec.node_name)
-    architecture = node.metadata.labels.get("kubernetes.io/arch") if node else None
+    architecture = node.metadata.labels.get(ARCH_LABEL) if node else None
     cause = Cause(
         "exec-format-error",
         "{program} is built for another architecture than {architecture}, or is a script without #!",

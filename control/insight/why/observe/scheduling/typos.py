@@ -13,6 +13,7 @@ from steersman.document import Document
 from steersman.types import Node, Pod
 from steersman.types.core import Taint, Toleration
 from steersman_common.images.platforms import Platform
+from steersman_common.wellknown import ARCH_LABEL
 
 
 def of_selector(view: View, pod: Pod, key: str, workload: str) -> Fix | None:
@@ -22,7 +23,7 @@ def of_selector(view: View, pod: Pod, key: str, workload: str) -> Fix | None:
     keys = {name for name, _ in labels}
     meant_key = key if key in keys else spelling.meant(key, keys)
     values = {known for name, known in labels if name == meant_key}
-    if value and key.endswith("kubernetes.io/arch"):
+    if value and key.endswith(ARCH_LABEL):
         value = Platform.local(value).architecture
     meant_value = value if value in values else spelling.meant(value, values)
     if not meant_value:

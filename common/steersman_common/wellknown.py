@@ -1,0 +1,23 @@
+"""The labels, annotations, taints and other names that Kubernetes or its tools define, and that we use in several places.
+
+Each name is spelled once in the source (`tests/unit/source/test_names.py`). A name that belongs to one subject may stay
+in that subject's module. Steersman's own annotations are in `annotations.py`.
+"""
+
+from typing import Final
+
+# Labels of nodes
+HOSTNAME: Final = "kubernetes.io/hostname"
+OS_LABEL: Final = "kubernetes.io/os"
+ARCH_LABEL: Final = "kubernetes.io/arch"
+ZONE_LABEL: Final = "topology.kubernetes.io/zone"
+REGION_LABEL: Final = "topology.kubernetes.io/region"
+CONTROL_PLANE_LABEL: Final = "node-role.kubernetes.io/control-plane"
+BETA_OS_LABEL: Final = "beta.kubernetes.io/os"
+BETA_ARCH_LABEL: Final = "beta.kubernetes.io/arch"
+BETA_INSTANCE_TYPE_LABEL: Final = "beta.kubernetes.io/instance-type"
+BETA_ZONE_LABEL: Final = "failure-domain.beta.kubernetes.io/zone"
+BETA_REGION_LABEL: Final = "failure-domain.beta.kubernetes.io/region"
+MASTER_LABEL: Final = "node-role.kubernetes.io/master"
+ROLE_LABEL: Final = "kubernetes.io/role"
+NODE_RESTRICTION: Final = "node-restriction.kubernetes.io"  # the prefix of labels that a node cannot set on itself
