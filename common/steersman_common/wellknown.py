@@ -21,3 +21,12 @@ BETA_REGION_LABEL: Final = "failure-domain.beta.kubernetes.io/region"
 MASTER_LABEL: Final = "node-role.kubernetes.io/master"
 ROLE_LABEL: Final = "kubernetes.io/role"
 NODE_RESTRICTION: Final = "node-restriction.kubernetes.io"  # the prefix of labels that a node cannot set on itself
+
+# Taints and annotations of nodes
+NOT_READY_TAINT: Final = "node.kubernetes.io/not-ready"
+UNREACHABLE_TAINT: Final = "node.kubernetes.io/unreachable"
+DISK_PRESSURE_TAINT: Final = "node.kubernetes.io/disk-pressure"
+MEMORY_PRESSURE_TAINT: Final = "node.kubernetes.io/memory-pressure"
+PID_PRESSURE_TAINT: Final = "node.kubernetes.io/pid-pressure"
+NETWORK_UNAVAILABLE_TAINT: Final = "node.kubernetes.io/network-unavailable"
+PREFER_AVOID_PODS: Final = "scheduler.alpha.kubernetes.io/preferAvoidPods"

@@ -14,9 +14,7 @@ from typing import Any
 from control.admission.chain import DELETE, Request, View
 from steersman.errors import ApiError
 from steersman_common.pods import failover
-
-NOT_READY = "node.kubernetes.io/not-ready"
-UNREACHABLE = "node.kubernetes.io/unreachable"
+from steersman_common.wellknown import NOT_READY_TAINT, UNREACHABLE_TAINT
 
 
 def admit(request: Request, view: View) -> ApiError | None:
@@ -28,11 +26,11 @@ def admit(request: Request, view: View) -> ApiError | None:
     unreachable_seconds = view.config.unreachable_seconds
     if unreachable_seconds is None:
         unreachable_seconds = failover.REPLACE_AFTER_S
-        if not any(_covers(toleration, UNREACHABLE) for toleration in existing):
+        if not any(_covers(toleration, UNREACHABLE_TAINT) for toleration in existing):
             _mark(request.document["metadata"])
     added = [
         {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds}
-        for key, seconds in ((NOT_READY, view.config.not_ready_seconds), (UNREACHABLE, unreachable_seconds))
+        for key, seconds in ((NOT_READY_TAINT, view.config.not_ready_seconds), (UNREACHABLE_TAINT, unreachable_seconds))
         if not any(_covers(toleration, key) for toleration in existing)
     ]
     if added:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from control.admission.chain import CREATE, Request, View
 from steersman.errors import ApiError
+from steersman_common.wellknown import NOT_READY_TAINT
 
-NOT_READY = "node.kubernetes.io/not-ready"
 NO_SCHEDULE = "NoSchedule"
 
 
@@ -15,6 +15,6 @@ def admit(request: Request, _view: View) -> ApiError | None:
         return None
     assert request.document is not None
     taints = request.document["spec"].setdefault("taints", [])
-    if not any(taint.get("key") == NOT_READY and taint.get("effect") == NO_SCHEDULE for taint in taints):
-        taints.append({"key": NOT_READY, "effect": NO_SCHEDULE})
+    if not any(taint.get("key") == NOT_READY_TAINT and taint.get("effect") == NO_SCHEDULE for taint in taints):
+        taints.append({"key": NOT_READY_TAINT, "effect": NO_SCHEDULE})
     return None

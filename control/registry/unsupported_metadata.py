@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from steersman_common.wellknown import REGION_LABEL, ZONE_LABEL
+from steersman_common.wellknown import PREFER_AVOID_PODS, REGION_LABEL, ZONE_LABEL
 
 _POLICY: Final = "use a MutatingAdmissionPolicy or ValidatingAdmissionPolicy instead"
 _BANDWIDTH: Final = "Steersman does not limit a pod's bandwidth"
@@ -23,7 +23,7 @@ WITHOUT_EFFECT: Final[Mapping[str, Mapping[str, str]]] = {
     },
     "Node": {
         "node.kubernetes.io/exclude-disruption": "Steersman does not implement it",
-        "scheduler.alpha.kubernetes.io/preferAvoidPods": "use a taint instead",
+        PREFER_AVOID_PODS: "use a taint instead",
     },
     "PersistentVolume": {"volume.beta.kubernetes.io/mount-options": "use spec.mountOptions instead"},
     "Pod": {"kubernetes.io/egress-bandwidth": _BANDWIDTH, "kubernetes.io/ingress-bandwidth": _BANDWIDTH},

@@ -24,14 +24,13 @@ from control.scheduler.counts import Counts, PodCounts
 from control.scheduler.images import NodeImages
 from control.scheduler.pod import PODS, PodInfo, PodSelection, WeightedPodTerm
 from control.scheduler.siblings import SiblingLookup
-from control.scheduler.taints import UNREACHABLE
 from control.scheduler.volumes import VolumeLookup
 from steersman import quantity
 from steersman.types import Namespace, Node
 from steersman.types.core import Taint
 from steersman_common.newdefaults import KUBE_SCHEDULER_RULES, is_on
 from steersman_common.volumes.trash import SETTINGS_NAMESPACE
-from steersman_common.wellknown import HOSTNAME
+from steersman_common.wellknown import HOSTNAME, UNREACHABLE_TAINT
 
 Mask = npt.NDArray[np.bool_]
 Amounts = npt.NDArray[np.int64]
@@ -113,7 +112,7 @@ class NodeTable:
         if changed:
             self.alive[row] = True
             self.unschedulable[row] = node.spec.unschedulable
-            self.unreachable[row] = any(taint.key == UNREACHABLE for taint in node.spec.taints)
+            self.unreachable[row] = any(taint.key == UNREACHABLE_TAINT for taint in node.spec.taints)
             self.labels[row] = labels
             self.taints[row] = node.spec.taints
             self._nodes_changed()

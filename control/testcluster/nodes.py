@@ -34,12 +34,12 @@ from steersman.document import Document
 from steersman.errors import bad_request
 from steersman.types import Namespace, Node, core
 from steersman_common.volumes.trash import ERASING, TrashedVolume
+from steersman_common.wellknown import NOT_READY_TAINT
 
 log = logging.getLogger(__name__)
 
 POLL_S: Final = 0.002
 LONG_AGO_S: Final = 3600.0  # the age of a lost node's last heartbeat
-NOT_READY_TAINT: Final = "node.kubernetes.io/not-ready"
 SYSTEM_POD: Final = {
     "apiVersion": "v1",
     "kind": "Pod",

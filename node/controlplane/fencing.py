@@ -24,8 +24,7 @@ from dataclasses import dataclass
 
 from steersman.types.core import Pod, Toleration
 from steersman_common.annotations import fenced_by_lease
-
-UNREACHABLE = "node.kubernetes.io/unreachable"
+from steersman_common.wellknown import UNREACHABLE_TAINT
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +59,7 @@ def tolerated_seconds(tolerations: Iterable[Toleration]) -> float:
         math.inf if toleration.toleration_seconds is None else max(0.0, float(toleration.toleration_seconds))
         for toleration in tolerations
         if toleration.effect in ("", "NoExecute")
-        and (toleration.key == UNREACHABLE or (not toleration.key and toleration.operator == "Exists"))
+        and (toleration.key == UNREACHABLE_TAINT or (not toleration.key and toleration.operator == "Exists"))
         and (toleration.operator == "Exists" or not toleration.value)
     ]
     return min(times, default=0.0)

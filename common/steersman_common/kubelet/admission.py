@@ -16,10 +16,9 @@ from steersman_common.kubelet.security import security_contexts
 from steersman_common.pods import sysctls
 from steersman_common.pods.nodeselector import selects
 from steersman_common.pods.resources import as_integers, qos_class, total_requests
-from steersman_common.wellknown import OS_LABEL
+from steersman_common.wellknown import MEMORY_PRESSURE_TAINT, OS_LABEL
 
 CRITICAL_PRIORITY: Final = 2_000_000_000  # the value of the PriorityClass system-cluster-critical
-MEMORY_TAINT: Final = "node.kubernetes.io/memory-pressure"
 NODE_OS: Final = "linux"
 SHUTTING_DOWN: Final = "Pod was rejected as the node is shutting down."
 SYSCTL_FORBIDDEN: Final = "SysctlForbidden"
@@ -123,7 +122,7 @@ def _admitted_under(pressure: set[str], pod: Pod) -> bool:
     if not pressure or is_critical(pod):
         return True
     tolerates = any(
-        toleration.key in ("", MEMORY_TAINT) and toleration.effect in ("", "NoSchedule")
+        toleration.key in ("", MEMORY_PRESSURE_TAINT) and toleration.effect in ("", "NoSchedule")
         for toleration in pod.spec.tolerations
     )
     return pressure == {"MemoryPressure"} and (qos_class(pod) != "BestEffort" or tolerates)

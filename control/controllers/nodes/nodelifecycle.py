@@ -30,7 +30,7 @@ from control.controllers.framework.controller import Controller, ControllerConte
 from control.controllers.nodes import tainteviction
 from control.controllers.nodes.nodezones import Zones
 from control.controllers.nodes.podowners import PodOwners
-from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY, UNREACHABLE, UNSCHEDULABLE
+from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE, UNSCHEDULABLE
 from control.views.kinds import NODE_NOT_READY, Pod
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
@@ -43,6 +43,14 @@ from steersman_common.annotations import AGENT_RESTARTED_AT, fenced_by_lease
 from steersman_common.newdefaults import is_on
 from steersman_common.notfound import or_none
 from steersman_common.pods import failover
+from steersman_common.wellknown import (
+    DISK_PRESSURE_TAINT,
+    MEMORY_PRESSURE_TAINT,
+    NETWORK_UNAVAILABLE_TAINT,
+    NOT_READY_TAINT,
+    PID_PRESSURE_TAINT,
+    UNREACHABLE_TAINT,
+)
 
 NAME = "node-controller"
 LEASE_S = 8.0
@@ -55,12 +63,12 @@ RECHECK_S = 5.0  # between checks while evictions are paused because too many no
 RESTART_S = 300.0  # how long an announced restart of the agent delays evictions: Kubernetes' default toleration
 AGENT_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 CONDITION_TAINTS = {  # condition type -> taint when it is True
-    "MemoryPressure": "node.kubernetes.io/memory-pressure",
-    "DiskPressure": "node.kubernetes.io/disk-pressure",
-    "PIDPressure": "node.kubernetes.io/pid-pressure",
-    "NetworkUnavailable": "node.kubernetes.io/network-unavailable",
+    "MemoryPressure": MEMORY_PRESSURE_TAINT,
+    "DiskPressure": DISK_PRESSURE_TAINT,
+    "PIDPressure": PID_PRESSURE_TAINT,
+    "NetworkUnavailable": NETWORK_UNAVAILABLE_TAINT,
 }
-MANAGED_TAINTS = frozenset((NOT_READY, UNREACHABLE, UNSCHEDULABLE, *CONDITION_TAINTS.values()))
+MANAGED_TAINTS = frozenset((NOT_READY_TAINT, UNREACHABLE_TAINT, UNSCHEDULABLE, *CONDITION_TAINTS.values()))
 REUNION_S = 0.01  # extra time per node for all agents to reconnect to a new leader
 HEARTBEATS_PER_S = 100.0  # the rate that a leader handles cheaply
 HEARTBEATS_PER_LEASE = 4  # the minimum, for any cluster size
@@ -141,7 +149,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         _mark_unknown(view, now, plan)
     if not view.silent:
         # If the node has just returned, wait: its next status report removes the `unreachable` taint.
-        if not any(taint.key == UNREACHABLE for taint in taints):
+        if not any(taint.key == UNREACHABLE_TAINT for taint in taints):
             pods = [pod for pod in view.pods if status == "True" or not pod.finished]
             tainteviction.evict(pods, taints, view.name, now, plan)
         return plan.result()
@@ -200,7 +208,7 @@ def _sync_taints(view: View, node: Node, ready: str, now: dt.datetime, plan: Pla
     desired: list[tuple[str, str]] = []
     paused = ""  # why evictions wait
     if ready in ("Unknown", "False"):
-        key = UNREACHABLE if ready == "Unknown" else NOT_READY
+        key = UNREACHABLE_TAINT if ready == "Unknown" else NOT_READY_TAINT
         desired.append((key, NO_SCHEDULE))
         restart_s = _restart_remaining_s(node, now)
         if view.turn == math.inf:

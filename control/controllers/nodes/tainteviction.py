@@ -24,7 +24,7 @@ from typing import Final
 
 import msgspec
 
-from control.scheduler.taints import NO_EXECUTE, UNREACHABLE, eviction_time, tolerates
+from control.scheduler.taints import NO_EXECUTE, eviction_time, tolerates
 from control.views.kinds import Pod
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Delete, Patch, Plan, RecordEvent
@@ -33,12 +33,13 @@ from steersman.types.core import ObjectReference, Taint, Toleration
 from steersman.types.meta import Condition
 from steersman_common.annotations import fenced_by_lease
 from steersman_common.pods import failover
+from steersman_common.wellknown import UNREACHABLE_TAINT
 
 OUT_OF_SERVICE: Final = "node.kubernetes.io/out-of-service"
 PER_ROUND: Final = 200  # the most evictions in one reconcile
-LOST: Final = Taint(key=UNREACHABLE, effect=NO_EXECUTE)
+LOST: Final = Taint(key=UNREACHABLE_TAINT, effect=NO_EXECUTE)
 DEFAULT_TOLERATION: Final = Toleration(
-    key=UNREACHABLE, operator="Exists", effect=NO_EXECUTE, toleration_seconds=failover.REPLACE_AFTER_S
+    key=UNREACHABLE_TAINT, operator="Exists", effect=NO_EXECUTE, toleration_seconds=failover.REPLACE_AFTER_S
 )
 LONG_TOLERATION: Final = msgspec.structs.replace(DEFAULT_TOLERATION, toleration_seconds=failover.WAIT_S)
 
@@ -74,7 +75,7 @@ def has_default_toleration(pod: Pod) -> bool:
 
 def supersede(pod: Pod, taints: Iterable[Taint], now: dt.datetime, plan: Plan) -> None:
     """Have a pod's ReplicaSet start a replacement, once the pod's toleration of its lost node has ended."""
-    due = eviction_time(pod.spec.tolerations, (taint for taint in taints if taint.key == UNREACHABLE), now)
+    due = eviction_time(pod.spec.tolerations, (taint for taint in taints if taint.key == UNREACHABLE_TAINT), now)
     if due is None or pod.leaving:
         return
     if due > now:

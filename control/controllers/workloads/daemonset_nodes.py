@@ -15,23 +15,31 @@ import msgspec
 
 from control.controllers.workloads.pods import pod_document
 from control.controllers.workloads.revisions import HASH_LABEL
-from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY, UNREACHABLE, UNSCHEDULABLE, tolerates
+from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE, UNSCHEDULABLE, tolerates
 from control.views.kinds import DaemonSet, Pod, PodSpec
 from steersman.document import Document
 from steersman.types import Node, View
 from steersman.types.core import Taint, Toleration
 from steersman_common.pods.daemonsets import GENERATION_LABEL, TEMPLATE_GENERATION
 from steersman_common.pods.nodeselector import selects
+from steersman_common.wellknown import (
+    DISK_PRESSURE_TAINT,
+    MEMORY_PRESSURE_TAINT,
+    NETWORK_UNAVAILABLE_TAINT,
+    NOT_READY_TAINT,
+    PID_PRESSURE_TAINT,
+    UNREACHABLE_TAINT,
+)
 
 TOLERATED: Final = (  # the tolerations that all DaemonSet pods get
-    (NOT_READY, NO_EXECUTE),
-    (UNREACHABLE, NO_EXECUTE),
-    ("node.kubernetes.io/disk-pressure", NO_SCHEDULE),
-    ("node.kubernetes.io/memory-pressure", NO_SCHEDULE),
-    ("node.kubernetes.io/pid-pressure", NO_SCHEDULE),
+    (NOT_READY_TAINT, NO_EXECUTE),
+    (UNREACHABLE_TAINT, NO_EXECUTE),
+    (DISK_PRESSURE_TAINT, NO_SCHEDULE),
+    (MEMORY_PRESSURE_TAINT, NO_SCHEDULE),
+    (PID_PRESSURE_TAINT, NO_SCHEDULE),
     (UNSCHEDULABLE, NO_SCHEDULE),
 )
-TOLERATED_IN_HOST_NETWORK: Final = (("node.kubernetes.io/network-unavailable", NO_SCHEDULE),)
+TOLERATED_IN_HOST_NETWORK: Final = ((NETWORK_UNAVAILABLE_TAINT, NO_SCHEDULE),)
 
 
 class Eligibility(Enum):

@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
-from typing import Final
 
 from steersman import quantity
 from steersman.client import AsyncClient
@@ -34,8 +33,7 @@ from steersman_common.volumes import local
 from steersman_common.volumes.builder import path_of
 from steersman_common.volumes.data import SWAPPING, State, is_provisioned, volume_state
 from steersman_common.volumes.listing import ORPHANED, Listing
-
-UNREACHABLE: Final = "node.kubernetes.io/unreachable"
+from steersman_common.wellknown import UNREACHABLE_TAINT
 
 
 @dataclass(slots=True)
@@ -201,7 +199,7 @@ def _tolerating_pods(recovery: Recovery) -> Iterator[str]:
     for document in recovery.survey.pods:
         pod = Pod.from_dict(document)
         tolerates = any(
-            toleration.key in ("", UNREACHABLE) and toleration.effect in ("", "NoSchedule")
+            toleration.key in ("", UNREACHABLE_TAINT) and toleration.effect in ("", "NoSchedule")
             for toleration in pod.spec.tolerations
         )
         if tolerates and controller_of(document) and not claims_of(document) & keys:

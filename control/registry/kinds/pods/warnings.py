@@ -26,6 +26,7 @@ from steersman_common.wellknown import (
     BETA_REGION_LABEL,
     BETA_ZONE_LABEL,
     MASTER_LABEL,
+    PREFER_AVOID_PODS,
 )
 
 Part = Mapping[str, Any]
@@ -37,7 +38,7 @@ NODE_LABELS: Final = {
     BETA_ZONE_LABEL: 'deprecated since v1.17; use "topology.kubernetes.io/zone" instead',
     BETA_INSTANCE_TYPE_LABEL: 'deprecated since v1.17; use "node.kubernetes.io/instance-type" instead',
     "app.kubernetes.io/created-by": "deprecated since v1.9",
-    "scheduler.alpha.kubernetes.io/preferAvoidPods": "deprecated since v1.22; use Taints and Tolerations instead",
+    PREFER_AVOID_PODS: "deprecated since v1.22; use Taints and Tolerations instead",
     MASTER_LABEL: 'use "node-role.kubernetes.io/control-plane" instead',
 }
 ANNOTATIONS: Final = {

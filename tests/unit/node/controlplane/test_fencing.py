@@ -7,8 +7,9 @@ from typing import Any
 
 import pytest
 
-from node.controlplane.fencing import UNREACHABLE, Terms, deadline, fence, next_deadline
+from node.controlplane.fencing import Terms, deadline, fence, next_deadline
 from steersman.types import Pod
+from steersman_common.wellknown import UNREACHABLE_TAINT
 
 LAST_HEARTBEAT = 100.0  # on the monotonic clock
 LEASE_S = 8.0
@@ -19,7 +20,7 @@ NEVER = math.inf
 
 def unreachable_for(seconds: int | None, effect: str = "NoExecute") -> dict[str, Any]:
     """Return a toleration of an unreachable node. None tolerates it forever."""
-    return {"key": UNREACHABLE, "operator": "Exists", "effect": effect, "tolerationSeconds": seconds}
+    return {"key": UNREACHABLE_TAINT, "operator": "Exists", "effect": effect, "tolerationSeconds": seconds}
 
 
 def fenced_pod(*tolerations: dict[str, Any]) -> Pod:

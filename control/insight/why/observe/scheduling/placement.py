@@ -42,6 +42,7 @@ from steersman.types.storage import (
     StorageClass,
     VolumeAttachment,
 )
+from steersman_common.wellknown import NOT_READY_TAINT, UNREACHABLE_TAINT
 
 STATE: Final = "is pending"
 PROFILE: Final = Profile()
@@ -264,7 +265,7 @@ def _untolerated_taint(view: View, eligible: set[str], pod: PodInfo, workload: s
         return None
     key = mode(taint.key for taint in taints.values() if taint)
     names = [name for name, taint in taints.items() if taint and taint.key == key]
-    if key in ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"):
+    if key in (NOT_READY_TAINT, UNREACHABLE_TAINT):
         cause = Cause("node-not-ready", "node {nodes} is not ready", nodes=listed(names))
         return cause, advise_check("check the node", "steer why node/{}", names[0])
     cause = Cause(
