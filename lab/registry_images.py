@@ -20,11 +20,11 @@ from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman_cli.images import retries
 from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_common.images.manifests import STAND_IN
 from steersman_common.images.reference import Reference, parse
 
 REGISTRY_START_S = 30.0  # allows for a busy machine; the registry normally answers in under a second
 BUSYBOX_TAGS = ("latest", "1.36")
-STAND_IN = {"steersman.io/stand-in": "true"}
 PATH = "PATH=/usr/local/bin:/usr/bin:/bin"
 
 # The store keeps entries in a file, one a line, newest last; GET lists them, POST adds one.
@@ -131,7 +131,7 @@ def push_all(topology: Topology, samples: list[tuple[str, str, BuiltImage]]) -> 
 def by_name() -> dict[str, BuiltImage]:
     """The images for the cluster's registry."""
     samples = {f"{LAB_REGISTRY}/{repository}:{tag}": image for repository, tag, image in catalogue()}
-    stand_in = images.busybox_image(annotations=STAND_IN)
+    stand_in = images.busybox_image(annotations={STAND_IN: "true"})
     return samples | {f"busybox:{tag}": stand_in for tag in BUSYBOX_TAGS}
 
 

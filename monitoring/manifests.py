@@ -25,7 +25,7 @@ from monitoring.settings import (
 )
 from steersman import quantity
 from steersman.document import Document
-from steersman_common.wellknown import HOSTNAME
+from steersman_common.wellknown import DEFAULT_CONTAINER, HOSTNAME
 
 __all__ = ["ALERTMANAGER_IMAGE", "GRAFANA_IMAGE", "NAMESPACE", "PROMETHEUS_IMAGE", "Settings"]
 
@@ -160,7 +160,7 @@ def _add_alertmanager(deployment: Document, settings: Settings, storage: str) ->
     pod["containers"].append(container)
     pod["volumes"].append({"name": "alertmanager", "secret": {"secretName": ALERTMANAGER_CONFIG}})
     _annotate(deployment, "checksum/alertmanager", checksum(_alertmanager_secret(settings)))
-    _annotate(deployment, "kubectl.kubernetes.io/default-container", "prometheus")
+    _annotate(deployment, DEFAULT_CONTAINER, "prometheus")
     return container
 
 

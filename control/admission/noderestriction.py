@@ -22,9 +22,9 @@ from control.ca.identity import NODE_PREFIX
 from steersman.errors import ApiError, not_found
 from steersman_common.nodes.nodelabels import may_label, may_unlabel
 from steersman_common.pods.references import pod_references
+from steersman_common.wellknown import MIRROR_POD
 
 LEASE_NAMESPACE: Final = "kube-node-lease"
-MIRROR: Final = "kubernetes.io/config.mirror"  # marks the API's copy of a static pod
 NODE_SIGNERS: Final = ("kubernetes.io/kubelet-serving", "kubernetes.io/kube-apiserver-client-kubelet")
 # The sources of volumes that refer to other objects than ConfigMaps, Secrets and claims, with Kubernetes' words for them.
 _REFERRING_SOURCES: Final = {
@@ -113,8 +113,8 @@ def _claim_statuses(request: Request, node: str) -> str | None:
 def _mirror_pod(request: Request, node: str, view: View) -> str | ApiError | None:
     pod = request.subject
     metadata, spec = pod["metadata"], pod.get("spec", {})
-    if MIRROR not in metadata.get("annotations", {}):
-        return f'pod does not have "{MIRROR}" annotation, node "{node}" can only create mirror pods'
+    if MIRROR_POD not in metadata.get("annotations", {}):
+        return f'pod does not have "{MIRROR_POD}" annotation, node "{node}" can only create mirror pods'
     if spec.get("nodeName", "") != node:
         return f'node "{node}" can only create pods with spec.nodeName set to itself'
     owners = metadata.get("ownerReferences", ())

@@ -14,12 +14,12 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from control.admission.chain import CREATE, UPDATE, Request, View
-from control.admission.noderestriction import MIRROR
 from steersman.errors import ApiError
 from steersman_common.cluster.namespacedefaults import DEFAULT_ACCOUNT, ROOT_CA
 from steersman_common.newdefaults import MOUNTABLE_SECRETS
 from steersman_common.pods import mountablesecrets
 from steersman_common.pods.references import pod_references
+from steersman_common.wellknown import MIRROR_POD
 
 VOLUME_PREFIX: Final = "kube-api-access-"
 MOUNT_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
@@ -31,7 +31,7 @@ def admit(request: Request, view: View) -> ApiError | None:
         return None
     assert request.document is not None
     spec = request.document["spec"]
-    if MIRROR in (request.document["metadata"].get("annotations") or {}):
+    if MIRROR_POD in (request.document["metadata"].get("annotations") or {}):
         return _mirror_pod_refusal(request)  # it must match its static pod, so it is not modified
     name = account_of(spec)
     spec["serviceAccountName"] = spec["serviceAccount"] = name  # `serviceAccount` is the deprecated name
@@ -59,7 +59,7 @@ def validate(request: Request, view: View) -> ApiError | None:
     if request.operation != CREATE or request.subresource:
         return None
     metadata, spec = request.subject["metadata"], request.subject["spec"]
-    if MIRROR in (metadata.get("annotations") or {}):
+    if MIRROR_POD in (metadata.get("annotations") or {}):
         return _mirror_pod_refusal(request)
     if not view.config.service_accounts:
         return None

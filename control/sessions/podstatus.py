@@ -11,6 +11,7 @@ from __future__ import annotations
 from control.sessions.documents import AGENT_CONDITIONS
 from steersman.document import Document
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN
 
 FINISHED = ("Succeeded", "Failed")
 RESIZE_CONDITIONS = ("PodResizePending", "PodResizeInProgress")
@@ -19,7 +20,7 @@ FOREIGN_FIELDS = ("resourceClaimStatuses", "extendedResourceClaimStatus", "nodeA
 # The state of a container whose exit nobody saw, or that never started.
 STATUS_UNKNOWN = {
     "exitCode": 137,
-    "reason": "ContainerStatusUnknown",
+    "reason": CONTAINER_STATUS_UNKNOWN,
     "message": "The container could not be located when the pod was terminated",
 }
 

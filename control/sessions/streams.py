@@ -39,6 +39,7 @@ from steersman.types.core import Pod
 from steersman.v1 import node_pb2, streams_pb2
 from steersman_common.process.cancellation import cancel_all
 from steersman_common.volumes.data import State, claim_users, volume_state
+from steersman_common.wellknown import DEFAULT_CONTAINER
 
 Frame = streams_pb2.StreamFrame
 
@@ -51,7 +52,6 @@ NOT_STARTED = "StreamNotStarted"  # the cause of a failure on the way to the nod
 # gRPC reports a cancelled call like a half-close, and cancels its handler a moment later. The end of the input waits
 # for this long, so that a command never takes a cut input for a complete one.
 HALF_CLOSE_DELAY_S = 0.25
-DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 # The method's name, by the kind of the first frame.
 METHODS = {
     "exec": "Exec",

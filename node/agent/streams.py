@@ -38,8 +38,9 @@ from steersman.clock import Clock
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2, node_pb2_grpc, streams_pb2
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
-from steersman_common.kubelet.streams import DEFAULT_CONTAINER, RefusedError, log_start, log_stream
+from steersman_common.kubelet.streams import RefusedError, log_start, log_stream
 from steersman_common.process.cancellation import cancel_all
+from steersman_common.wellknown import DEFAULT_CONTAINER
 
 log = logging.getLogger(__name__)
 

@@ -45,6 +45,7 @@ from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, Running, Terminated, Waiting
 from steersman_common.pods import oomkills
 from steersman_common.pods.containeroptions import IMAGE_INSPECTED, valid_options_of
+from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN
 
 log = logging.getLogger(__name__)
 
@@ -190,7 +191,7 @@ class ContainerWorker:
             now = rfc3339(self._host.clock.now())
             lost = rt.Exit(
                 137,
-                "ContainerStatusUnknown",
+                CONTAINER_STATUS_UNKNOWN,
                 self._host.clock.now(),
                 "The container could not be located when the pod was checked: the runtime or the host lost it",
             )
@@ -408,7 +409,7 @@ class ContainerWorker:
         # An init container is ready when it succeeded.
         local.ready = self.init and local.done and terminated.exit_code == 0
         local.started = False
-        if terminated.reason == "ContainerStatusUnknown":
+        if terminated.reason == CONTAINER_STATUS_UNKNOWN:
             local.crashes = 0  # lost with its host, which is no crash; the kubelet's back-off ends with a reboot too
         # A container that is done has no back-off when a restart of all containers runs it again.
         local.crashes = 0 if replaced or local.done else backoff.crashes_after(local.crashes, ran_s)

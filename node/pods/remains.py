@@ -20,8 +20,9 @@ from steersman.clock import parse_time, rfc3339
 from steersman.types.core import Pod
 from steersman_common.annotations import EXPECTED_UNREADY
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
-from steersman_common.kubelet.streams import DEFAULT_CONTAINER, RefusedError
-from steersman_common.pods.keptlogs import LOST, KeptLog, KeptPod, Owner
+from steersman_common.kubelet.streams import RefusedError
+from steersman_common.pods.keptlogs import KeptLog, KeptPod, Owner
+from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN, DEFAULT_CONTAINER
 
 MAX_LOGS: Final = 64  # instances of one pod
 MAX_LABEL_BYTES: Final = 2 << 10
@@ -91,9 +92,9 @@ def _instances(pod: Pod, container: ContainerLocal, recent: str, *, may_fail: bo
             yield attempt, KeptLog(container.name, previous)
             continue
         if previous and not is_waiting:
-            failed = not end.was_stopped and end.reason != LOST and end.finished_at >= recent
+            failed = not end.was_stopped and end.reason != CONTAINER_STATUS_UNKNOWN and end.finished_at >= recent
         else:
-            failed = not end.was_stopped or end.reason == LOST
+            failed = not end.was_stopped or end.reason == CONTAINER_STATUS_UNKNOWN
         failed = failed and may_fail and end.exit_code != 0
         yield attempt, KeptLog(container.name, previous, end.exit_code, end.reason, end.finished_at, failed)
 

@@ -27,6 +27,7 @@ from steersman_common.kubelet.volumemounts import mounted
 from steersman_common.pods.containeroptions import valid_options_of
 from steersman_common.pods.references import claim_names
 from steersman_common.pods.sysctls import requested as requested_sysctls
+from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN
 
 log = logging.getLogger(__name__)
 
@@ -207,7 +208,7 @@ async def _remove_containers(context: PodContext) -> None:
         state.ready, state.started = state.ready and state.succeeded, False
         if isinstance(state.state, Running):
             state.state = Terminated(
-                137, "ContainerStatusUnknown", now, state.state.started_at, message, container_id=state.container_id
+                137, CONTAINER_STATUS_UNKNOWN, now, state.state.started_at, message, container_id=state.container_id
             )
             state.stop, state.is_post_start_pending = None, False
             context.changed(urgent=True)  # the pod's phase must not wait for its volumes

@@ -14,9 +14,10 @@ from typing import Final
 from steersman import quantity
 from steersman.document import Document
 from steersman_cli.compose import _binds
+from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.volumes.trash import RESTORED_CLAIM
 
-PROJECT: Final = "compose.steersman.io/project"  # label of every object of a project
+PROJECT: Final = COMPOSE_PROJECT  # label of every object of a project
 SERVICE: Final = "compose.steersman.io/service"  # label of a service's pods
 MANAGED_BY: Final = "app.kubernetes.io/managed-by"
 # Annotation of a claim: the volume's name. A claim that projects of an earlier version shared has several.

@@ -16,6 +16,7 @@ from steersman_common.images import manifests
 from steersman_common.images.reference import ImageNameError, parse
 from steersman_common.volumes import local
 from steersman_common.volumes.data import HELD
+from steersman_common.wellknown import LEGACY_CONTROLLER_UID
 
 # The dependencies of pods come before workloads. Other kinds come last, dependents before their owners.
 ORDER: Final = (
@@ -47,7 +48,7 @@ BINDING_ANNOTATIONS: Final = (
 FINISHED_STATUS: Final = "steersman.io/finished-status"  # annotation: create the Job with this status
 KEEP_STATUS: Final = "steersman.io/keep-status"  # annotation: create the custom resource with its `status`
 RESTORE_MANAGER: Final = "steer-restore"  # the field manager of a restore's writes
-JOB_UID_LABELS: Final = ("controller-uid", "batch.kubernetes.io/controller-uid")
+JOB_UID_LABELS: Final = (LEGACY_CONTROLLER_UID, "batch.kubernetes.io/controller-uid")
 
 
 def restorable(objects: Sequence[Document], namespace: str) -> list[Document]:

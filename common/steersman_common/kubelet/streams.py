@@ -15,7 +15,6 @@ from steersman_common.kubelet.state import ContainerLocal, Waiting
 Stream = Literal["stdout", "stderr"]
 
 STREAMS: dict[str, Stream | None] = {"": None, "All": None, "Stdout": "stdout", "Stderr": "stderr"}
-DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 WAITING_FOR_ATTACH = "WaitingForAttach"  # a container's waiting reason: attaching to it starts it
 _WAITING = {"ErrImagePull": "image can't be pulled", "ImagePullBackOff": "trying and failing to pull image"}
 

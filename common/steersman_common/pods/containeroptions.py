@@ -13,6 +13,7 @@ from typing import Annotated, Final, Literal
 import msgspec
 
 from steersman.types import KubeObject
+from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN
 
 CONTAINER_OPTIONS: Final = "steersman.io/container-options"
 HEALTHY: Final = "steersman.io/Healthy"  # pod condition, with a Health as its reason
@@ -106,7 +107,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, omit_defaults=True, rename="
 
     def restarts(self, exit_code: int, reason: str, restart_count: int) -> bool:
         """Return whether to restart an exited container. A container that was lost with its host always restarts."""
-        if self.restart == "always" or reason == "ContainerStatusUnknown":
+        if self.restart == "always" or reason == CONTAINER_STATUS_UNKNOWN:
             return True
         return self.restart == "on-failure" and exit_code != 0 and not 0 < self.max_restarts <= restart_count
 

@@ -8,9 +8,9 @@ from typing import Final
 from msgspec import Struct
 
 from steersman.v1.objects_pb2 import KeptLogsRequest
+from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN
 
 KEPT_DAYS: Final = 7
-LOST: Final = "ContainerStatusUnknown"  # the reason of an instance that ended with its host
 MAX_LISTED: Final = 100  # pods in one answer: this many that failed, and this many others
 
 
@@ -132,4 +132,4 @@ def last_failed(pods: Sequence[KeptPod]) -> KeptPod | None:
 
 
 def _has_only_lost_logs(pod: KeptPod) -> bool:
-    return all(log.reason == LOST for log in pod.logs if log.failed)
+    return all(log.reason == CONTAINER_STATUS_UNKNOWN for log in pod.logs if log.failed)

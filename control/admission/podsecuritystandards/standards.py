@@ -19,6 +19,7 @@ from typing import Any, Final
 import msgspec
 
 from steersman_common.pods.sysctls import SAFE_SINCE
+from steersman_common.wellknown import SECCOMP_OF_POD
 
 PRIVILEGED, BASELINE, RESTRICTED = "privileged", "baseline", "restricted"
 LATEST: Final = 1_000  # stands for "latest": higher than any real minor version
@@ -260,7 +261,6 @@ def _selinux(_metadata: Metadata, spec: Spec, version: int) -> CheckResult:
     )
 
 
-_SECCOMP_POD: Final = "seccomp.security.alpha.kubernetes.io/pod"
 _SECCOMP_CONTAINER: Final = "container.seccomp.security.alpha.kubernetes.io/"
 _GOOD_SECCOMP: Final = ("RuntimeDefault", "Localhost")
 
@@ -271,7 +271,7 @@ def _seccomp_baseline(metadata: Metadata, spec: Spec, version: int) -> CheckResu
 
 def _seccomp_annotations(metadata: Metadata, spec: Spec) -> CheckResult:
     annotations = metadata.get("annotations") or {}
-    keys = [_SECCOMP_POD, *(f"{_SECCOMP_CONTAINER}{container.get('name', '')}" for container in _containers(spec))]
+    keys = [SECCOMP_OF_POD, *(f"{_SECCOMP_CONTAINER}{container.get('name', '')}" for container in _containers(spec))]
     bad = sorted(
         {
             f"{key}={_join((annotations[key],))}"

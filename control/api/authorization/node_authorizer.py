@@ -26,6 +26,7 @@ from control.api.authorization.rules import allows
 from control.store.interface import Store
 from steersman_common.images import namespaces
 from steersman_common.pods.references import driver_secrets, pod_references
+from steersman_common.wellknown import MIRROR_POD
 
 PODS: Final = "/core/pods/"
 CLAIMS, VOLUMES = "/core/persistentvolumeclaims/", "/core/persistentvolumes/"
@@ -33,7 +34,6 @@ ATTACHMENTS: Final = "/storage.k8s.io/volumeattachments/"
 SLICES: Final = "/resource.k8s.io/resourceslices/"
 IMAGES: Final = "/v2/"
 LEASE_NAMESPACE: Final = "kube-node-lease"
-MIRROR: Final = "kubernetes.io/config.mirror"  # the annotation of a static pod's mirror pod
 READ: Final = ("get", "list", "watch")
 OWN_OBJECT_VERBS: Final = ("get", "create", "update", "patch", "delete")
 # Above this many pods the reference cache is cleared, and references are decoded again on demand.
@@ -225,7 +225,7 @@ def references(pod: Mapping[str, Any]) -> Iterator[Reference]:
     A mirror pod yields nothing. Otherwise an agent could create a mirror pod to gain access to any object.
     """
     metadata, spec = pod.get("metadata", {}), pod.get("spec", {})
-    if MIRROR in metadata.get("annotations", {}):
+    if MIRROR_POD in metadata.get("annotations", {}):
         return
     for reference in pod_references(spec, metadata.get("name", "")):
         yield reference.resource, reference.name

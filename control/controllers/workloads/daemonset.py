@@ -34,6 +34,7 @@ from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Plan, Re
 from steersman._wallclock import elapsed_s
 from steersman.types import Node
 from steersman.types.apps import DaemonSetStatus, RollingUpdateDaemonSet
+from steersman_common.wellknown import CONTROLLER_REVISION_HASH
 
 NAME: Final = "daemonset-controller"
 # A failed pod is kept until it reaches this age, so that a node that rejects the pod causes no hot loop.
@@ -117,7 +118,7 @@ def decide(view: View, now: dt.datetime) -> waits.Decision:
         else:
             _replace(state, unavailable)
     _write_pods(state, view.failure)
-    revisions.clean_up(ds, history, {pod.metadata.labels.get(revisions.HASH_LABEL, "") for pod in pods}, plan)
+    revisions.clean_up(ds, history, {pod.metadata.labels.get(CONTROLLER_REVISION_HASH, "") for pod in pods}, plan)
     _write_status(state, history.collisions)
     return waits.Decision(plan.result(), _wait(state))
 
@@ -154,7 +155,7 @@ def _by_node(view: View, pods: Iterable[Pod], digest: str) -> tuple[list[_Node],
             continue  # pods of a node that was deleted are left to the node controller
         node.pods.append(pod)
         if pod.active:
-            (node.new if pod.metadata.labels.get(revisions.HASH_LABEL) == digest else node.old).append(pod)
+            (node.new if pod.metadata.labels.get(CONTROLLER_REVISION_HASH) == digest else node.old).append(pod)
     return list(nodes.values()), stranded
 
 
@@ -270,7 +271,7 @@ def _write_status(state: _Round, collisions: int) -> None:
         desired_number_scheduled=len(eligible),
         current_number_scheduled=len(oldest_pods),
         updated_number_scheduled=sum(
-            pod.metadata.labels.get(revisions.HASH_LABEL) == state.digest for pod in oldest_pods
+            pod.metadata.labels.get(CONTROLLER_REVISION_HASH) == state.digest for pod in oldest_pods
         ),
         number_misscheduled=sum(
             1 for node in state.nodes if node.eligibility is not Eligibility.ELIGIBLE and node.pods

@@ -14,7 +14,6 @@ from typing import Final, NamedTuple
 import msgspec
 
 from control.controllers.workloads.pods import pod_document
-from control.controllers.workloads.revisions import HASH_LABEL
 from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE, UNSCHEDULABLE, tolerates
 from control.views.kinds import DaemonSet, Pod, PodSpec
 from steersman.document import Document
@@ -23,6 +22,7 @@ from steersman.types.core import Taint, Toleration
 from steersman_common.pods.daemonsets import GENERATION_LABEL, TEMPLATE_GENERATION
 from steersman_common.pods.nodeselector import selects
 from steersman_common.wellknown import (
+    CONTROLLER_REVISION_HASH,
     DISK_PRESSURE_TAINT,
     MEMORY_PRESSURE_TAINT,
     NETWORK_UNAVAILABLE_TAINT,
@@ -115,7 +115,7 @@ def tolerations(host_network: bool) -> list[Document]:
 def daemon_pod(ds: DaemonSet, template: Document, digest: str, node: str) -> Document:
     """Build the pod for a node. `digest` is the hash of its revision."""
     document = pod_document(ds, template)
-    labels = {**document["metadata"].get("labels", {}), HASH_LABEL: digest}
+    labels = {**document["metadata"].get("labels", {}), CONTROLLER_REVISION_HASH: digest}
     if generation := ds.metadata.annotations.get(TEMPLATE_GENERATION):
         labels[GENERATION_LABEL] = generation
     document["metadata"]["labels"] = labels

@@ -52,6 +52,7 @@ from steersman._reconciliation.intents import (
     Result,
 )
 from steersman.selectors import from_label_selector
+from steersman_common.wellknown import DEPLOYMENT_REVISION, POD_TEMPLATE_HASH
 
 NAME = "deployment-controller"
 
@@ -279,9 +280,9 @@ def _replica_set_document(
 ) -> dict[str, Any]:
     template = msgspec.json.decode(deployment.spec.template)
     meta = template.get("metadata") or {}
-    labels = {**(meta.get("labels") or {}), rollout.HASH_LABEL: template_hash}
+    labels = {**(meta.get("labels") or {}), POD_TEMPLATE_HASH: template_hash}
     selector = deployment.spec.selector.to_dict()
-    selector["matchLabels"] = {**selector.get("matchLabels", {}), rollout.HASH_LABEL: template_hash}
+    selector["matchLabels"] = {**selector.get("matchLabels", {}), POD_TEMPLATE_HASH: template_hash}
     return {
         "apiVersion": "apps/v1",
         "kind": "ReplicaSet",
@@ -291,7 +292,7 @@ def _replica_set_document(
             "labels": labels,
             "annotations": {
                 **_inherited_annotations(deployment),
-                rollout.REVISION: str(revision),
+                DEPLOYMENT_REVISION: str(revision),
                 rollout.DESIRED: str(deployment.spec.replicas),
                 rollout.MAXIMUM: str(rollout.maximum(deployment)),
             },
@@ -329,7 +330,7 @@ def _sync_new_replica_set(current: _Round) -> None:
             history = existing_annotations.get(rollout.REVISION_HISTORY, "")
             annotations[rollout.REVISION_HISTORY] = rollout.with_revision(history, revision)
         revision = highest_old + 1
-        annotations[rollout.REVISION] = str(revision)
+        annotations[DEPLOYMENT_REVISION] = str(revision)
     patch: dict[str, Any] = {}
     if annotations:
         patch["metadata"] = {"annotations": annotations}
@@ -343,7 +344,7 @@ def _sync_new_replica_set(current: _Round) -> None:
 
 def _write_revision(deployment: Deployment, revision: int, plan: Plan) -> None:
     if rollout.revision(deployment.metadata.annotations) != revision:
-        patch = {"metadata": {"annotations": {rollout.REVISION: str(revision)}}}
+        patch = {"metadata": {"annotations": {DEPLOYMENT_REVISION: str(revision)}}}
         # Patch through the status subresource, so that the Deployment's generation does not change.
         plan.add(Patch.of(deployment, patch, subresource="status"))
 

@@ -19,11 +19,11 @@ from steersman._reconciliation.intents import NORMAL, WARNING, Create, Delete, F
 from steersman._wallclock import elapsed_s
 from steersman.document import Document
 from steersman.types import KubeObject
+from steersman_common.wellknown import DELETION_COST
 
 BURST: Final = 500  # pods created or deleted in one round: larger steps would hold other work up too long
 PENDING_LIMIT: Final = 10_000  # the most Pending pods per owner; more are created as these start
 GENERATED_BASE_MAX: Final = 58  # a generated pod name has 5 more characters, and 63 is the most a host name may have
-DELETION_COST: Final = "controller.kubernetes.io/pod-deletion-cost"
 
 
 def creatable(owner: KubeObject, missing: int, pending: int, failure: Failure | None, plan: Plan) -> int:

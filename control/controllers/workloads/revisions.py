@@ -23,8 +23,8 @@ from steersman._reconciliation.intents import Create, Delete, Patch, Plan
 from steersman.document import Document
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.text.names import LABEL_MAX
+from steersman_common.wellknown import CONTROLLER_REVISION_HASH
 
-HASH_LABEL: Final = "controller-revision-hash"  # identifies a pod's revision. A DaemonSet's revisions have it too.
 STATEFUL_HASH_LABEL: Final = "controller.kubernetes.io/hash"  # labels a StatefulSet's revisions, and is never read
 
 
@@ -95,7 +95,7 @@ def record(
         if current.revision < newest:
             patch = {"revision": newest + 1}
             plan.add(Patch.of(current, patch), f"revision {current.revision} is current again")
-        digest = current.metadata.labels.get(HASH_LABEL, current.name)
+        digest = current.metadata.labels.get(CONTROLLER_REVISION_HASH, current.name)
         return History(current.name, digest, owner.status.collision_count or 0, tuple(owned))
     collisions = owner.status.collision_count or 0
     if same_name is not None:  # a revision with another template or owner already has the name
@@ -109,7 +109,7 @@ def record(
 
 def _document(owner: StatefulSet | DaemonSet, name: str, digest: str, number: int, template: Document) -> Document:
     labels = (template.get("metadata") or {}).get("labels") or {}
-    hash_label = STATEFUL_HASH_LABEL if isinstance(owner, StatefulSet) else HASH_LABEL
+    hash_label = STATEFUL_HASH_LABEL if isinstance(owner, StatefulSet) else CONTROLLER_REVISION_HASH
     annotations = {key: value for key, value in owner.metadata.annotations.items() if key != LAST_APPLIED}
     return {
         "apiVersion": ControllerRevision.API_VERSION,
@@ -144,7 +144,7 @@ def clean_up(owner: StatefulSet | DaemonSet, history: History, in_use: Container
     unused = [
         revision
         for revision in sorted(old, key=lambda revision: revision.revision)
-        if revision.name not in in_use and revision.metadata.labels.get(HASH_LABEL) not in in_use
+        if revision.name not in in_use and revision.metadata.labels.get(CONTROLLER_REVISION_HASH) not in in_use
     ]
     counted = unused if isinstance(owner, StatefulSet) else old
     for revision in unused[: max(len(counted) - limit, 0)]:

@@ -17,9 +17,8 @@ import msgspec
 from control.views.kinds import Deployment, ReplicaSet
 from steersman.types.apps import RollingUpdateDeployment
 from steersman_common.changes import LAST_APPLIED
+from steersman_common.wellknown import DEPLOYMENT_REVISION, POD_TEMPLATE_HASH
 
-HASH_LABEL = "pod-template-hash"
-REVISION = "deployment.kubernetes.io/revision"
 REVISION_HISTORY = "deployment.kubernetes.io/revision-history"
 DESIRED = "deployment.kubernetes.io/desired-replicas"
 MAXIMUM = "deployment.kubernetes.io/max-replicas"
@@ -27,7 +26,7 @@ NOT_COPIED = frozenset(
     (
         LAST_APPLIED,
         "deprecated.deployment.rollback.to",
-        REVISION,
+        DEPLOYMENT_REVISION,
         REVISION_HISTORY,
         DESIRED,
         MAXIMUM,
@@ -43,8 +42,8 @@ def template_document(raw: msgspec.Raw) -> dict[str, Any]:
     """Decode a template without its hash label, so that a ReplicaSet's and a Deployment's can be compared."""
     document: dict[str, Any] = msgspec.json.decode(raw)
     meta = document.get("metadata")
-    if meta and HASH_LABEL in (meta.get("labels") or {}):
-        labels = {key: value for key, value in meta["labels"].items() if key != HASH_LABEL}
+    if meta and POD_TEMPLATE_HASH in (meta.get("labels") or {}):
+        labels = {key: value for key, value in meta["labels"].items() if key != POD_TEMPLATE_HASH}
         document["metadata"] = {**meta, "labels": labels}
     return document
 
@@ -87,7 +86,7 @@ def oldest_first(sets: Iterable[ReplicaSet]) -> list[ReplicaSet]:
 def revision(annotations: Mapping[str, str]) -> int:
     """The revision in an object's annotations; 0 when there is none or it is not a number."""
     try:
-        return int(annotations.get(REVISION, "0"))
+        return int(annotations.get(DEPLOYMENT_REVISION, "0"))
     except ValueError:
         return 0
 

@@ -50,6 +50,7 @@ from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Failure, Patch, Plan, RecordEvent, Result, UpdateStatus
 from steersman.types.apps import RollingUpdateStatefulSet, StatefulSetStatus
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.wellknown import CONTROLLER_REVISION_HASH
 
 NAME: Final = "statefulset-controller"
 
@@ -98,7 +99,7 @@ class _Round:
         return (strategy.rolling_update or RollingUpdateStatefulSet()) if strategy.type == "RollingUpdate" else None
 
     def is_updated(self, pod: Pod) -> bool:
-        return pod.metadata.labels.get(revisions.HASH_LABEL) == self.history.name
+        return pod.metadata.labels.get(CONTROLLER_REVISION_HASH) == self.history.name
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
@@ -127,7 +128,7 @@ def decide(view: View, now: dt.datetime) -> waits.Decision:
         filled = _ensure_pods(state) or not state.ordered
         handing_over = sync_claims(sts, pods, view.claims, plan, may_scale_down=filled)
         _update(state, stable=filled and (_scale_down(state, handing_over) or not state.ordered))
-        in_use = {pod.metadata.labels.get(revisions.HASH_LABEL, "") for pod in pods.values()}
+        in_use = {pod.metadata.labels.get(CONTROLLER_REVISION_HASH, "") for pod in pods.values()}
         revisions.clean_up(sts, history, in_use | {sts.status.current_revision}, plan)
     _write_status(state, len(serving))
     return waits.Decision(plan.result(), state.wait)
@@ -256,7 +257,7 @@ def _update(state: _Round, stable: bool) -> None:
         if pod.active and not state.is_updated(pod) and ordinal - desired.start >= rolling.partition
     ]
     # Replace broken pods first, then ready pods. Both count towards maxUnavailable.
-    ready_revisions = {pod.metadata.labels.get(revisions.HASH_LABEL) for pod in state.pods.values() if pod.ready}
+    ready_revisions = {pod.metadata.labels.get(CONTROLLER_REVISION_HASH) for pod in state.pods.values() if pod.ready}
     broken = [pod for pod in old if not pod.ready and not _may_recover(pod, state, ready_revisions)]
     in_progress = sum(1 for n, pod in existing if n not in state.available and (pod.deleting or state.is_updated(pod)))
     to_replace = broken[: max(max_unavailable - in_progress - state.created, 0)]
@@ -275,7 +276,7 @@ def _may_recover(pod: Pod, state: _Round, ready_revisions: set[str | None]) -> b
     """
     current = state.sts.status.current_revision
     runs = pod.status.phase == "Running" and not any(status.restart_count for status in pod.status.container_statuses)
-    return runs and pod.metadata.labels.get(revisions.HASH_LABEL) == current and current in ready_revisions
+    return runs and pod.metadata.labels.get(CONTROLLER_REVISION_HASH) == current and current in ready_revisions
 
 
 def _write_status(state: _Round, available: int) -> None:
@@ -283,7 +284,7 @@ def _write_status(state: _Round, available: int) -> None:
     sts, pods = state.sts, state.pods.values()
     known = {revision.name for revision in state.history.revisions}
     current = sts.status.current_revision if sts.status.current_revision in known else state.history.name
-    pod_revisions = [pod.metadata.labels.get(revisions.HASH_LABEL) for pod in pods if not pod.deleting]
+    pod_revisions = [pod.metadata.labels.get(CONTROLLER_REVISION_HASH) for pod in pods if not pod.deleting]
     new = StatefulSetStatus(
         observed_generation=sts.metadata.generation,
         replicas=len(pods),

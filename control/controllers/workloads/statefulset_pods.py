@@ -15,7 +15,6 @@ from typing import Any, Final
 
 from control.controllers.framework.ownerreferences import controller_reference
 from control.controllers.workloads.pods import pod_document
-from control.controllers.workloads.revisions import HASH_LABEL
 from control.views.kinds import Pod, StatefulSet
 from steersman import quantity
 from steersman._reconciliation.events import reference
@@ -24,6 +23,7 @@ from steersman.document import Document
 from steersman.types import KubeObject
 from steersman.types.meta import OwnerReference
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.wellknown import CONTROLLER_REVISION_HASH
 
 POD_NAME: Final = "statefulset.kubernetes.io/pod-name"
 POD_INDEX: Final = "apps.kubernetes.io/pod-index"
@@ -69,7 +69,12 @@ def stateful_pod(sts: StatefulSet, template: Document, revision: str, ordinal: i
     name = f"{sts.name}-{ordinal}"
     document = pod_document(sts, template, name=name)
     labels = document["metadata"].get("labels", {})
-    document["metadata"]["labels"] = {**labels, POD_NAME: name, POD_INDEX: str(ordinal), HASH_LABEL: revision}
+    document["metadata"]["labels"] = {
+        **labels,
+        POD_NAME: name,
+        POD_INDEX: str(ordinal),
+        CONTROLLER_REVISION_HASH: revision,
+    }
     claims = claim_names(sts, ordinal)
     spec = document["spec"]
     volumes = [

@@ -13,6 +13,7 @@ from steersman.types import Event, Pod
 from steersman.types.core import Container, ContainerStateTerminated, ContainerStatus, Probe
 from steersman_common.pods import oomkills
 from steersman_common.pods.containeroptions import valid_options_of
+from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN
 
 PULL_FAILURES: Final = frozenset(("ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull"))
 STARTING: Final = frozenset(("", "ContainerCreating", "PodInitializing", "WaitingForAttach"))  # nothing is wrong yet
@@ -71,7 +72,7 @@ def _is_in_crash_loop(pod: Pod, status: ContainerStatus, cluster: Cluster) -> bo
         has_recovered = cluster.has_passed(_duration_s(last_run) + STABLE_AFTER_S, running.started_at)
     else:
         has_recovered = cluster.has_passed(CRASH_LOOP_RESET_S, last_run.finished_at)
-    if has_recovered or last_run.reason == "ContainerStatusUnknown":
+    if has_recovered or last_run.reason == CONTAINER_STATUS_UNKNOWN:
         return False
     if last_run.reason == "OOMKilled" or last_run.exit_code not in SHUTDOWN_CODES:
         return True

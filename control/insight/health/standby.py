@@ -10,6 +10,7 @@ from steersman.selectors import Selector, from_labels
 from steersman.types import Pod, Service
 from steersman.types.meta import OwnerReference, PartialObject
 from steersman_common.annotations import EXPECTED_UNREADY
+from steersman_common.wellknown import CONTROLLER_REVISION_HASH
 
 Template = tuple[OwnerReference | None, str | None]  # a pod's controller, and the hash of its revision
 
@@ -74,4 +75,4 @@ def _ready_by_template(namespace: str, selector: Selector, cluster: Cluster) -> 
 
 
 def _template_of(pod: Pod) -> Template:
-    return pod.metadata.controller, pod.metadata.labels.get("controller-revision-hash")
+    return pod.metadata.controller, pod.metadata.labels.get(CONTROLLER_REVISION_HASH)

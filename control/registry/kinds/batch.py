@@ -31,6 +31,7 @@ from steersman.document import Document
 from steersman.errors import bad_request
 from steersman_common.backups.savedobjects import FINISHED_STATUS
 from steersman_common.text.durations import human_duration
+from steersman_common.wellknown import LEGACY_CONTROLLER_UID
 
 PREFIX: Final = "batch.kubernetes.io/"
 DEFAULT_BACKOFF_LIMIT: Final = 6  # pod failures that a Job tolerates
@@ -171,7 +172,7 @@ def _validate_job(document: Document, errors: ErrorList) -> None:
 
 def _generated_labels(meta: Mapping[str, Any]) -> dict[str, str]:
     """Return the labels that identify a Job's pods, under both their legacy and their prefixed keys."""
-    legacy = {"controller-uid": meta.get("uid", ""), "job-name": meta.get("name", "")}
+    legacy = {LEGACY_CONTROLLER_UID: meta.get("uid", ""), "job-name": meta.get("name", "")}
     return legacy | {f"{PREFIX}{key}": value for key, value in legacy.items()}
 
 

@@ -31,6 +31,7 @@ from node.host.isolation import in_thread
 from node.runtime.client import CALL_S, Containerd, explained, run_both, wrap
 from node.runtime.containerd import containers_pb2, snapshots_pb2, tasks_pb2, types_pb2
 from node.runtime.containers import records, rootfs
+from node.runtime.containers.imagevolumes import GC_ROOT
 from node.runtime.containers.records import LABEL
 from node.runtime.images.pull import Images
 from node.runtime.interface import (
@@ -51,7 +52,6 @@ from node.runtime.oci.seccomp import SeccompProfiles
 from node.runtime.stdio import attachments, standby
 from node.runtime.stdio.logs import HOLD_S, LogWriter
 
-GC_ROOT = "containerd.io/gc.root"
 VOLUMES = "volumes"  # the subdirectory of a container's home for the image's VOLUME directories
 
 

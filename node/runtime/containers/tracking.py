@@ -37,6 +37,7 @@ from node.runtime.stdio.logs import LogWriter
 from steersman.clock import Clock
 from steersman_common.pods.oomkills import NODE_OUT_OF_MEMORY
 from steersman_common.process.logs import fields
+from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN
 
 log = logging.getLogger("node.runtime.containers.tracking")
 
@@ -187,7 +188,7 @@ class Containers:
         path = container_path(self._cgroup_parent, container.key.pod_uid, container.id)
         message = unknown
         if unknown:
-            reason = "ContainerStatusUnknown"
+            reason = CONTAINER_STATUS_UNKNOWN
         elif code != 0 and self._cgroups.oom_kills(path):
             reason = "OOMKilled"
             message = NODE_OUT_OF_MEMORY if self._cgroups.stayed_below_limits(path) else ""

@@ -13,6 +13,7 @@ from steersman._client.reads import Reads
 from steersman.types.core import Pod
 from steersman_cli.framework.session import Session, Target, label_of, namespace_for, targets
 from steersman_cli.framework.units import duration_option
+from steersman_common.wellknown import DEFAULT_CONTAINER
 
 POLL_S: Final = 0.5
 pod_timeout_option = duration_option("--pod-running-timeout", default=0.0, text="How long to wait for a running pod.")
@@ -79,7 +80,7 @@ def container_of(pod: Pod, requested: str, *, quiet: bool = False) -> str:
         if requested not in names:
             raise click.ClickException(f"container {requested} is not valid for pod {pod.name}")
         return requested
-    default = pod.metadata.annotations.get("kubectl.kubernetes.io/default-container", "")
+    default = pod.metadata.annotations.get(DEFAULT_CONTAINER, "")
     if default in names:
         return default
     first = pod.spec.containers[0].name

@@ -26,6 +26,7 @@ from steersman_cli.framework.output import print_line, print_rows, print_warning
 from steersman_cli.framework.session import Session, Target
 from steersman_cli.framework.units import optional_timeout
 from steersman_cli.updates import Change, Update
+from steersman_common.wellknown import RESTARTED_AT
 
 CHANGE_CAUSE: Final = "kubernetes.io/change-cause"
 rollout_write_options = write_options("steer-rollout")
@@ -285,4 +286,4 @@ def mark_restarted(document: Document) -> None:
             f"{_qualified_name(document)} can't restart paused deployment (run rollout resume first)"
         )
     annotations = document["spec"]["template"].setdefault("metadata", {}).setdefault("annotations", {})
-    annotations["kubectl.kubernetes.io/restartedAt"] = rfc3339(SystemClock().now())
+    annotations[RESTARTED_AT] = rfc3339(SystemClock().now())

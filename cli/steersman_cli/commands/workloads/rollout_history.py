@@ -16,16 +16,15 @@ from steersman._client.rollouts import WORKLOADS, Workload
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.types import Deployment
-from steersman_cli.commands.objects.descriptions.workloads import REVISION
 from steersman_cli.framework.merging import apply_edit
 from steersman_cli.framework.process import program
 from steersman_common.changes import LAST_APPLIED
+from steersman_common.wellknown import DEPLOYMENT_REVISION, POD_TEMPLATE_HASH
 
-HASH_LABEL: Final = "pod-template-hash"
 # These annotations describe the Deployment itself. All others belong to a revision, and a rollback restores them.
 DEPLOYMENT_ANNOTATIONS: Final = (
     LAST_APPLIED,
-    REVISION,
+    DEPLOYMENT_REVISION,
     *(f"deployment.kubernetes.io/{name}" for name in ("revision-history", "desired-replicas", "max-replicas")),
 )
 
@@ -55,7 +54,7 @@ async def revisions(client: AsyncClient, workload: Workload) -> dict[int, Revisi
         if not any(owner["uid"] == workload.uid for owner in meta.get("ownerReferences", ())):
             continue
         if isinstance(workload, Deployment):
-            number, template = annotations.get(REVISION, ""), document["spec"]["template"]
+            number, template = annotations.get(DEPLOYMENT_REVISION, ""), document["spec"]["template"]
         else:
             number, template = str(document["revision"]), dict(document["data"]["spec"]["template"])
             template.pop("$patch", None)
@@ -67,7 +66,7 @@ async def revisions(client: AsyncClient, workload: Workload) -> dict[int, Revisi
 def current_revision(workload: Workload, history: dict[int, Revision]) -> int:
     """Return a workload's current revision number, or 0 if it has none yet."""
     if isinstance(workload, Deployment):
-        return int(workload.metadata.annotations.get(REVISION, "0") or 0)
+        return int(workload.metadata.annotations.get(DEPLOYMENT_REVISION, "0") or 0)
     return max(history, default=0)
 
 
@@ -78,7 +77,7 @@ def revision_of_template(history: dict[int, Revision], template: Document) -> Re
 
 def _without_hash(template: Document) -> Document:
     template = copy.deepcopy(template)
-    (template.get("metadata", {}).get("labels") or {}).pop(HASH_LABEL, None)
+    (template.get("metadata", {}).get("labels") or {}).pop(POD_TEMPLATE_HASH, None)
     return template
 
 

@@ -31,6 +31,7 @@ from control.insight.why.wording import NOT_KNOWN
 from steersman.answers import Detail, Finding
 from steersman.types import Pod, Service
 from steersman_common.pods.references import claim_names
+from steersman_common.wellknown import POD_TEMPLATE_HASH
 
 MAX_DEPTH: Final = 3  # dependencies of dependencies
 MAX_SETTINGS: Final = 4  # shown below a cause; a longer list would point at nothing
@@ -262,7 +263,7 @@ def _remedy(
         working = view.get("ReplicaSet", edit.key.namespace, owner.name)
         if working and all(other.key == edit.key for other in suspects):
             template = working["spec"]["template"] | {"$patch": "replace"}
-            template["metadata"]["labels"].pop("pod-template-hash", None)
+            template["metadata"]["labels"].pop(POD_TEMPLATE_HASH, None)
             text = remedy.text if isinstance(remedy, Fix) and not is_vague else "correct the last change"
             text += ", or restore the previous template, whose pod still works"
             return in_namespace(Fix(text, target, {"spec": {"template": template}}), edit.key.namespace)

@@ -12,9 +12,9 @@ from typing import Any
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.pods import containers
 from control.registry.kinds.pods.handlers import PROBES
-from control.registry.kinds.pods.lifecycle import MIRROR
 from control.registry.resources import SubresourceUpdate
 from steersman.document import Document
+from steersman_common.wellknown import MIRROR_POD
 
 FORBIDDEN = (
     "ports",
@@ -38,7 +38,7 @@ def _prepare(document: Document, old: Document, _now: str) -> Document:
 
 def _validate(new: Document, old: Document, errors: ErrorList) -> None:
     spec = new["spec"]
-    if MIRROR in old["metadata"].get("annotations", ()):
+    if MIRROR_POD in old["metadata"].get("annotations", ()):
         with errors.stricter():
             errors.forbidden("", "static pods do not support ephemeral containers")
     requested, existing = spec.get("ephemeralContainers", []), old["spec"].get("ephemeralContainers", [])

@@ -16,7 +16,6 @@ from steersman.errors import ApiError, conflict
 from steersman_common.pods.resources import from_spec, qos_class
 
 FINISHED = ("Succeeded", "Failed")  # phases that a pod never leaves
-MIRROR = "kubernetes.io/config.mirror"  # the annotation of a pod that mirrors a static pod
 APPARMOR = "container.apparmor.security.beta.kubernetes.io/"  # annotation prefix, followed by a container's name
 APPARMOR_ADVICE = 'deprecated since v1.30; use the "appArmorProfile" field instead'
 

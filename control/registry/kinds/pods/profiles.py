@@ -9,8 +9,8 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.pods.lifecycle import APPARMOR
 from control.registry.kinds.pods.security import containers_of
+from steersman_common.wellknown import SECCOMP_OF_POD
 
-SECCOMP_OF_POD: Final = "seccomp.security.alpha.kubernetes.io/pod"
 SECCOMP_OF_CONTAINER: Final = "container.seccomp.security.alpha.kubernetes.io/"
 LOCALHOST: Final = "localhost/"
 _TYPES: Final = {"runtime/default": "RuntimeDefault", "docker/default": "RuntimeDefault", "unconfined": "Unconfined"}

@@ -13,12 +13,11 @@ from control.registry.codec import copy
 from control.registry.documents import copy_fields
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.pods.containers import PodContext
-from control.registry.kinds.pods.lifecycle import MIRROR
 from control.registry.kinds.pods.resources import validate_pod_level, validate_resources
 from control.registry.resources import SubresourceUpdate
 from steersman.document import Document
 from steersman_common.pods.resources import from_spec, qos_class
-from steersman_common.wellknown import OS_LABEL
+from steersman_common.wellknown import MIRROR_POD, OS_LABEL
 
 RESIZABLE = ("cpu", "memory")
 LISTS = ("containers", "initContainers")
@@ -52,7 +51,7 @@ def _validate(new: Document, old: Document, errors: ErrorList) -> None:
     if stored.get("nodeSelector", {}).get(OS_LABEL) == "windows" or stored.get("os", {}).get("name") == "windows":
         errors.forbidden("", "windows pods cannot be resized")
         return
-    if MIRROR in old["metadata"].get("annotations", ()):
+    if MIRROR_POD in old["metadata"].get("annotations", ()):
         with errors.stricter():
             errors.forbidden("", "static pods cannot be resized")
     claims = PodContext.of(stored).claims

@@ -12,8 +12,9 @@ from typing import Any
 from control.registry.codec import copy
 from control.registry.documents import copy_fields, value_at
 from control.registry.fielderrors import ErrorList, at, keyed
-from control.registry.kinds.pods.lifecycle import APPARMOR, MIRROR
+from control.registry.kinds.pods.lifecycle import APPARMOR
 from control.registry.kinds.pods.placement import REQUIRED
+from steersman_common.wellknown import MIRROR_POD
 
 
 def validate_pod_update(new: Mapping[str, Any], old: Mapping[str, Any], errors: ErrorList) -> None:
@@ -87,10 +88,10 @@ def validate_annotation_changes(new: Mapping[str, Any], old: Mapping[str, Any], 
     if annotations == old_annotations:
         return
     for key in sorted({*annotations, *old_annotations}):
-        if annotations.get(key) == old_annotations.get(key) or not (key == MIRROR or key.startswith(APPARMOR)):
+        if annotations.get(key) == old_annotations.get(key) or not (key == MIRROR_POD or key.startswith(APPARMOR)):
             continue
         action = "remove or update" if key in old_annotations else "add"
-        subject = "mirror pod annotation" if key == MIRROR else "AppArmor annotations"
+        subject = "mirror pod annotation" if key == MIRROR_POD else "AppArmor annotations"
         errors.forbidden(keyed("metadata.annotations", key), f"may not {action} {subject}")
 
 

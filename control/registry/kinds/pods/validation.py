@@ -10,13 +10,14 @@ from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.pods.containers import RESTART_POLICIES, validate_containers
 from control.registry.kinds.pods.environment import validate_file_volumes
 from control.registry.kinds.pods.ephemeral import validate_ephemeral_containers
-from control.registry.kinds.pods.lifecycle import APPARMOR, MIRROR
+from control.registry.kinds.pods.lifecycle import APPARMOR
 from control.registry.kinds.pods.placement import validate_placement
 from control.registry.kinds.pods.profiles import validate_agreement, validate_seccomp_annotations
 from control.registry.kinds.pods.resources import validate_pod_resources
 from control.registry.kinds.pods.security import LISTS, validate_os, validate_pod_security
 from control.registry.kinds.pods.volumes import validate_volumes
 from control.registry.metadata import validate_annotations, validate_labels
+from steersman_common.wellknown import DELETION_COST, MIRROR_POD
 
 DNS_POLICIES = ("ClusterFirst", "ClusterFirstWithHostNet", "Default", "None")
 PREEMPTION_POLICIES = ("Never", "PreemptLowerPriority")
@@ -24,7 +25,6 @@ NAMESERVERS_MAX = 3  # resolv.conf(5)
 SEARCHES_MAX = 32  # Kubernetes' limit
 HOSTNAME_MAX = 64  # Linux's limit, in characters
 DEADLINE_MAX = (1 << 31) - 1  # seconds
-DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 
 
 def validate_pod(document: Mapping[str, Any], errors: ErrorList) -> None:
@@ -78,7 +78,7 @@ def _validate_annotations(
         validate_seccomp_annotations(annotations, path, errors)
     for key, value in annotations.items():
         item_path = keyed(path, key)
-        if key == MIRROR and not spec.get("nodeName"):
+        if key == MIRROR_POD and not spec.get("nodeName"):
             errors.invalid(item_path, value, "must set spec.nodeName if mirror pod annotation is set")
         elif key == DELETION_COST:
             digits = value.removeprefix("-")

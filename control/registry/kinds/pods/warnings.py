@@ -14,7 +14,7 @@ from control.registry.documents import value_at
 from control.registry.fielderrors import REFUSED_BY_KUBERNETES, ErrorList, at, keyed
 from control.registry.kinds.pods.defaults import CONTAINER_LISTS
 from control.registry.kinds.pods.lifecycle import APPARMOR_ADVICE, apparmor_annotations
-from control.registry.kinds.pods.profiles import SECCOMP_OF_CONTAINER, SECCOMP_OF_POD
+from control.registry.kinds.pods.profiles import SECCOMP_OF_CONTAINER
 from control.registry.kinds.pods.resources import validate_pod_level
 from steersman import quantity
 from steersman.document import Document
@@ -27,6 +27,7 @@ from steersman_common.wellknown import (
     BETA_ZONE_LABEL,
     MASTER_LABEL,
     PREFER_AVOID_PODS,
+    SECCOMP_OF_POD,
 )
 
 Part = Mapping[str, Any]

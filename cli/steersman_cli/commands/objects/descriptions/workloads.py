@@ -16,6 +16,7 @@ from steersman_cli.commands.objects.descriptions.page import (
     selector_text,
 )
 from steersman_cli.commands.objects.descriptions.pods import template_lines
+from steersman_common.wellknown import DEPLOYMENT_REVISION
 
 
 def template_text(template: Document, annotations: dict[str, str]) -> str:
@@ -47,17 +48,14 @@ def describe_deployment(page: Page, document: Document, replica_sets: list[Docum
         )
     template_lines(page, spec["template"])
     condition_lines(page, document)
-    revision = document["metadata"].get("annotations", {}).get(REVISION)
+    revision = document["metadata"].get("annotations", {}).get(DEPLOYMENT_REVISION)
     replica_sets_text = {True: [], False: []}  # type: dict[bool, list[str]]
     for replica_set in replica_sets:
-        is_new = replica_set["metadata"].get("annotations", {}).get(REVISION) == revision
+        is_new = replica_set["metadata"].get("annotations", {}).get(DEPLOYMENT_REVISION) == revision
         counts = f"{replica_set.get('status', {}).get('replicas', 0)}/{replica_set['spec'].get('replicas', 0)}"
         replica_sets_text[is_new].append(f"{replica_set['metadata']['name']} ({counts} replicas created)")
     page.put("OldReplicaSets", ", ".join(sorted(replica_sets_text[False])) or "<none>")
     page.put("NewReplicaSet", ", ".join(replica_sets_text[True]) or "<none>")
-
-
-REVISION = "deployment.kubernetes.io/revision"
 
 
 def describe_replica_set(page: Page, document: Document, pods: list[Document]) -> None:

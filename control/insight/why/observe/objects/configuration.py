@@ -30,6 +30,7 @@ from steersman.types.core import Container, Volume
 from steersman_common import valuetraps
 from steersman_common.pods.references import Reference, environment_references, pod_references
 from steersman_common.text.shell import shell_command
+from steersman_common.wellknown import RESTARTED_AT
 
 OUTDATED: Final = "runs with outdated configuration"
 
@@ -187,7 +188,7 @@ def _values(write: PastWrite, key: str) -> dict[str, str]:
 def restart(view: View, pod: Pod, place: str) -> Remedy:
     """How to make a pod of the workload `place` read its configuration again."""
     if place.startswith(("deployment/", "statefulset/", "daemonset/")):
-        metadata = {"annotations": {"kubectl.kubernetes.io/restartedAt": rfc3339(view.now)}}
+        metadata = {"annotations": {RESTARTED_AT: rfc3339(view.now)}}
         patch = {"spec": {"template": {"metadata": metadata}}}
         return Fix(
             "restart the pods", place, patch, command=shell_command("steer rollout restart {}", place), operational=True

@@ -53,6 +53,7 @@ from steersman_common.pods.devices import DEVICE_UNAVAILABLE
 from steersman_common.pods.envfiles import env_file
 from steersman_common.pods.references import claim_name
 from steersman_common.text.durations import human_duration
+from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN
 
 REDUNDANT_EVENTS: Final = frozenset(("BackOff", "Failed"))  # these events repeat the container's status
 SIGNALS: Final = {134: "an abort", 137: "SIGKILL", 139: "a segmentation fault", 143: "SIGTERM"}  # by exit code
@@ -174,7 +175,7 @@ class _Container:
     def _interruption(self, ended: ContainerStateTerminated) -> Cause | None:
         """Return the reboot that ended a run, if one did."""
         node = self.pod.spec.node_name
-        is_lost = ended.reason == "ContainerStatusUnknown"
+        is_lost = ended.reason == CONTAINER_STATUS_UNKNOWN
         boot = outages.last_reboot(self.view, self.pod) if is_lost or ended.exit_code in (0, 255, *STOP_CODES) else None
         if boot and ended.started_at and ended.finished_at and ended.reason != "OOMKilled":
             gap_s = (boot - parse_time(ended.finished_at)).total_seconds()

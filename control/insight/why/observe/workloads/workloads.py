@@ -44,6 +44,7 @@ from steersman.types import (
     StatefulSet,
 )
 from steersman_common.text.shell import shell_command
+from steersman_common.wellknown import DEPLOYMENT_REVISION
 
 REPLACED_S: Final = 3600  # for this long, a failed pod that was replaced is still a note
 NO_NETWORK: Final = "has pods without a working network"
@@ -165,9 +166,7 @@ def _unready_problem(
     """Explain unready pods. Pods of the newest template come first, because they block a rollout."""
     updated_pods = workload_pods
     if isinstance(workload, Deployment) and owners:
-        newest = max(
-            owners, key=lambda owner: int(owner.metadata.annotations.get("deployment.kubernetes.io/revision") or 0)
-        )
+        newest = max(owners, key=lambda owner: int(owner.metadata.annotations.get(DEPLOYMENT_REVISION) or 0))
         updated_pods = [pod for pod in workload_pods if controlled_by(pod, newest)]
     problem = pods.worst_of_unready(view, updated_pods)
     if problem is None and len(updated_pods) < len(workload_pods):

@@ -9,10 +9,11 @@ import pytest
 
 from control.controllers.workloads.daemonset import FAILED_POD_KEPT_S, View, reconcile
 from control.controllers.workloads.daemonset_nodes import Eligibility, node_of, placement
-from control.controllers.workloads.revisions import HASH_LABEL, revision_name
+from control.controllers.workloads.revisions import revision_name
 from control.views.kinds import ControllerRevision, Pod
 from steersman._reconciliation.intents import Create, Delete, UpdateStatus
 from steersman.types import Node
+from steersman_common.wellknown import CONTROLLER_REVISION_HASH
 
 
 def node(name: str, *taints: tuple[str, str], **labels: str) -> Node:
@@ -32,7 +33,7 @@ def daemon(pod: Any) -> Any:
     """A DaemonSet's pod on a node, with the template of `of` (default: the present one)."""
 
     def build(ds: Any, on: str, *, of: Any = None, name: str = "", **more: Any) -> Any:
-        labels = {"app": "log", HASH_LABEL: digest_of(of or ds)}
+        labels = {"app": "log", CONTROLLER_REVISION_HASH: digest_of(of or ds)}
         return pod(name or f"log-{on}", owner=ds, node=on, labels=labels, **more)
 
     return build
@@ -60,7 +61,11 @@ def test_each_node_gets_a_pod_that_only_it_can_have(daemon_set: Any, now: Any) -
     result = reconcile(View(ds, NODES), now)
     assert placed(result) == ["n1", "n2", "n3", "n4"]
     first = next(one.document for one in result.intents if isinstance(one, Create) and one.kind_name == "Pod")
-    assert first["metadata"]["labels"] == {"app": "log", HASH_LABEL: digest_of(ds), "pod-template-generation": "3"}
+    assert first["metadata"]["labels"] == {
+        "app": "log",
+        CONTROLLER_REVISION_HASH: digest_of(ds),
+        "pod-template-generation": "3",
+    }
     assert [one["key"].rpartition("/")[2] for one in first["spec"]["tolerations"]] == [
         "mine",
         "not-ready",

@@ -10,6 +10,7 @@ from control.controllers.workloads.deployment import View, reconcile
 from control.views.kinds import Deployment, ReplicaSet
 from steersman._reconciliation.intents import Create, Delete, Failure, Patch, Plan, UpdateStatus
 from steersman_common.annotations import ROLLBACK, ROLLED_BACK
+from steersman_common.wellknown import DEPLOYMENT_REVISION
 from tests.unit.control.sessions.plane import running_plane
 
 OWNER = [{"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "uid-web", "controller": True}]
@@ -34,7 +35,7 @@ def owned(replica_set: Any) -> Any:
 
     def build(name: str, replicas: int, available: int, image: str, revision: int, desired: int = 4) -> Any:
         annotations = {
-            rollout.REVISION: str(revision),
+            DEPLOYMENT_REVISION: str(revision),
             rollout.DESIRED: str(desired),
             rollout.MAXIMUM: str(desired + 1),
         }
@@ -61,7 +62,7 @@ def test_the_first_replica_set_is_named_by_the_template_hash(deployment: Any, no
     assert document["spec"]["template"]["metadata"]["labels"]["pod-template-hash"] == digest
     assert document["spec"]["template"]["spec"]["futureField"] == 1
     assert document["spec"]["replicas"] == 4
-    assert document["metadata"]["annotations"][rollout.REVISION] == "1"
+    assert document["metadata"]["annotations"][DEPLOYMENT_REVISION] == "1"
     assert condition(result, "Progressing") == ("True", "NewReplicaSetCreated", f'Created new replica set "{name}"')
 
 
@@ -128,13 +129,13 @@ def test_recreate_waits_for_the_last_old_pod(deployment: Any, owned: Any, now: A
 
 
 def test_undo_gives_the_old_set_the_next_revision(deployment: Any, owned: Any, now: Any) -> None:
-    found = deployment(4, image="web:1", meta={"annotations": {rollout.REVISION: "2"}})
+    found = deployment(4, image="web:1", meta={"annotations": {DEPLOYMENT_REVISION: "2"}})
     sets = (owned("first", 0, 0, "web:1", 1), owned("second", 4, 4, "web:2", 2))
     result = reconcile(View(found, sets), now)
     notes = {p.name: p.patch["metadata"]["annotations"] for p in of(result, Patch) if "metadata" in p.patch}
-    assert notes["web"] == {rollout.REVISION: "3"}
-    revised = [p for p in of(result, Patch) if p.name == "first" and rollout.REVISION in str(p.patch)]
-    assert revised[0].patch["metadata"]["annotations"][rollout.REVISION] == "3"
+    assert notes["web"] == {DEPLOYMENT_REVISION: "3"}
+    revised = [p for p in of(result, Patch) if p.name == "first" and DEPLOYMENT_REVISION in str(p.patch)]
+    assert revised[0].patch["metadata"]["annotations"][DEPLOYMENT_REVISION] == "3"
     assert revised[0].patch["metadata"]["annotations"][rollout.REVISION_HISTORY] == "1"
 
 

@@ -7,11 +7,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.controllers.workloads.revisions import HASH_LABEL, revision_name
+from control.controllers.workloads.revisions import revision_name
 from control.controllers.workloads.statefulset import View, reconcile
 from control.views.kinds import ControllerRevision
 from steersman._reconciliation.intents import Create, Delete, Failure, Patch, RecordEvent, UpdateStatus
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.wellknown import CONTROLLER_REVISION_HASH
 from tests.support.steps import at_most_calls
 
 CLAIM = {"metadata": {"name": "data"}, "spec": {"resources": {"requests": {"storage": "1Gi"}}}}
@@ -48,7 +49,11 @@ def member(pod: Any) -> Any:
 
     def build(sts: Any, ordinal: int, *, of: Any = None, **more: Any) -> Any:
         name = f"{sts.name}-{ordinal}"
-        labels = {"app": "db", HASH_LABEL: revision_name(of or sts), "statefulset.kubernetes.io/pod-name": name}
+        labels = {
+            "app": "db",
+            CONTROLLER_REVISION_HASH: revision_name(of or sts),
+            "statefulset.kubernetes.io/pod-name": name,
+        }
         return pod(name, owner=sts, labels=labels, **more)
 
     return build
@@ -72,7 +77,7 @@ def test_a_pod_has_a_name_a_host_name_and_a_claim_of_its_own(stateful_set: Any, 
         "app": "db",
         "statefulset.kubernetes.io/pod-name": "db-5",
         "apps.kubernetes.io/pod-index": "5",
-        HASH_LABEL: revision_name(sts),
+        CONTROLLER_REVISION_HASH: revision_name(sts),
     }
     (claim,) = created(result, "PersistentVolumeClaim")
     assert claim["metadata"] == {"name": "data-db-5", "namespace": "default", "labels": {"app": "db"}}
@@ -160,7 +165,7 @@ def test_below_the_partition_pods_come_back_with_the_template_that_they_had(
     result = reconcile(View(new, (), (revision_of(old),)), now)
     (document,) = created(result)
     assert document["spec"]["containers"][0]["image"] == "db:1"
-    assert document["metadata"]["labels"][HASH_LABEL] == revision_name(old)
+    assert document["metadata"]["labels"][CONTROLLER_REVISION_HASH] == revision_name(old)
     result = reconcile(View(new, (member(new, 0, of=old),), (revision_of(old),)), now)
     assert created(result)[0]["spec"]["containers"][0]["image"] == "db:2"
 
@@ -366,7 +371,7 @@ def test_a_long_name_gives_a_revision_that_fits_in_a_label(stateful_set: Any, no
     too_long = msgspec.structs.replace(stored.metadata, name=f"{sts.name}-0123456789")
     for revisions in ((), (msgspec.structs.replace(stored, metadata=too_long),)):
         (document,) = created(reconcile(View(sts, revisions=revisions), now))
-        assert document["metadata"]["labels"][HASH_LABEL] == stored.name
+        assert document["metadata"]["labels"][CONTROLLER_REVISION_HASH] == stored.name
         assert len(stored.name) == 63
 
 
@@ -390,7 +395,7 @@ def test_revision_has_kubernetes_hash_label(stateful_set: Any) -> None:
 def test_revision_with_the_label_of_an_earlier_release_stays_current(stateful_set: Any, member: Any, now: Any) -> None:
     sts = stateful_set(1)
     revision = revision_of(sts)
-    labels = {"app": "db", HASH_LABEL: revision.name.removeprefix("db-")}
+    labels = {"app": "db", CONTROLLER_REVISION_HASH: revision.name.removeprefix("db-")}
     stored = msgspec.structs.replace(revision, metadata=msgspec.structs.replace(revision.metadata, labels=labels))
     (update,) = reconcile(View(sts, (member(sts, 0),), (stored,), same_name=stored), now).intents
     assert isinstance(update, UpdateStatus)
