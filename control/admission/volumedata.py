@@ -18,6 +18,7 @@ from steersman_common.text.shell import shell_command
 from steersman_common.volumes import local, trash
 from steersman_common.volumes.data import State, belongs_to, claim_users, deletion_claim, is_provisioned, volume_state
 from steersman_common.volumes.trash import TrashedVolume
+from steersman_common.wellknown import VOLUME_FINALIZER
 
 
 def admit_claim(request: Request, view: View) -> ApiError | None:
@@ -63,7 +64,7 @@ def admit_volume(request: Request, view: View) -> ApiError | None:
     if _trash_period(volume, view) or (claim and belongs_to(document, claim)):
         document["spec"]["persistentVolumeReclaimPolicy"] = "Retain"
         request.warnings.append(
-            f"without {local.PROTECTION}, the data could be erased at once, so the reclaim policy is now Retain"
+            f"without {VOLUME_FINALIZER}, the data could be erased at once, so the reclaim policy is now Retain"
         )
     return None
 
@@ -118,7 +119,7 @@ def _is_erasable(volume: Mapping[str, Any]) -> bool:
     """Whether the node erases a volume as soon as it is deleted. Without any finalizer, the data becomes an orphan."""
     finalizers = volume["metadata"].get("finalizers")
     deletes = is_provisioned(volume) and (volume.get("spec") or {}).get("persistentVolumeReclaimPolicy") == "Delete"
-    return bool(deletes and finalizers and local.PROTECTION not in finalizers)
+    return bool(deletes and finalizers and VOLUME_FINALIZER not in finalizers)
 
 
 def _is_lost(volume: Mapping[str, Any], view: View) -> bool:

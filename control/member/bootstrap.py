@@ -31,7 +31,7 @@ from control.registry import REGISTRY, Registry
 from control.registry.custom.definitions import DEFINITIONS
 from control.registry.kinds.ipaddresses import range_status
 from control.registry.kinds.scheduling import SYSTEM_CLASSES
-from control.registry.kinds.storage import DEFAULT_CLASS, is_default
+from control.registry.kinds.storage import is_default
 from control.store.encryption import DecryptionError
 from control.store.interface import Cause, Store, Txn
 from steersman.client import AsyncClient
@@ -46,6 +46,7 @@ from steersman_common.network.ipfamilies import family_of
 from steersman_common.newdefaults import DEFAULTS
 from steersman_common.notfound import or_none
 from steersman_common.volumes.local import PROVISIONER
+from steersman_common.wellknown import DEFAULT_CLASS_ANNOTATION
 
 log = logging.getLogger("control.bootstrap")
 
@@ -94,7 +95,7 @@ def storage_class(*, default: bool) -> Document:
     return {
         "apiVersion": "storage.k8s.io/v1",
         "kind": "StorageClass",
-        "metadata": {"name": "local", "annotations": {DEFAULT_CLASS: "true"} if default else {}},
+        "metadata": {"name": "local", "annotations": {DEFAULT_CLASS_ANNOTATION: "true"} if default else {}},
         "provisioner": PROVISIONER,
         "reclaimPolicy": "Delete",
         "volumeBindingMode": "WaitForFirstConsumer",

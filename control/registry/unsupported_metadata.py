@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from steersman_common.wellknown import PREFER_AVOID_PODS, REGION_LABEL, ZONE_LABEL
+from steersman_common.wellknown import BETA_MOUNT_OPTIONS, PREFER_AVOID_PODS, REGION_LABEL, ZONE_LABEL
 
 _POLICY: Final = "use a MutatingAdmissionPolicy or ValidatingAdmissionPolicy instead"
 _BANDWIDTH: Final = "Steersman does not limit a pod's bandwidth"
@@ -25,7 +25,7 @@ WITHOUT_EFFECT: Final[Mapping[str, Mapping[str, str]]] = {
         "node.kubernetes.io/exclude-disruption": "Steersman does not implement it",
         PREFER_AVOID_PODS: "use a taint instead",
     },
-    "PersistentVolume": {"volume.beta.kubernetes.io/mount-options": "use spec.mountOptions instead"},
+    "PersistentVolume": {BETA_MOUNT_OPTIONS: "use spec.mountOptions instead"},
     "Pod": {"kubernetes.io/egress-bandwidth": _BANDWIDTH, "kubernetes.io/ingress-bandwidth": _BANDWIDTH},
 }
 # Kubernetes copies these labels from a node to its pods, so that they can read them through the downward API.

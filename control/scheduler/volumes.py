@@ -26,7 +26,6 @@ from steersman_common.volumes.classes import OLD_CLASS
 from steersman_common.volumes.local import PROVISIONER
 
 WAIT: Final = "WaitForFirstConsumer"
-NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"  # a class of statically provisioned volumes
 SHARED_MODES: Final = frozenset(("ReadWriteMany", "ReadOnlyMany"))
 
 

@@ -50,13 +50,13 @@ from steersman_common.volumes.local import (
     IMAGE,
     LAYOUT,
     LOSS_ACCEPTED,
-    PROTECTION,
     RESERVED,
     SIZE,
     WATCHED,
     is_local,
 )
 from steersman_common.volumes.trash import RESTORED_FROM
+from steersman_common.wellknown import VOLUME_FINALIZER
 
 log = logging.getLogger(__name__)
 
@@ -392,4 +392,4 @@ def measure(volume: PersistentVolume, mount_point: Path) -> VolumeUsage:
 
 def to_delete(volume: PersistentVolume) -> bool:
     """Whether a provisioned volume is being deleted and is no longer protected by a claim."""
-    return is_local(volume) and volume.deleting and PROTECTION not in volume.metadata.finalizers
+    return is_local(volume) and volume.deleting and VOLUME_FINALIZER not in volume.metadata.finalizers

@@ -21,8 +21,8 @@ from steersman_common.volumes import classes, local
 from steersman_common.volumes.builder import Settings
 from steersman_common.volumes.data import is_provisioned
 from steersman_common.volumes.trash import PERIOD
+from steersman_common.wellknown import BOUND_BY_CONTROLLER, NO_PROVISIONER
 
-NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"
 FILE_SERVER_DRIVERS: Final = ("nfs.csi.k8s.io", "smb.csi.k8s.io")
 POD_SECURITY: Final = "pod-security.kubernetes.io/enforce"
 
@@ -133,7 +133,7 @@ def _keep_volume(plan: Plan, claim: Document, volume: Document) -> None:
             "its persistentVolumeReclaimPolicy to Retain, or use --copy-network-volumes",
         )
     spec["claimRef"] = {"namespace": namespace(claim), "name": name(claim)}
-    annotations_of(volume).pop("pv.kubernetes.io/bound-by-controller", None)
+    annotations_of(volume).pop(BOUND_BY_CONTROLLER, None)
     plan.objects[uid(volume)] = volume
 
 

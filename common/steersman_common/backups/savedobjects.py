@@ -16,7 +16,7 @@ from steersman_common.images import manifests
 from steersman_common.images.reference import ImageNameError, parse
 from steersman_common.volumes import local
 from steersman_common.volumes.data import HELD
-from steersman_common.wellknown import LEGACY_CONTROLLER_UID
+from steersman_common.wellknown import BIND_COMPLETED, BOUND_BY_CONTROLLER, LEGACY_CONTROLLER_UID
 
 # The dependencies of pods come before workloads. Other kinds come last, dependents before their owners.
 ORDER: Final = (
@@ -40,8 +40,8 @@ ORDER: Final = (
 )
 RECREATED_BY_OWNER: Final = ("Pod", "Job", "EndpointSlice")
 BINDING_ANNOTATIONS: Final = (
-    "pv.kubernetes.io/bind-completed",
-    "pv.kubernetes.io/bound-by-controller",
+    BIND_COMPLETED,
+    BOUND_BY_CONTROLLER,
     local.SELECTED_NODE,
     HELD,
 )

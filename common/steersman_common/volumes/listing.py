@@ -15,7 +15,7 @@ from steersman_common.volumes import local
 from steersman_common.volumes.data import data_id, deletion_claim, is_provisioned
 from steersman_common.volumes.lineage import Lineage
 from steersman_common.volumes.trash import TrashedVolume
-from steersman_common.wellknown import HOSTNAME
+from steersman_common.wellknown import HOSTNAME, VOLUME_FINALIZER
 
 ORPHANED: Final = "Orphaned"
 MISSING: Final = "Missing"
@@ -334,7 +334,7 @@ def _stored(document: Document, by_hostname: Mapping[str, str]) -> Volume:
     if hostname and hostname not in by_hostname:
         node = annotations.get(local.SELECTED_NODE, hostname)  # a node's name may differ from its host name
     status, message = document.get("status", {}).get("phase", ""), annotations.get(local.PROBLEM_MESSAGE, "")
-    if metadata.get("deletionTimestamp") and local.PROTECTION not in metadata.get("finalizers", ()):
+    if metadata.get("deletionTimestamp") and VOLUME_FINALIZER not in metadata.get("finalizers", ()):
         status = TERMINATING
     elif local.JOURNAL in annotations:
         status = "Moving"

@@ -13,7 +13,7 @@ soon as one exists.
 from __future__ import annotations
 
 import datetime as dt
-from typing import Any, Final
+from typing import Any
 
 from control.controllers.framework.ownerreferences import add_finalizer, remove_finalizer
 from control.controllers.storage.claimstatus import initial_conditions, sync_status
@@ -41,10 +41,7 @@ from steersman_common.volumes.local import (
     is_local,
     node_of,
 )
-
-CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
-BOUND_BY: Final = "pv.kubernetes.io/bound-by-controller"  # annotation: the controller chose the volume
-COMPLETED: Final = "pv.kubernetes.io/bind-completed"  # annotation of a claim that has its volume
+from steersman_common.wellknown import BIND_COMPLETED, BOUND_BY_CONTROLLER, CLAIM_FINALIZER
 
 
 def reconcile_claim(view: View, claim: PersistentVolumeClaim, now: dt.datetime, plan: Plan) -> None:
@@ -64,7 +61,7 @@ def reconcile_claim(view: View, claim: PersistentVolumeClaim, now: dt.datetime, 
 
 
 def _was_bound(claim: PersistentVolumeClaim) -> bool:
-    return claim.status.phase in ("Bound", "Lost") or COMPLETED in claim.metadata.annotations
+    return claim.status.phase in ("Bound", "Lost") or BIND_COMPLETED in claim.metadata.annotations
 
 
 def _sync_claim(claim: PersistentVolumeClaim, view: View, now: dt.datetime, plan: Plan) -> None:
@@ -84,8 +81,8 @@ def _sync_claim(claim: PersistentVolumeClaim, view: View, now: dt.datetime, plan
     elif not is_bound_to(volume, claim):
         _bind_named_volume(claim, volume, view.default_class, plan)
     else:
-        if COMPLETED not in claim.metadata.annotations:
-            plan.add(Patch.of(claim, {"metadata": {"annotations": {COMPLETED: "yes"}}}))
+        if BIND_COMPLETED not in claim.metadata.annotations:
+            plan.add(Patch.of(claim, {"metadata": {"annotations": {BIND_COMPLETED: "yes"}}}))
         if claim.status.phase != "Bound":
             _mark_bound(claim, volume, now, plan)
         elif is_local(volume) and _has_lowered_request(claim, volume):
@@ -172,7 +169,7 @@ def _find_volume(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
         plan.add(RecordEvent(reference(claim), NORMAL, "WaitForSharedStorage", text))
         return
     if chosen is not None:
-        annotations: dict[str, str | None] = {COMPLETED: "yes", BOUND_BY: "yes"}
+        annotations: dict[str, str | None] = {BIND_COMPLETED: "yes", BOUND_BY_CONTROLLER: "yes"}
         if SELECTED_NODE in claim.metadata.annotations and PROVISIONED_BY not in chosen.metadata.annotations:
             annotations[SELECTED_NODE] = None  # in Kubernetes, only provisioned claims have it
         patch = {"metadata": {"annotations": annotations}, "spec": {"volumeName": chosen.name}}
@@ -254,5 +251,5 @@ def is_bound_to(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
 def _bind(volume: PersistentVolume, claim: PersistentVolumeClaim) -> Patch:
     patch: dict[str, Any] = {"spec": {"claimRef": claim_reference(claim)}}
     if volume.spec.claim_ref is None:
-        patch["metadata"] = {"annotations": {BOUND_BY: "yes"}}
+        patch["metadata"] = {"annotations": {BOUND_BY_CONTROLLER: "yes"}}
     return Patch.of(volume, patch, if_unchanged=True)

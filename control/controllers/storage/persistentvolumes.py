@@ -33,18 +33,18 @@ from steersman_common.volumes.local import (
     IMAGE,
     JOURNAL,
     LAYOUT,
-    PROTECTION,
     SELECTED_NODE,
     is_local,
     journal_name,
     node_of,
 )
 from steersman_common.volumes.trash import NAMESPACE_UID, SETTINGS_NAMESPACE, TrashedVolume, period_of
+from steersman_common.wellknown import BETA_DEFAULT_CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATION, VOLUME_FINALIZER
 
 NAME: Final = "persistentvolume-binder"
 DEFAULT_CLASS_ANNOTATIONS: Final = (
-    "storageclass.kubernetes.io/is-default-class",
-    "storageclass.beta.kubernetes.io/is-default-class",
+    DEFAULT_CLASS_ANNOTATION,
+    BETA_DEFAULT_CLASS_ANNOTATION,
 )
 
 Key = tuple[str, str]  # (namespace, name) for a claim, or ("", name) for a volume
@@ -247,7 +247,7 @@ class PersistentVolumeController(Controller[Key, View]):
 
     async def _disposal(self, volume: PersistentVolume) -> Disposal | None:
         """Return the input for `move_to_trash`, or None if the volume does not go to the trash."""
-        if not volume.deleting or PROTECTION not in volume.metadata.finalizers:
+        if not volume.deleting or VOLUME_FINALIZER not in volume.metadata.finalizers:
             return None  # without that finalizer, the node may have begun to erase the data
         if FINALIZER not in volume.metadata.finalizers:
             return None  # a user has removed it, so the data stays on the node as an orphan

@@ -14,7 +14,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Final
 
-from control.scheduler.volumes import NO_PROVISIONER, requested_size
+from control.scheduler.volumes import requested_size
 from steersman import quantity
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Create, Patch, Plan, RecordEvent
@@ -34,6 +34,7 @@ from steersman_common.volumes.local import (
     name_on_node,
     node_of,
 )
+from steersman_common.wellknown import NO_PROVISIONER
 
 PROVISIONER_ANNOTATIONS: Final = (
     "volume.kubernetes.io/storage-provisioner",

@@ -11,7 +11,7 @@ import datetime as dt
 from typing import Any
 
 from control.controllers.framework.ownerreferences import add_finalizer, remove_finalizer
-from control.controllers.storage.binding import BOUND_BY, is_bound_to
+from control.controllers.storage.binding import is_bound_to
 from control.controllers.storage.provisioning import directory_is_gone
 from control.controllers.storage.trash import move_to_trash
 from control.controllers.storage.volumeview import View
@@ -26,19 +26,15 @@ from steersman._reconciliation.intents import (
 )
 from steersman.clock import rfc3339
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
-from steersman_common.volumes.local import (
-    FINALIZER,
-    PROTECTION,
-    PROVISIONED_BY,
-    is_local,
-)
+from steersman_common.volumes.local import FINALIZER, PROVISIONED_BY, is_local
 from steersman_common.volumes.trash import CLASS_PERIOD, NAMESPACE_UID, PERIOD, has_provisioner
+from steersman_common.wellknown import BOUND_BY_CONTROLLER, VOLUME_FINALIZER
 
 
 def reconcile_volume(volume: PersistentVolume, view: View, now: dt.datetime, plan: Plan) -> None:
     """Take the next step in protecting, releasing or deleting a volume."""
-    if not volume.deleting and PROTECTION not in volume.metadata.finalizers and not view.is_moving:
-        plan.add(add_finalizer(volume, PROTECTION), f"{volume.name} has lost its finalizer")
+    if not volume.deleting and VOLUME_FINALIZER not in volume.metadata.finalizers and not view.is_moving:
+        plan.add(add_finalizer(volume, VOLUME_FINALIZER), f"{volume.name} has lost its finalizer")
         return
     phase = _phase(volume, view.claim)
     _record_for_trash(volume, view, plan)
@@ -79,8 +75,8 @@ def _is_spare(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> 
 def _unbind(volume: PersistentVolume) -> Patch:
     """Undo a binding. A volume that a user has reserved stays reserved."""
     patch: dict[str, Any] = {"spec": {"claimRef": {"uid": None}}}
-    if BOUND_BY in volume.metadata.annotations:
-        patch = {"metadata": {"annotations": {BOUND_BY: None}}, "spec": {"claimRef": None}}
+    if BOUND_BY_CONTROLLER in volume.metadata.annotations:
+        patch = {"metadata": {"annotations": {BOUND_BY_CONTROLLER: None}}, "spec": {"claimRef": None}}
     return Patch.of(volume, patch, if_unchanged=True)
 
 
@@ -88,8 +84,8 @@ def _finalize(volume: PersistentVolume, view: View, now: dt.datetime, plan: Plan
     """Take the next step in deleting an unbound volume. Return False if it only waits for a node or a driver."""
     if view.disposal is not None:
         move_to_trash(volume, view.disposal, now, plan)
-    elif PROTECTION in volume.metadata.finalizers:
-        plan.add(remove_finalizer(volume, PROTECTION), f"{volume.name} is not bound to a claim")
+    elif VOLUME_FINALIZER in volume.metadata.finalizers:
+        plan.add(remove_finalizer(volume, VOLUME_FINALIZER), f"{volume.name} is not bound to a claim")
     elif FINALIZER in volume.metadata.finalizers and directory_is_gone(volume, view.node):
         plan.add(remove_finalizer(volume, FINALIZER), f"the directory of {volume.name} has been deleted")
     else:

@@ -48,6 +48,7 @@ from steersman_common.volumes.trash import (
     period_of_replaced,
     restore_problem,
 )
+from steersman_common.wellknown import VOLUME_FINALIZER
 
 SAVE_AGE_S: Final = 1800.0  # each new leader can delay an expiry by this much
 REMEMBERED_UIDS: Final = 20  # how many of its earlier UIDs a restored volume records
@@ -80,7 +81,7 @@ def move_to_trash(volume: PersistentVolume, disposal: Disposal, now: dt.datetime
         failed = RecordEvent(reference(volume), WARNING, "VolumeFailedDelete", "Cannot move the volume to the trash: ")
         plan.add(Create(_trashed_volume(volume, disposal, now), failed=failed), f"{volume.name} goes to the trash")
     elif disposal.trashed.spec.volume_uid == volume.uid:
-        finalizers = [name for name in volume.metadata.finalizers if name not in (local.PROTECTION, local.FINALIZER)]
+        finalizers = [name for name in volume.metadata.finalizers if name not in (VOLUME_FINALIZER, local.FINALIZER)]
         # If another finalizer keeps the object, its node must not erase the data.
         patch = {"metadata": {"finalizers": finalizers}, "spec": {POLICY: "Retain"}}
         plan.add(Patch(PersistentVolume, volume.name, patch, revision=volume.metadata.resource_version))

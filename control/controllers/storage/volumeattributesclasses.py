@@ -8,7 +8,6 @@ from __future__ import annotations
 import datetime as dt
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Final
 
 from control.controllers.framework.controller import (
     Controller,
@@ -21,8 +20,7 @@ from control.controllers.framework.ownerreferences import add_finalizer, remove_
 from control.views.kinds import VolumeAttributesClass
 from steersman._reconciliation.intents import Failure, Plan, Result
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
-
-FINALIZER: Final = "kubernetes.io/vac-protection"
+from steersman_common.wellknown import ATTRIBUTES_FINALIZER
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,11 +34,13 @@ class View:
 def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
     """Keep a finalizer on a class, and remove it when nothing uses the class."""
     plan, attributes_class = Plan(), view.attributes_class
-    has_finalizer = FINALIZER in attributes_class.metadata.finalizers
+    has_finalizer = ATTRIBUTES_FINALIZER in attributes_class.metadata.finalizers
     if not attributes_class.deleting and not has_finalizer:
-        plan.add(add_finalizer(attributes_class, FINALIZER))
+        plan.add(add_finalizer(attributes_class, ATTRIBUTES_FINALIZER))
     elif attributes_class.deleting and has_finalizer and not view.used:
-        plan.add(remove_finalizer(attributes_class, FINALIZER), f"no claim or volume uses {attributes_class.name}")
+        plan.add(
+            remove_finalizer(attributes_class, ATTRIBUTES_FINALIZER), f"no claim or volume uses {attributes_class.name}"
+        )
     return plan.result()
 
 

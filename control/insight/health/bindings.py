@@ -7,12 +7,13 @@ from typing import Final
 from control.insight.health.cluster import Cluster
 from control.insight.health.relations import users_of
 from control.insight.health.result import HEALTHY, Health, Reason, waiting, wrong
-from control.scheduler.volumes import NO_PROVISIONER, WAIT, class_of, incompatible, other_class, unfit
+from control.scheduler.volumes import WAIT, class_of, incompatible, other_class, unfit
 from steersman.types.meta import Condition
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
 from steersman_common.volumes.local import CLASS_MISMATCH, DATA_UNCONFIRMED, DISK_FULL, PROBLEMS, READ_ONLY
+from steersman_common.wellknown import NO_PROVISIONER
 
 FAILURES: Final = ("ProvisioningFailed", "CopyFailed")  # reasons of events
 

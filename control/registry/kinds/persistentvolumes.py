@@ -25,10 +25,9 @@ from control.registry.tables import UNSET, created
 from steersman import quantity
 from steersman.document import Document
 from steersman_common.volumes import classes
+from steersman_common.wellknown import CLAIM_FINALIZER, VOLUME_FINALIZER
 
 RECLAIM_POLICIES: Final = ("Delete", "Recycle", "Retain")
-VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"
-CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
 CLAIM_IS_IMMUTABLE: Final = (
     "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims"
 )

@@ -15,18 +15,16 @@ from control.registry.kinds.pods.warnings import NODE_LABELS
 from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import created
 from steersman.document import Document
+from steersman_common.wellknown import ATTRIBUTES_FINALIZER, BETA_DEFAULT_CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATION
 
 PARAMETERS_MAX: Final = 512  # per class
 PARAMETERS_LIMIT: Final = 256 << 10  # bytes of all keys and values together
-ATTRIBUTES_FINALIZER: Final = "kubernetes.io/vac-protection"
-DEFAULT_CLASS: Final = "storageclass.kubernetes.io/is-default-class"
-DEFAULT_CLASS_BETA: Final = "storageclass.beta.kubernetes.io/is-default-class"
 
 
 def is_default(document: Mapping[str, Any]) -> bool:
     """Whether this StorageClass is marked as the default."""
     annotations = document["metadata"].get("annotations", {})
-    return "true" in (annotations.get(DEFAULT_CLASS), annotations.get(DEFAULT_CLASS_BETA))
+    return "true" in (annotations.get(DEFAULT_CLASS_ANNOTATION), annotations.get(BETA_DEFAULT_CLASS_ANNOTATION))
 
 
 def protect(document: Document, finalizer: str) -> None:

@@ -14,11 +14,12 @@ from control.scheduler.filters.node_affinity import matching
 from control.scheduler.nodes import Mask, NodeTable
 from control.scheduler.plugin import ClusterEvent, Filter, Refusal
 from control.scheduler.pod import ClaimName, PodInfo
-from control.scheduler.volumes import NO_PROVISIONER, class_of, requested_size, size, unfit
+from control.scheduler.volumes import class_of, requested_size, size, unfit
 from steersman import quantity
 from steersman.types.core import NodeSelectorRequirement, NodeSelectorTerm
 from steersman.types.meta import LabelSelector
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman_common.wellknown import NO_PROVISIONER
 
 NAME: Final = "VolumeBinding"
 CONFLICT: Final = "node(s) didn't match PersistentVolume's node affinity"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from control.scheduler.volumes import NO_PROVISIONER
+from steersman_common.wellknown import NO_PROVISIONER
 from tests.sim.controllers.volumes import claim, nodes, storage_class
 from tests.support.objects import pod
 

@@ -22,6 +22,7 @@ from steersman_common.volumes.classes import OLD_CLASS
 from steersman_common.wellknown import (
     BETA_ARCH_LABEL,
     BETA_INSTANCE_TYPE_LABEL,
+    BETA_MOUNT_OPTIONS,
     BETA_OS_LABEL,
     BETA_REGION_LABEL,
     BETA_ZONE_LABEL,
@@ -60,7 +61,7 @@ VOLUMES: Final = {
 }
 STORAGE_ANNOTATIONS: Final = {
     OLD_CLASS: 'deprecated since v1.8; use "storageClassName" attribute instead',
-    "volume.beta.kubernetes.io/mount-options": 'deprecated since v1.31; use "mountOptions" attribute instead',
+    BETA_MOUNT_OPTIONS: 'deprecated since v1.31; use "mountOptions" attribute instead',
 }
 NO_SECCOMP: Final = 'non-functional in v1.27+; use the "seccompProfile" field instead'
 IN_BYTES: Final = ("memory", "ephemeral-storage", "storage")

@@ -4,6 +4,7 @@ import pytest
 
 from steersman_common.volumes import local
 from steersman_common.volumes.trash import PERIOD
+from steersman_common.wellknown import VOLUME_FINALIZER
 from tests.unit.control.admission.conftest import cluster, document, verdict
 
 HOME = document("Namespace", "ka", {"uid": "ka-uid"})
@@ -15,7 +16,7 @@ MISSING = WRITTEN | {local.PROBLEM: local.DATA_MISSING}
 POLICY = "persistentVolumeReclaimPolicy"
 
 
-def volume(annotations=None, name="pvc-123456", node="n1", finalizers=(local.FINALIZER, local.PROTECTION), **spec):
+def volume(annotations=None, name="pvc-123456", node="n1", finalizers=(local.FINALIZER, VOLUME_FINALIZER), **spec):
     annotations = {local.PROVISIONED_BY: local.PROVISIONER, local.SELECTED_NODE: node} | (annotations or {})
     usual = {
         "local": {"path": "/volumes/pvc-123456"},
@@ -115,15 +116,15 @@ def test_a_new_empty_claim_is_told_of_its_newest_data_in_the_trash(trash, spec, 
 @pytest.mark.parametrize(
     ("before", "after", "is_retained"),
     [
-        ([local.FINALIZER, local.PROTECTION], [local.FINALIZER], True),
-        ([local.FINALIZER, local.PROTECTION], [local.PROTECTION], False),
-        ([local.FINALIZER, local.PROTECTION], [], False),
+        ([local.FINALIZER, VOLUME_FINALIZER], [local.FINALIZER], True),
+        ([local.FINALIZER, VOLUME_FINALIZER], [VOLUME_FINALIZER], False),
+        ([local.FINALIZER, VOLUME_FINALIZER], [], False),
         ([local.FINALIZER], [local.FINALIZER], False),
     ],
 )
 def test_a_bound_volume_is_retained_when_only_its_protection_is_removed(before, after, is_retained):
     result = verdict(volume(finalizers=after), cluster(CLAIM), old=volume(finalizers=before))
-    warning = f"without {local.PROTECTION}, the data could be erased at once, so the reclaim policy is now Retain"
+    warning = f"without {VOLUME_FINALIZER}, the data could be erased at once, so the reclaim policy is now Retain"
     assert (result.document["spec"][POLICY], result.warnings) == (
         ("Retain", [warning]) if is_retained else ("Delete", [])
     )

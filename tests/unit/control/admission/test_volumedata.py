@@ -12,6 +12,7 @@ from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import StreamFrame, VolumesStart
 from steersman_common.volumes import local
 from steersman_common.volumes.trash import PERIOD
+from steersman_common.wellknown import VOLUME_FINALIZER
 from tests.unit.control.admission.conftest import request
 
 POLICY = "persistentVolumeReclaimPolicy"
@@ -21,7 +22,7 @@ def volume(annotations, name="pvc-1", node="node-1", claim="data"):
     annotations = {local.PROVISIONED_BY: local.PROVISIONER, local.SELECTED_NODE: node} | annotations
     reference = {"namespace": "shop", "name": claim, "uid": "1"}
     return {
-        "metadata": {"name": name, "annotations": annotations, "finalizers": [local.FINALIZER, local.PROTECTION]},
+        "metadata": {"name": name, "annotations": annotations, "finalizers": [local.FINALIZER, VOLUME_FINALIZER]},
         "spec": {"local": {"path": "/volumes/pvc-1"}, "claimRef": reference, POLICY: "Delete"},
     }
 

@@ -15,8 +15,8 @@ from steersman_cli.commands.objects.descriptions.page import (
     pairs,
 )
 from steersman_cli.commands.objects.descriptions.pods import volume_source_lines
+from steersman_common.wellknown import DEFAULT_CLASS_ANNOTATION
 
-DEFAULT_CLASS: Final = "storageclass.kubernetes.io/is-default-class"
 NOT_SOURCES: Final = ("capacity", "claimRef", "nodeAffinity")  # every other mapping in a volume's spec is its source
 
 
@@ -58,7 +58,7 @@ def _term_lines(page: Page, terms: list[list[Document]], *, level: int) -> None:
 
 
 def describe_storage_class(page: Page, document: Document) -> None:
-    is_default = (document["metadata"].get("annotations") or {}).get(DEFAULT_CLASS) == "true"
+    is_default = (document["metadata"].get("annotations") or {}).get(DEFAULT_CLASS_ANNOTATION) == "true"
     heading(page, document)
     page.put("IsDefaultClass", "Yes" if is_default else "No")
     page.put("Provisioner", document["provisioner"])

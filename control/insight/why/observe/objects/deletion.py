@@ -29,6 +29,7 @@ from steersman_common.backups.savedobjects import controller_of
 from steersman_common.managers import git_manager_of
 from steersman_common.pods import failover
 from steersman_common.pods.references import claim_names
+from steersman_common.wellknown import CLAIM_FINALIZER, VOLUME_FINALIZER
 
 # The cause of a pod's termination, by the reason of its DisruptionTarget condition.
 DISRUPTIONS: Final = {
@@ -40,7 +41,7 @@ DISRUPTIONS: Final = {
 }
 # The cause and the remedy for each built-in finalizer.
 KNOWN_FINALIZERS: Final = {
-    "kubernetes.io/pv-protection": (Cause("volume-in-use", "it is still bound to a claim"), "delete the claim first"),
+    VOLUME_FINALIZER: (Cause("volume-in-use", "it is still bound to a claim"), "delete the claim first"),
     "batch.kubernetes.io/job-tracking": (
         Cause("awaiting-job-tracking", "its Job has not counted it yet"),
         "wait for the Job to count it",
@@ -147,7 +148,7 @@ def _blocker(view: View, resource: Resource, document: Document) -> tuple[Grade,
         return _content_blocker(view, metadata["name"]) or _namespace_blocker(document)
     finalizers = metadata.get("finalizers") or []
     for finalizer in finalizers:
-        if finalizer == "kubernetes.io/pvc-protection":
+        if finalizer == CLAIM_FINALIZER:
             users = [
                 pod
                 for pod in view.list(Pod, metadata["namespace"])
@@ -234,9 +235,7 @@ def _content_blocker(view: View, namespace: str) -> tuple[Grade, Cause, Remedy] 
             if document["metadata"].get("deletionTimestamp"):
                 grade, cause, remedy = _blocker(view, resource, document)
                 # For a claim in use, report the pod instead.
-                if grade is Grade.WRONG and "kubernetes.io/pvc-protection" not in document["metadata"].get(
-                    "finalizers", ()
-                ):
+                if grade is Grade.WRONG and CLAIM_FINALIZER not in document["metadata"].get("finalizers", ()):
                     ref = Ref.to(resource.api_version, resource.kind, namespace, document["metadata"]["name"])
                     return grade, cause.wrapped("{object} cannot be deleted: {cause}", object=ref), remedy
     return None

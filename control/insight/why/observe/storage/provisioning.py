@@ -23,12 +23,13 @@ from control.insight.why.explanation import (
 from control.insight.why.fixes import Advice, Reason, Remedy, advise, fix_spec, reworded
 from control.insight.why.observe.objects import missing
 from control.insight.why.observe.storage import copies
-from control.scheduler.volumes import NO_PROVISIONER, WAIT, class_of, incompatible, other_class, unfit
+from control.scheduler.volumes import WAIT, class_of, incompatible, other_class, unfit
 from control.views import kinds as views
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.pods.references import claim_names
 from steersman_common.volumes.data import RESTORING, unfinished_restore_advice
+from steersman_common.wellknown import NO_PROVISIONER
 
 STATE: Final = "is not bound"
 

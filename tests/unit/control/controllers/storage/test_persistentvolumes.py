@@ -9,7 +9,6 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from control.controllers.storage.binding import BOUND_BY, CLAIM_FINALIZER, COMPLETED
 from control.controllers.storage.persistentvolumes import PersistentVolumeController, reconcile
 from control.controllers.storage.volumeview import View
 from control.scheduler.volumes import unfit
@@ -18,7 +17,8 @@ from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.volumes import local
 from steersman_common.volumes.classes import OLD_CLASS
-from steersman_common.volumes.local import COPY_OF, PROTECTION, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
+from steersman_common.volumes.local import COPY_OF, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
+from steersman_common.wellknown import BIND_COMPLETED, BOUND_BY_CONTROLLER, CLAIM_FINALIZER, VOLUME_FINALIZER
 
 GONE = {"deletionTimestamp": "2026-01-01T11:00:00Z"}
 
@@ -26,7 +26,7 @@ GONE = {"deletionTimestamp": "2026-01-01T11:00:00Z"}
 def volume(name: str = "v", size: str = "1Gi", phase: str = "", meta: Any = None, **spec: Any) -> PersistentVolume:
     return PersistentVolume.from_dict(
         {
-            "metadata": {"name": name, "uid": f"uid-{name}", "resourceVersion": "5", "finalizers": [PROTECTION]}
+            "metadata": {"name": name, "uid": f"uid-{name}", "resourceVersion": "5", "finalizers": [VOLUME_FINALIZER]}
             | (meta or {}),
             "spec": {"capacity": {"storage": size}, "accessModes": ["ReadWriteOnce"], **spec},
             "status": {"phase": phase},
@@ -39,7 +39,7 @@ def claim(
 ) -> PersistentVolumeClaim:
     metadata = {"name": "c", "namespace": "ka", "uid": "uid-c", "resourceVersion": "6", "finalizers": [CLAIM_FINALIZER]}
     if phase != "Pending":
-        metadata["annotations"] = {COMPLETED: "yes"}
+        metadata["annotations"] = {BIND_COMPLETED: "yes"}
     return PersistentVolumeClaim.from_dict(
         {
             "metadata": metadata | (meta or {}),
@@ -79,7 +79,7 @@ def test_a_binding_is_finished_step_by_step(now: Any) -> None:
     (names,) = reconcile(View(claim(), volumes=(mine,)), now).intents
     assert isinstance(names, Patch)
     assert names.patch == {
-        "metadata": {"annotations": {COMPLETED: "yes", BOUND_BY: "yes"}},
+        "metadata": {"annotations": {BIND_COMPLETED: "yes", BOUND_BY_CONTROLLER: "yes"}},
         "spec": {"volumeName": "v"},
     }
     bound = claim(volumeName="v", meta=names.patch["metadata"])
@@ -254,7 +254,7 @@ def test_claim_gets_its_finalizer_back(now: Any) -> None:
 def test_volume_gets_its_finalizer_back(now: Any) -> None:
     (patch,) = reconcile(View(None, volume(meta={"finalizers": []}), of_claim=False), now).intents
     assert isinstance(patch, Patch)
-    assert (patch.patch, patch.revision) == ({"metadata": {"finalizers": [PROTECTION]}}, "5")
+    assert (patch.patch, patch.revision) == ({"metadata": {"finalizers": [VOLUME_FINALIZER]}}, "5")
 
 
 def test_volume_stays_unprotected_while_it_is_moved(now: Any) -> None:
@@ -266,7 +266,7 @@ def test_bound_claim_gets_its_annotation_back(now: Any) -> None:
     replaced = claim(volumeName="v", phase="Bound", held="1Gi", meta={"annotations": {}})
     (patch,) = reconcile(View(replaced, volume(claimRef=HELD)), now).intents
     assert isinstance(patch, Patch)
-    assert patch.patch == {"metadata": {"annotations": {COMPLETED: "yes"}}}
+    assert patch.patch == {"metadata": {"annotations": {BIND_COMPLETED: "yes"}}}
 
 
 @pytest.mark.parametrize("deletion", [{}, GONE], ids=["live", "terminating"])
@@ -300,7 +300,7 @@ def test_claim_does_not_bind_a_named_volume_that_does_not_fit(now: Any, spec: An
 def test_claim_binds_a_named_volume_whatever_its_selector(now: Any) -> None:
     (patch,) = reconcile(View(claim(volumeName="v", selector={"matchLabels": {"a": "b"}}), volume()), now).intents
     assert isinstance(patch, Patch)
-    assert patch.patch["metadata"] == {"annotations": {BOUND_BY: "yes"}}
+    assert patch.patch["metadata"] == {"annotations": {BOUND_BY_CONTROLLER: "yes"}}
 
 
 def test_claim_of_the_default_class_binds_a_named_volume_without_a_class_and_warns(now: Any) -> None:
@@ -352,7 +352,7 @@ def test_selected_node_is_removed_if_no_volume_was_provisioned(now: Any) -> None
     assert patch.patch["metadata"]["annotations"][SELECTED_NODE] is None
 
 
-@pytest.mark.parametrize(("annotations", "claim_ref"), [({BOUND_BY: "yes"}, None), ({}, {"uid": None})])
+@pytest.mark.parametrize(("annotations", "claim_ref"), [({BOUND_BY_CONTROLLER: "yes"}, None), ({}, {"uid": None})])
 def test_volume_is_unbound_if_its_claim_has_another_volume(now: Any, annotations: Any, claim_ref: Any) -> None:
     spare = volume(claimRef=HELD, meta={"annotations": annotations})
     (patch,) = reconcile(View(claim(volumeName="other"), spare, of_claim=False), now).intents

@@ -26,6 +26,7 @@ from steersman_common.volumes.trash import (
     RESTORED_FROM,
     TrashedVolume,
 )
+from steersman_common.wellknown import VOLUME_FINALIZER
 from tests.support.caches import Caches
 from tests.unit.control.controllers.workloads.intents import DELETING, NOON, event
 
@@ -45,7 +46,7 @@ IN_AN_HOUR = "2026-01-01T13:00:00Z"
 
 def volume(annotations=KEPT, spec=SPEC, phase="Released", **metadata):
     usual = {"name": "pvc-1", "uid": "v1", "resourceVersion": "7", "labels": {"a": "b"}, "annotations": annotations}
-    usual["finalizers"] = [local.PROTECTION, OURS, OTHER]
+    usual["finalizers"] = [VOLUME_FINALIZER, OURS, OTHER]
     return PersistentVolume.from_dict({"metadata": usual | metadata, "spec": spec, "status": {"phase": phase}})
 
 

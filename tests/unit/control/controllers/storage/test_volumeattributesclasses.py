@@ -6,9 +6,10 @@ from typing import Any
 
 import pytest
 
-from control.controllers.storage.volumeattributesclasses import FINALIZER, View, reconcile
+from control.controllers.storage.volumeattributesclasses import View, reconcile
 from control.views.kinds import VolumeAttributesClass
 from steersman._reconciliation.intents import Patch
+from steersman_common.wellknown import ATTRIBUTES_FINALIZER
 
 GONE = {"deletionTimestamp": "2026-01-01T11:00:00Z"}
 
@@ -16,10 +17,10 @@ GONE = {"deletionTimestamp": "2026-01-01T11:00:00Z"}
 @pytest.mark.parametrize(
     ("meta", "used", "left"),
     [
-        ({}, False, [FINALIZER]),
-        ({"finalizers": [FINALIZER]}, False, None),
-        ({"finalizers": [FINALIZER, "other"], **GONE}, True, None),
-        ({"finalizers": [FINALIZER, "other"], **GONE}, False, ["other"]),
+        ({}, False, [ATTRIBUTES_FINALIZER]),
+        ({"finalizers": [ATTRIBUTES_FINALIZER]}, False, None),
+        ({"finalizers": [ATTRIBUTES_FINALIZER, "other"], **GONE}, True, None),
+        ({"finalizers": [ATTRIBUTES_FINALIZER, "other"], **GONE}, False, ["other"]),
     ],
 )
 def test_a_class_is_held_until_nothing_has_it(now: Any, meta: Any, used: bool, left: Any) -> None:
