@@ -53,3 +53,17 @@ BETA_MOUNT_OPTIONS: Final = "volume.beta.kubernetes.io/mount-options"
 VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
 ATTRIBUTES_FINALIZER: Final = "kubernetes.io/vac-protection"
+
+# Namespaces, access and Secrets
+NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"
+POD_SECURITY_ENFORCE: Final = "pod-security.kubernetes.io/enforce"
+BOOTSTRAPPING_LABEL: Final = "kubernetes.io/bootstrapping"
+SERVICE_ACCOUNT_NAME: Final = "kubernetes.io/service-account.name"
+SERVICE_ACCOUNT_UID: Final = "kubernetes.io/service-account.uid"
+SERVICE_ACCOUNT_TOKEN_TYPE: Final = "kubernetes.io/service-account-token"  # noqa: S105 - the type of a Secret
+DOCKER_CONFIG_JSON_TYPE: Final = "kubernetes.io/dockerconfigjson"
+TLS_TYPE: Final = "kubernetes.io/tls"
+CLIENT_SIGNER: Final = "kubernetes.io/kube-apiserver-client"
+KUBELET_CLIENT_SIGNER: Final = "kubernetes.io/kube-apiserver-client-kubelet"
+KUBELET_SERVING_SIGNER: Final = "kubernetes.io/kubelet-serving"
+LEGACY_SIGNER: Final = "kubernetes.io/legacy-unknown"

@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING, Final
 from control.admission.chain import CREATE, Request, View
 from control.ca.identity import MASTERS, MEMBER_PREFIX, MEMBERS
 from steersman.errors import ApiError
+from steersman_common.wellknown import CLIENT_SIGNER
 
 if TYPE_CHECKING:
     from control.ca.certificates import RequestedSubject
 
 GROUP: Final = "certificates.k8s.io"
-CLIENT: Final = "kubernetes.io/kube-apiserver-client"
 _REQUESTER_FIELDS: Final = ("username", "uid", "groups", "extra")
 
 
@@ -38,7 +38,7 @@ def admit(request: Request, _view: View) -> ApiError | None:
         "extra": {name: list(values) for name, values in caller.extra.items()},
     }
     spec.update({name: value for name, value in identity.items() if value})
-    problem = _subject_problem(spec.get("request", "")) if spec.get("signerName") == CLIENT else ""
+    problem = _subject_problem(spec.get("request", "")) if spec.get("signerName") == CLIENT_SIGNER else ""
     return request.forbidden(problem) if problem else None
 
 
@@ -58,7 +58,7 @@ def _subject_problem(encoded: str) -> str:
         return ""  # validation reports the malformed request
     for group in (MASTERS, MEMBERS):
         if group in subject.organisations:
-            return f'use of {CLIENT} signer with group "{group}" is not allowed'
+            return f'use of {CLIENT_SIGNER} signer with group "{group}" is not allowed'
     if any(name.startswith(MEMBER_PREFIX) for name in subject.common_names):
         return f"the common name {MEMBER_PREFIX}… is reserved for control plane members"
     return ""

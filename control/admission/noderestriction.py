@@ -22,10 +22,10 @@ from control.ca.identity import NODE_PREFIX
 from steersman.errors import ApiError, not_found
 from steersman_common.nodes.nodelabels import may_label, may_unlabel
 from steersman_common.pods.references import pod_references
-from steersman_common.wellknown import MIRROR_POD
+from steersman_common.wellknown import KUBELET_CLIENT_SIGNER, KUBELET_SERVING_SIGNER, MIRROR_POD
 
 LEASE_NAMESPACE: Final = "kube-node-lease"
-NODE_SIGNERS: Final = ("kubernetes.io/kubelet-serving", "kubernetes.io/kube-apiserver-client-kubelet")
+NODE_SIGNERS: Final = (KUBELET_SERVING_SIGNER, KUBELET_CLIENT_SIGNER)
 # The sources of volumes that refer to other objects than ConfigMaps, Secrets and claims, with Kubernetes' words for them.
 _REFERRING_SOURCES: Final = {
     "csi": "csidrivers (via CSI volumes)",

@@ -26,9 +26,9 @@ from steersman_cli.backup.selection import of_kind
 from steersman_common.backups import savedobjects as objects
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.volumes import local
+from steersman_common.wellknown import NAMESPACE_NAME_LABEL
 
-NAMESPACE_LABEL: Final = "kubernetes.io/metadata.name"
-NAMES_A_NAMESPACE: Final = re.compile(rf"(?i).*namespace(s|override)?|-n|matchNames|{NAMESPACE_LABEL}")
+NAMES_A_NAMESPACE: Final = re.compile(rf"(?i).*namespace(s|override)?|-n|matchNames|{NAMESPACE_NAME_LABEL}")
 # Fields that name objects, files or images, which keep their names in the copy.
 KEPT_FIELD: Final = re.compile(r"name|key|image|path|.*Path|(secret|claim|service|serviceAccount)Name")
 LABEL_FIELDS: Final = ("labels", "matchLabels", "selector", "nodeSelector")
@@ -157,7 +157,7 @@ class NamespaceCopy:
         if isinstance(node, dict):
             if field in LABEL_FIELDS:  # selectors must still match
                 return {
-                    key: value if isinstance(value, str) and key != NAMESPACE_LABEL else self._redirect(value, key)
+                    key: value if isinstance(value, str) and key != NAMESPACE_NAME_LABEL else self._redirect(value, key)
                     for key, value in node.items()
                 }
             # The field name under which each child is redirected. An environment variable's value uses the variable's
@@ -165,8 +165,8 @@ class NamespaceCopy:
             meanings = {"value": str(node.get("name", ""))}
             if field in ("data", "stringData"):
                 meanings = dict.fromkeys(filter(KEPT_FIELD.fullmatch, node), "")
-            elif node.get("key") == NAMESPACE_LABEL:
-                meanings["values"] = NAMESPACE_LABEL
+            elif node.get("key") == NAMESPACE_NAME_LABEL:
+                meanings["values"] = NAMESPACE_NAME_LABEL
             return {key: self._redirect(value, meanings.get(key, str(key))) for key, value in node.items()}
         if not isinstance(node, str) or self._original not in node or KEPT_FIELD.fullmatch(field):
             return node

@@ -13,6 +13,7 @@ from steersman.document import Document
 from steersman_cli.compose import _binds
 from steersman_cli.compose._claims import PROJECT, object_name
 from steersman_common.network.networkpolicies import INTERNAL_NETWORK
+from steersman_common.wellknown import NAMESPACE_NAME_LABEL
 
 # Builds an object with the project's namespace and labels from an API version, a kind and a name.
 Labelled = Callable[[str, str, str], Document]
@@ -32,7 +33,7 @@ LAB_CLIENTS: Final = (
 )
 # Steersman's DNS server runs on the node, which policies never block. Other distributions run theirs in pods.
 _CLUSTER_DNS: Final = {
-    "to": [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "kube-system"}}}],
+    "to": [{"namespaceSelector": {"matchLabels": {NAMESPACE_NAME_LABEL: "kube-system"}}}],
     "ports": [{"port": 53, "protocol": "UDP"}, {"port": 53, "protocol": "TCP"}],
 }
 

@@ -27,7 +27,7 @@ from steersman_common.backups import savedobjects as objects
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.notfound import or_none
 from steersman_common.volumes import local
-from steersman_common.wellknown import ARCH_LABEL
+from steersman_common.wellknown import ARCH_LABEL, NAMESPACE_NAME_LABEL, SERVICE_ACCOUNT_TOKEN_TYPE
 
 TARGET_KINDS: Final = (
     "v1/Namespace",
@@ -131,7 +131,7 @@ def _translate(plan: Plan, document: Document) -> None:
             document,
             f"has the address {addresses} in the source. Point DNS records and port forwarding to its address here",
         )
-    if kind == "Secret" and document.get("type") == "kubernetes.io/service-account-token":
+    if kind == "Secret" and document.get("type") == SERVICE_ACCOUNT_TOKEN_TYPE:
         plan.note(Level.TRANSLATED, document, "gets a new token. Give it to the clients outside the cluster")
     if kind in ("Endpoints", "EndpointSlice") or (kind == "NetworkPolicy" and _names_source_network(document)):
         plan.note(
@@ -146,7 +146,7 @@ def _translate(plan: Plan, document: Document) -> None:
 
 
 def _names_source_network(policy: Document) -> bool:
-    namespaces = objects.field_values(policy["spec"], "kubernetes.io/metadata.name")
+    namespaces = objects.field_values(policy["spec"], NAMESPACE_NAME_LABEL)
     return any(cidr != "0.0.0.0/0" for cidr in objects.field_values(policy["spec"], "cidr")) or any(
         selected == "kube-system" or selection.COMPONENT_NAMESPACE.fullmatch(selected) for selected in namespaces
     )

@@ -18,6 +18,7 @@ from steersman_common import foreign
 from steersman_common.backups import savedobjects as objects
 from steersman_common.backups.savedobjects import core_kind, group_and_kind
 from steersman_common.text.shell import shell_join
+from steersman_common.wellknown import BOOTSTRAPPING_LABEL
 
 SYSTEM_NAMESPACES: Final = ("kube-system", "kube-public", "kube-node-lease")
 COMPONENT_NAMESPACE: Final = re.compile(
@@ -159,7 +160,7 @@ def _is_generated(plan: Plan, document: Document) -> bool:
         or (not kind and not owners.isdisjoint(("Pod", "Node")))
         or (kind in ("Service", "Endpoints", "EndpointSlice") and key(document) == "default/kubernetes")
         or (kind == "PriorityClass" and name(document).startswith("system-"))
-        or labels_of(document).get("kubernetes.io/bootstrapping") == "rbac-defaults"
+        or labels_of(document).get(BOOTSTRAPPING_LABEL) == "rbac-defaults"
         or is_blank_default_account(document)
     )
 
@@ -184,7 +185,7 @@ def _roles_of(source: Inventory, binding: Document) -> Iterator[Document]:
     kind = binding["roleRef"]["kind"]
     if role := source.find(kind, binding["roleRef"]["name"], namespace(binding) if kind == "Role" else ""):
         yield role
-    if "kubernetes.io/bootstrapping" not in labels_of(role):
+    if BOOTSTRAPPING_LABEL not in labels_of(role):
         for selector in role.get("aggregationRule", {}).get("clusterRoleSelectors", ()):
             if required := selector.get("matchLabels"):
                 yield from (
@@ -200,7 +201,7 @@ def _namespaces_with_access(source: Inventory, *verbs: str) -> dict[str, set[str
     access = defaultdict[str, set[str]](set)
     for binding in source.of_kind(*BINDINGS):
         for role in _roles_of(source, binding):
-            if "kubernetes.io/bootstrapping" in labels_of(role):
+            if BOOTSTRAPPING_LABEL in labels_of(role):
                 continue
             for rule in role.get("rules") or ():
                 if {"*", *verbs} & set(rule["verbs"]):

@@ -21,10 +21,9 @@ from steersman_common.volumes import classes, local
 from steersman_common.volumes.builder import Settings
 from steersman_common.volumes.data import is_provisioned
 from steersman_common.volumes.trash import PERIOD
-from steersman_common.wellknown import BOUND_BY_CONTROLLER, NO_PROVISIONER
+from steersman_common.wellknown import BOUND_BY_CONTROLLER, NO_PROVISIONER, POD_SECURITY_ENFORCE
 
 FILE_SERVER_DRIVERS: Final = ("nfs.csi.k8s.io", "smb.csi.k8s.io")
-POD_SECURITY: Final = "pod-security.kubernetes.io/enforce"
 
 
 def plan_storage(plan: Plan) -> None:
@@ -93,12 +92,12 @@ def _plan_claim(plan: Plan, claim: Document) -> None:
         _keep_volume(plan, claim, copy.deepcopy(volume))
     else:
         plan.copies.append(Copy(claim, volume, _settings(plan, claim, volume), _pinned_node(plan, claim, volume)))
-        if labels_of(home := plan.source.find("Namespace", namespace(claim))).get(POD_SECURITY) == "restricted":
+        if labels_of(home := plan.source.find("Namespace", namespace(claim))).get(POD_SECURITY_ENFORCE) == "restricted":
             plan.note(
                 Level.BLOCKER,
                 home,
                 "forbids the pod that reads its volumes as root. In the source, set the label "
-                f"{POD_SECURITY}=baseline, and set it back in both clusters afterwards",
+                f"{POD_SECURITY_ENFORCE}=baseline, and set it back in both clusters afterwards",
             )
 
 

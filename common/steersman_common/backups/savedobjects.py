@@ -16,7 +16,13 @@ from steersman_common.images import manifests
 from steersman_common.images.reference import ImageNameError, parse
 from steersman_common.volumes import local
 from steersman_common.volumes.data import HELD
-from steersman_common.wellknown import BIND_COMPLETED, BOUND_BY_CONTROLLER, LEGACY_CONTROLLER_UID
+from steersman_common.wellknown import (
+    BIND_COMPLETED,
+    BOUND_BY_CONTROLLER,
+    LEGACY_CONTROLLER_UID,
+    SERVICE_ACCOUNT_TOKEN_TYPE,
+    SERVICE_ACCOUNT_UID,
+)
 
 # The dependencies of pods come before workloads. Other kinds come last, dependents before their owners.
 ORDER: Final = (
@@ -158,9 +164,9 @@ def creatable(saved: Document, namespace: str = "") -> Document:
         case "PersistentVolumeClaim":
             for key in BINDING_ANNOTATIONS:
                 metadata.get("annotations", {}).pop(key, None)
-        case "Secret" if document.get("type") == "kubernetes.io/service-account-token":
+        case "Secret" if document.get("type") == SERVICE_ACCOUNT_TOKEN_TYPE:
             document.pop("data", None)  # the token names the old account's UID, so a new one is issued
-            metadata.get("annotations", {}).pop("kubernetes.io/service-account.uid", None)
+            metadata.get("annotations", {}).pop(SERVICE_ACCOUNT_UID, None)
     return document
 
 

@@ -21,6 +21,7 @@ from steersman_common.network.networkpolicies import (
     Party,
     evaluate,
 )
+from steersman_common.wellknown import NAMESPACE_NAME_LABEL
 
 USER: Final = 60999  # UID and GID: above the distributions' accounts, and below systemd's dynamic users
 NAMESPACE_LABEL: Final = "steersman.io/ingress-proxy"  # "true": the proxies count as pods of this namespace too
@@ -32,8 +33,8 @@ POD_LABELS: Final = {
 }
 # The labels to assume for these namespaces if they do not exist. Helm adds `name`.
 NAMESPACES: Final[Mapping[str, Labels]] = {
-    "ingress-nginx": {"kubernetes.io/metadata.name": "ingress-nginx", "name": "ingress-nginx", **CHART_LABELS},
-    "kube-system": {"kubernetes.io/metadata.name": "kube-system"},
+    "ingress-nginx": {NAMESPACE_NAME_LABEL: "ingress-nginx", "name": "ingress-nginx", **CHART_LABELS},
+    "kube-system": {NAMESPACE_NAME_LABEL: "kube-system"},
 }
 
 

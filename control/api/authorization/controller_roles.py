@@ -29,6 +29,7 @@ from control.api.authorization.notation import (
 )
 from control.api.authorization.rules import Rule
 from control.registry.kinds.rbac import GROUP
+from steersman_common.wellknown import KUBELET_CLIENT_SIGNER
 
 PREFIX: Final = "system:controller:"
 
@@ -51,7 +52,7 @@ CONTROLLER_ROLES: Final[Mapping[str, tuple[Rule, ...]]] = {
     "certificate-controller": rules(
         ("delete get list watch", CERTIFICATES, "certificatesigningrequests"),
         ("update", CERTIFICATES, "certificatesigningrequests/approval certificatesigningrequests/status"),
-        ("approve", CERTIFICATES, "signers", "kubernetes.io/kube-apiserver-client-kubelet"),
+        ("approve", CERTIFICATES, "signers", KUBELET_CLIENT_SIGNER),
         ("sign", CERTIFICATES, "signers", " ".join(f"kubernetes.io/{signer}" for signer in _SIGNERS)),
         ("create", AUTHORIZATION, "subjectaccessreviews"),
         EVENTS,

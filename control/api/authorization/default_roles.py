@@ -38,8 +38,9 @@ from control.ca.identity import AUTHENTICATED, MASTERS, UNAUTHENTICATED
 from control.registry.kinds.rbac import GROUP
 from steersman.document import Document
 from steersman_common.images import namespaces
+from steersman_common.wellknown import BOOTSTRAPPING_LABEL
 
-LABELS: Final = {"kubernetes.io/bootstrapping": "rbac-defaults"}
+LABELS: Final = {BOOTSTRAPPING_LABEL: "rbac-defaults"}
 # Reconciliation repairs an object whose annotation is "true".
 AUTOUPDATE: Final = "rbac.authorization.kubernetes.io/autoupdate"
 AGGREGATE: Final = "rbac.authorization.k8s.io/aggregate-to-"

@@ -31,13 +31,15 @@ from steersman._wallclock import elapsed_s, is_future
 from steersman.clock import rfc3339
 from steersman.types import KubeObject
 from steersman.types import View as PartView
+from steersman_common import wellknown
 
 NAME: Final = "certificate-controller"
-CLIENT: Final = "kubernetes.io/kube-apiserver-client"
-KUBELET_CLIENT: Final = "kubernetes.io/kube-apiserver-client-kubelet"
-KUBELET_SERVING: Final = "kubernetes.io/kubelet-serving"
-LEGACY: Final = "kubernetes.io/legacy-unknown"
-SIGNERS: Final = (CLIENT, KUBELET_CLIENT, KUBELET_SERVING, LEGACY)
+SIGNERS: Final = (
+    wellknown.CLIENT_SIGNER,
+    wellknown.KUBELET_CLIENT_SIGNER,
+    wellknown.KUBELET_SERVING_SIGNER,
+    wellknown.LEGACY_SIGNER,
+)
 
 LIFE_S: Final = 365 * 24 * 3600  # lifetime of a signed certificate, unless a shorter one was requested
 DECIDED_S: Final = 3600.0  # how long a request that was approved or denied is kept
@@ -173,19 +175,19 @@ def problem_of(signer: str, subject: RequestedSubject, usages: Sequence[str]) ->
     """Return why a built-in signer rejects a request, or "" if it accepts it."""
     requested = frozenset(usages)
     match signer:
-        case "kubernetes.io/kube-apiserver-client":
+        case wellknown.CLIENT_SIGNER:
             if "client auth" not in requested or not requested <= _CLIENT_USAGES:
                 return (
                     "usages did not match: this signer requires client auth, and also allows digital signature and key "
                     "encipherment"
                 )
-        case "kubernetes.io/kube-apiserver-client-kubelet":
+        case wellknown.KUBELET_CLIENT_SIGNER:
             return (
                 _node_problem(subject)
                 or _forbidden_names(subject.names, subject.others)
                 or _usage_problem(requested, _CLIENT_USAGES, "client auth")
             )
-        case "kubernetes.io/kubelet-serving":
+        case wellknown.KUBELET_SERVING_SIGNER:
             if not subject.names:
                 return "at least one DNS name or IP address is required"
             return (
@@ -262,7 +264,7 @@ class CertificateController(Controller[str, View]):
             )
         problem = problem_of(spec.signer_name, subject, spec.usages)
         if not request.has(APPROVED):
-            is_node_request = spec.signer_name == KUBELET_CLIENT and not problem
+            is_node_request = spec.signer_name == wellknown.KUBELET_CLIENT_SIGNER and not problem
             return View(request, allowed=await self._approval_message(request, subject) if is_node_request else "")
         if problem:
             return View(request, problem=problem)

@@ -18,11 +18,9 @@ from control.views.kinds import ServiceAccount
 from steersman._reconciliation.intents import Delete, Failure, Patch, Plan, Result
 from steersman.types import Secret
 from steersman_common.notfound import or_none
+from steersman_common.wellknown import SERVICE_ACCOUNT_NAME, SERVICE_ACCOUNT_TOKEN_TYPE, SERVICE_ACCOUNT_UID
 
 NAME: Final = "tokens-controller"
-TYPE: Final = "kubernetes.io/service-account-token"
-ACCOUNT_NAME: Final = "kubernetes.io/service-account.name"
-ACCOUNT_UID: Final = "kubernetes.io/service-account.uid"
 
 Sign = Callable[[str, str, str, str], str]  # namespace, account, its uid, the Secret's name -> token
 
@@ -45,7 +43,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
     """Fill the Secret, or remove it."""
     plan, secret = Plan(), view.secret
     annotations = secret.metadata.annotations
-    account, uid = annotations.get(ACCOUNT_NAME, ""), annotations.get(ACCOUNT_UID, "")
+    account, uid = annotations.get(SERVICE_ACCOUNT_NAME, ""), annotations.get(SERVICE_ACCOUNT_UID, "")
     if not view.account_uid or (uid and uid != view.account_uid):
         plan.add(
             Delete.of(secret),
@@ -57,7 +55,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
     if missing:
         patch["data"] = missing
     if missing and uid != view.account_uid:
-        patch["metadata"] = {"annotations": {ACCOUNT_UID: view.account_uid}}
+        patch["metadata"] = {"annotations": {SERVICE_ACCOUNT_UID: view.account_uid}}
     if patch:
         plan.add(
             Patch.of(secret, patch),
@@ -89,13 +87,15 @@ class ServiceAccountTokenController(Controller[NamespacedName, View]):
     def __init__(self, context: ControllerContext, options: Options) -> None:
         self._client = context.client
         self._accounts = context.cache(ServiceAccount)
-        self._secrets = context.informers.metadata("v1/Secret", keep=lambda obj: ACCOUNT_NAME.encode() in obj.json)
+        self._secrets = context.informers.metadata(
+            "v1/Secret", keep=lambda obj: SERVICE_ACCOUNT_NAME.encode() in obj.json
+        )
         self._root_ca = options.root_ca
         self._sign = options.sign
 
     def watch(self, enqueue: Enqueue) -> None:
         def secret(old: Any, new: Any) -> None:  # noqa: ARG001
-            if new is not None and not new.deleting and ACCOUNT_NAME in new.metadata.annotations:
+            if new is not None and not new.deleting and SERVICE_ACCOUNT_NAME in new.metadata.annotations:
                 enqueue((new.namespace, new.name), new.metadata.revision)
 
         def account(old: Any, new: Any) -> None:
@@ -103,7 +103,7 @@ class ServiceAccountTokenController(Controller[NamespacedName, View]):
                 return
             changed = new if new is not None else old
             for cached in self._secrets.list(changed.namespace):
-                if cached.metadata.annotations.get(ACCOUNT_NAME) == changed.name:
+                if cached.metadata.annotations.get(SERVICE_ACCOUNT_NAME) == changed.name:
                     enqueue((cached.namespace, cached.name), self._accounts.change_revision)
 
         self._secrets.subscribe(secret)
@@ -114,9 +114,9 @@ class ServiceAccountTokenController(Controller[NamespacedName, View]):
         if self._secrets.get(namespace, name) is None:
             return None
         secret = await or_none(self._client.get(Secret, name, namespace))
-        if secret is None or secret.type != TYPE or secret.deleting:
+        if secret is None or secret.type != SERVICE_ACCOUNT_TOKEN_TYPE or secret.deleting:
             return None
-        account = self._accounts.get(namespace, secret.metadata.annotations.get(ACCOUNT_NAME, ""))
+        account = self._accounts.get(namespace, secret.metadata.annotations.get(SERVICE_ACCOUNT_NAME, ""))
         uid = account.uid if account is not None and not account.deleting else ""
         desired_data = {"ca.crt": self._root_ca, "namespace": namespace}
         encoded = {key: base64.b64encode(value.encode()).decode() for key, value in desired_data.items()}

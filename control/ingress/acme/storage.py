@@ -16,6 +16,7 @@ from control.ingress.upsert import upsert
 from steersman import AsyncClient
 from steersman.types import ConfigMap, Secret
 from steersman_common.notfound import or_none
+from steersman_common.wellknown import TLS_TYPE
 
 log = logging.getLogger(__name__)
 
@@ -70,7 +71,7 @@ class Storage:
             document = {
                 "apiVersion": "v1",
                 "kind": "Secret",
-                "type": "kubernetes.io/tls",
+                "type": TLS_TYPE,
                 **contents,
                 "metadata": metadata,
             }

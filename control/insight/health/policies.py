@@ -14,6 +14,7 @@ from steersman.types.core import ServicePort
 from steersman.types.networking import NetworkPolicy
 from steersman_common.network import ingressproxy
 from steersman_common.network import networkpolicies as rules
+from steersman_common.wellknown import NAMESPACE_NAME_LABEL
 
 
 class Access(NamedTuple):
@@ -66,7 +67,7 @@ def _parsed(namespace: str, cluster: Cluster) -> list[rules.ParsedNetworkPolicy]
 
 def namespace_labels(namespace: str, cluster: Cluster) -> Mapping[str, str]:
     stored = cluster.objects.get(Namespace, "", namespace)
-    return stored.metadata.labels if stored is not None else {"kubernetes.io/metadata.name": namespace}
+    return stored.metadata.labels if stored is not None else {NAMESPACE_NAME_LABEL: namespace}
 
 
 def party_of(pod: Pod) -> rules.Party:

@@ -21,9 +21,9 @@ from control.registry.resources import Column, Resource, SubresourceUpdate, defa
 from control.registry.tables import NONE, UNKNOWN, created
 from steersman.document import Document
 from steersman_common.text.durations import human_duration
+from steersman_common.wellknown import LEGACY_SIGNER
 
 GROUP: Final = "certificates.k8s.io"
-LEGACY_UNKNOWN: Final = "kubernetes.io/legacy-unknown"
 MIN_SECONDS: Final = 600
 
 APPROVED, DENIED, FAILED = "Approved", "Denied", "Failed"
@@ -116,7 +116,7 @@ def validate_signer(name: str, errors: ErrorList) -> None:
         errors.invalid(field_path, domain, "should be a domain with at least two segments separated by dots")
     for part in (domain, path):
         errors.format(field_path, part, formats.dns_subdomain(part))
-    if name == LEGACY_UNKNOWN:
+    if name == LEGACY_SIGNER:
         errors.invalid(field_path, name, "the legacy signerName is not allowed via this API version")
 
 

@@ -14,6 +14,12 @@ from control.registry.kinds.keypairs import key_pair_problem
 from control.registry.resources import Column, Resource
 from control.registry.tables import created
 from steersman.document import Document
+from steersman_common.wellknown import (
+    DOCKER_CONFIG_JSON_TYPE,
+    SERVICE_ACCOUNT_NAME,
+    SERVICE_ACCOUNT_TOKEN_TYPE,
+    TLS_TYPE,
+)
 
 DATA_LIMIT: Final = 1 << 20  # bytes of all values of a ConfigMap or Secret: Kubernetes' limit
 
@@ -70,12 +76,10 @@ CONFIG_MAPS = Resource(
 # Keys that a Secret of a well-known type must have.
 SECRET_KEYS: Final[Mapping[str, tuple[str, ...]]] = {
     "kubernetes.io/dockercfg": (".dockercfg",),
-    "kubernetes.io/dockerconfigjson": (".dockerconfigjson",),
+    DOCKER_CONFIG_JSON_TYPE: (".dockerconfigjson",),
     "kubernetes.io/ssh-auth": ("ssh-privatekey",),
-    "kubernetes.io/tls": ("tls.crt", "tls.key"),
+    TLS_TYPE: ("tls.crt", "tls.key"),
 }
-SERVICE_ACCOUNT_TOKEN: Final = "kubernetes.io/service-account-token"  # noqa: S105 - a type's name
-SERVICE_ACCOUNT_NAME: Final = "kubernetes.io/service-account.name"
 
 
 def _default_secret(document: Document) -> None:
@@ -104,7 +108,7 @@ def _validate_secret(document: Document, errors: ErrorList) -> None:
     if kind == "kubernetes.io/basic-auth" and not {"username", "password"} & data.keys():
         for key in ("username", "password"):
             errors.required(keyed("data", key), f"a secret of type {kind} must have username, password or both")
-    if kind == SERVICE_ACCOUNT_TOKEN and not document["metadata"].get("annotations", {}).get(SERVICE_ACCOUNT_NAME):
+    if kind == SERVICE_ACCOUNT_TOKEN_TYPE and not document["metadata"].get("annotations", {}).get(SERVICE_ACCOUNT_NAME):
         errors.required(keyed("metadata.annotations", SERVICE_ACCOUNT_NAME))
 
 
@@ -120,7 +124,7 @@ def _validate_docker_config(encoded: str, path: str, errors: ErrorList) -> None:
 
 
 def _secret_warnings(document: Document, _old: Document | None) -> list[str]:
-    if document["type"] != "kubernetes.io/tls":
+    if document["type"] != TLS_TYPE:
         return []
     data = document.get("data", {})
     problem = key_pair_problem(base64.b64decode(data.get("tls.crt", "")), base64.b64decode(data.get("tls.key", "")))

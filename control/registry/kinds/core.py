@@ -23,21 +23,20 @@ from control.registry.resources import Column, Resource
 from control.registry.tables import NONE, UNKNOWN, created
 from steersman.document import Document
 from steersman_common.nodes import conditionfields
-from steersman_common.wellknown import ROLE_LABEL
+from steersman_common.wellknown import NAMESPACE_NAME_LABEL, ROLE_LABEL
 
 NAME = Column("Name", format="name", description="Name of the object")
 AGE = Column("Age", description="Time since the object was created")
 
 # --- Namespace ------------------------------------------------------------------------------------------------------
 
-NAMESPACE_LABEL: Final = "kubernetes.io/metadata.name"  # lets selectors name namespaces (KEP-2161)
 NAMESPACE_FINALIZER: Final = "kubernetes"  # removed when the namespace is empty
 
 
 def _default_namespace(document: Document) -> None:
     name = document["metadata"].get("name")
     if name:
-        document["metadata"].setdefault("labels", {})[NAMESPACE_LABEL] = name
+        document["metadata"].setdefault("labels", {})[NAMESPACE_NAME_LABEL] = name
 
 
 def _prepare_namespace(document: Document) -> None:

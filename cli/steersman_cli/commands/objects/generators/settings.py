@@ -21,6 +21,7 @@ from steersman_cli.commands.objects.generators import generator, meta
 from steersman_cli.framework.options import list_option, option_group
 from steersman_cli.framework.output import print_warnings
 from steersman_common.text.gojson import go_json
+from steersman_common.wellknown import DOCKER_CONFIG_JSON_TYPE, TLS_TYPE
 
 DOCKER_KEY: Final = ".dockerconfigjson"
 _KEY: Final = re.compile(r"[-._a-zA-Z0-9]+")
@@ -237,7 +238,7 @@ def tls(name: str, cert: str, key: str, append_hash: bool) -> Document:
         raise click.ClickException(
             f"tls: {cert} and {key} are not a PEM certificate and its private key: {error.reason or error}"
         ) from error
-    return _secret(name, data, "kubernetes.io/tls", append_hash=append_hash)
+    return _secret(name, data, TLS_TYPE, append_hash=append_hash)
 
 
 @generator("docker-registry", failure="failed to create secret")
@@ -276,7 +277,7 @@ def docker_registry(
         raise click.ClickException(
             "either --from-file or the combination of --docker-username, --docker-password and --docker-server is required"
         )
-    return _secret(name, data, "kubernetes.io/dockerconfigjson", append_hash=append_hash)
+    return _secret(name, data, DOCKER_CONFIG_JSON_TYPE, append_hash=append_hash)
 
 
 for _command in (generic, tls, docker_registry):

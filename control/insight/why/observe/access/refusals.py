@@ -19,11 +19,11 @@ from control.insight.why.observe.access import permissions
 from control.insight.why.observe.network import services
 from control.insight.why.observe.objects import missing
 from steersman.document import Document
+from steersman_common.wellknown import POD_SECURITY_ENFORCE
 
 MAX_MESSAGE_LENGTH: Final = 8192  # characters that are examined
 REQUIRED_KINDS: Final = ("ServiceAccount", "PriorityClass", "RuntimeClass")  # admission checks that they exist
 WEBHOOK_KINDS: Final = ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration")
-ENFORCE: Final = "pod-security.kubernetes.io/enforce"
 # Kubernetes' messages.
 _EXCEEDED: Final = re.compile(
     r"exceeded quota: (?P<quota>[\w.-]{1,253}), requested: (?P<requested>\S{1,1999}) "
@@ -57,8 +57,8 @@ def explain(view: View, namespace: str, message: str) -> Explanation:
         return wrong(
             "",
             cause,
-            f"change the pod so that it meets this level, or relax the label {ENFORCE} of namespace {namespace}",
-            Field(f"metadata.labels[{ENFORCE}]", "Namespace", namespace, if_unset=True),
+            f"change the pod so that it meets this level, or relax the label {POD_SECURITY_ENFORCE} of namespace {namespace}",
+            Field(f"metadata.labels[{POD_SECURITY_ENFORCE}]", "Namespace", namespace, if_unset=True),
         )
     if _OUT_OF_RANGE.search(message):
         names = [key.name for key in graph.listed_keys(view, "LimitRange", namespace)]

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Final
 
 from steersman.selectors import EQUALS, EXISTS, IN, Requirement, Selector
 from steersman.types import Pod
 from steersman_common.network.networkpolicies import Group, Labels, Rule
-
-NAME_LABEL: Final = "kubernetes.io/metadata.name"  # a namespace cannot be given another value
+from steersman_common.wellknown import NAMESPACE_NAME_LABEL
 
 
 def missing_label(rules: Iterable[Rule], pod: Pod, namespace_labels: Labels) -> tuple[str, str] | None:
@@ -19,7 +17,7 @@ def missing_label(rules: Iterable[Rule], pod: Pod, namespace_labels: Labels) -> 
             continue
         of_pod = _unmet(group.pods, pod.metadata.labels)
         unmet = [*of_pod, *_unmet(group.namespaces, namespace_labels)]
-        if len(unmet) == 1 and unmet[0].operator in (EQUALS, IN, EXISTS) and unmet[0].key != NAME_LABEL:
+        if len(unmet) == 1 and unmet[0].operator in (EQUALS, IN, EXISTS) and unmet[0].key != NAMESPACE_NAME_LABEL:
             return f"pod {pod.name}" if of_pod else f"namespace {pod.namespace}", str(unmet[0])
     return None
 

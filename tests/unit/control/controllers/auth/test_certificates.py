@@ -15,9 +15,6 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from control.ca.certificates import CertificateAuthority, CertificateError, RequestedSubject
 from control.controllers.auth.certificates import (
-    CLIENT,
-    KUBELET_CLIENT,
-    KUBELET_SERVING,
     CertificateController,
     CertificateSigningRequest,
     Options,
@@ -28,6 +25,7 @@ from control.controllers.auth.certificates import (
 )
 from steersman._reconciliation.intents import Delete, Patch, UpdateStatus
 from steersman.clock import ManualClock, parse_time, rfc3339
+from steersman_common.wellknown import CLIENT_SIGNER, KUBELET_CLIENT_SIGNER, KUBELET_SERVING_SIGNER
 
 NODE = RequestedSubject(("system:node:n",), ("system:nodes",))
 SIGNING = ("digital signature", "key encipherment")
@@ -48,31 +46,36 @@ def request(*conditions: str, at: dt.datetime, **spec: Any) -> CertificateSignin
 @pytest.mark.parametrize(
     ("signer", "subject", "usages", "words"),
     [
-        (CLIENT, RequestedSubject(("jane",)), ("client auth",), ""),
-        (CLIENT, RequestedSubject(("jane",)), ("server auth",), "usages did not match"),
-        (KUBELET_CLIENT, NODE, (*SIGNING, "client auth"), ""),
-        (KUBELET_CLIENT, RequestedSubject(("jane",), ("system:nodes",)), (*SIGNING, "client auth"), "common name"),
+        (CLIENT_SIGNER, RequestedSubject(("jane",)), ("client auth",), ""),
+        (CLIENT_SIGNER, RequestedSubject(("jane",)), ("server auth",), "usages did not match"),
+        (KUBELET_CLIENT_SIGNER, NODE, (*SIGNING, "client auth"), ""),
         (
-            KUBELET_CLIENT,
+            KUBELET_CLIENT_SIGNER,
+            RequestedSubject(("jane",), ("system:nodes",)),
+            (*SIGNING, "client auth"),
+            "common name",
+        ),
+        (
+            KUBELET_CLIENT_SIGNER,
             RequestedSubject(("system:node:n",), ("system:nodes", "dev")),
             ("client auth",),
             "organization",
         ),
         (
-            KUBELET_CLIENT,
+            KUBELET_CLIENT_SIGNER,
             RequestedSubject(NODE.common_names, NODE.organisations, ("a",)),
             (*SIGNING, "client auth"),
             "names a",
         ),
-        (KUBELET_SERVING, NODE, (*SIGNING, "server auth"), "at least one DNS name"),
+        (KUBELET_SERVING_SIGNER, NODE, (*SIGNING, "server auth"), "at least one DNS name"),
         (
-            KUBELET_SERVING,
+            KUBELET_SERVING_SIGNER,
             RequestedSubject(NODE.common_names, NODE.organisations, ("10.0.0.1",)),
             (*SIGNING, "server auth"),
             "",
         ),
         (
-            KUBELET_SERVING,
+            KUBELET_SERVING_SIGNER,
             RequestedSubject(NODE.common_names, NODE.organisations, ("a",), ("a@b",)),
             SIGNING,
             "names a@b",
@@ -172,7 +175,9 @@ async def test_a_nodes_request_is_approved_for_who_may_ask(
     ]
     built = x509.CertificateSigningRequestBuilder().subject_name(x509.Name(name)).sign(key, hashes.SHA256())
     encoded = base64.b64encode(built.public_bytes(serialization.Encoding.PEM)).decode()
-    held = request(at=now, request=encoded, signerName=KUBELET_CLIENT, usages=[*SIGNING, "client auth"], username=user)
+    held = request(
+        at=now, request=encoded, signerName=KUBELET_CLIENT_SIGNER, usages=[*SIGNING, "client auth"], username=user
+    )
     client = Client(*allowed)
     context = Mock(client=client, cache=lambda _: Cache(held))
     controller = CertificateController(context, Options(Mock()))
@@ -199,7 +204,7 @@ def test_an_approval_by_a_slow_clock_does_not_expire_the_request() -> None:
 @pytest.mark.parametrize("is_readable", [True, False])
 async def test_an_approved_request_that_breaks_its_signers_rules_is_not_signed(is_readable: bool) -> None:
     encoded = base64.b64encode(csr("admin", "system:masters") if is_readable else b"text").decode()
-    spec = {"request": encoded, "signerName": KUBELET_CLIENT, "usages": [*SIGNING, "client auth"]}
+    spec = {"request": encoded, "signerName": KUBELET_CLIENT_SIGNER, "usages": [*SIGNING, "client auth"]}
     approved = CertificateSigningRequest.from_dict({"spec": spec, "status": {"conditions": [{"type": "Approved"}]}})
     options = Mock()
     view = await CertificateController(Mock(cache=lambda _: Cache(approved)), options).observe("r", None)

@@ -10,6 +10,7 @@ import pytest
 from control.controllers.auth import serviceaccounts, serviceaccounttokens
 from steersman._reconciliation.intents import Create, Delete, Patch
 from steersman.types import Secret
+from steersman_common.wellknown import SERVICE_ACCOUNT_NAME, SERVICE_ACCOUNT_TOKEN_TYPE, SERVICE_ACCOUNT_UID
 
 CA = "the CA"
 RIGHT = {"ca.crt": CA}
@@ -42,15 +43,15 @@ def test_another_ca_is_put_right(now: Any) -> None:
 
 
 def secret(uid: str = "", **data: str) -> Secret:
-    annotations = {serviceaccounttokens.ACCOUNT_NAME: "cart"} | ({serviceaccounttokens.ACCOUNT_UID: uid} if uid else {})
+    annotations = {SERVICE_ACCOUNT_NAME: "cart"} | ({SERVICE_ACCOUNT_UID: uid} if uid else {})
     metadata = {"name": "s", "namespace": "shop", "uid": "u", "annotations": annotations}
-    return Secret.from_dict({"metadata": metadata, "type": serviceaccounttokens.TYPE, "data": data})
+    return Secret.from_dict({"metadata": metadata, "type": SERVICE_ACCOUNT_TOKEN_TYPE, "data": data})
 
 
 def test_a_secret_is_filled_once_and_what_is_changed_in_it_is_put_right(now: Any) -> None:
     wanted = {"token": "dA==", "ca.crt": "Yw==", "namespace": "c2hvcA=="}
     (patch,) = serviceaccounttokens.reconcile(serviceaccounttokens.View(secret(), "sa-1", wanted), now).intents
-    assert patch.patch == {"data": wanted, "metadata": {"annotations": {serviceaccounttokens.ACCOUNT_UID: "sa-1"}}}
+    assert patch.patch == {"data": wanted, "metadata": {"annotations": {SERVICE_ACCOUNT_UID: "sa-1"}}}
     kept = {key: value for key, value in wanted.items() if key != "token"}
     assert (
         serviceaccounttokens.reconcile(serviceaccounttokens.View(secret("sa-1", **wanted), "sa-1", kept), now).intents
