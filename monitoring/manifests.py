@@ -25,7 +25,7 @@ from monitoring.settings import (
 )
 from steersman import quantity
 from steersman.document import Document
-from steersman_common.wellknown import DEFAULT_CONTAINER, HOSTNAME
+from steersman_common.wellknown import APP_NAME_LABEL, DEFAULT_CONTAINER, HOSTNAME
 
 __all__ = ["ALERTMANAGER_IMAGE", "GRAFANA_IMAGE", "NAMESPACE", "PROMETHEUS_IMAGE", "Settings"]
 
@@ -190,7 +190,7 @@ def _prefer_node_of(name: str, deployment: Document) -> None:
 
     A required affinity would keep the pod from starting if the two volumes are already on different nodes.
     """
-    term = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app.kubernetes.io/name": name}}}
+    term = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {APP_NAME_LABEL: name}}}
     preference = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": term}]}
     deployment["spec"]["template"]["spec"]["affinity"] = {"podAffinity": preference}
 

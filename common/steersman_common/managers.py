@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final, NamedTuple
 
 from steersman_common.pods.compose import COMPOSE_PROJECT
+from steersman_common.wellknown import APP_INSTANCE_LABEL, HELM_RELEASE_NAME
 
 
 class Manager(NamedTuple):
@@ -23,7 +24,6 @@ class Manager(NamedTuple):
 
 _ARGO_CD: Final = Manager("Argo CD application", "its Git repository", "at its next sync", syncs_git=True)
 _ARGO_CD_FIELD_MANAGER: Final = "argocd-controller"
-_INSTANCE: Final = "app.kubernetes.io/instance"  # Argo CD before 3.0 tracks by this label, which many charts also set
 
 # By the label or annotation that the tool sets. A tool comes before the tools that it runs.
 TOOLS: Final = {
@@ -31,7 +31,7 @@ TOOLS: Final = {
     "argocd.argoproj.io/instance": _ARGO_CD,
     "kustomize.toolkit.fluxcd.io/name": Manager("Flux Kustomization", "its Git repository", syncs_git=True),
     "helm.toolkit.fluxcd.io/name": Manager("Flux HelmRelease", "its values", "by its next upgrade", syncs_git=True),
-    "meta.helm.sh/release-name": Manager("Helm release", "its values or chart, and upgrade it", "at its next upgrade"),
+    HELM_RELEASE_NAME: Manager("Helm release", "its values or chart, and upgrade it", "at its next upgrade"),
     COMPOSE_PROJECT: Manager(
         "Compose project", "its Compose file, and run `steer compose up`", "when it is next updated"
     ),
@@ -47,7 +47,8 @@ def manager_of(document: dict[str, Any]) -> Manager | None:
     metadata = document["metadata"]
     marks = {**(metadata.get("labels") or {}), **(metadata.get("annotations") or {})}
     field_managers = {entry.get("manager") for entry in metadata.get("managedFields") or ()}
-    tools = TOOLS | {_INSTANCE: _ARGO_CD} if _ARGO_CD_FIELD_MANAGER in field_managers else TOOLS
+    # Argo CD before 3.0 tracks by the instance label, which many charts also set.
+    tools = TOOLS | {APP_INSTANCE_LABEL: _ARGO_CD} if _ARGO_CD_FIELD_MANAGER in field_managers else TOOLS
     for key, tool in tools.items():
         if key in marks:
             return tool._replace(name=f"{tool.name} {marks[key].partition(':')[0]}")

@@ -67,3 +67,13 @@ CLIENT_SIGNER: Final = "kubernetes.io/kube-apiserver-client"
 KUBELET_CLIENT_SIGNER: Final = "kubernetes.io/kube-apiserver-client-kubelet"
 KUBELET_SERVING_SIGNER: Final = "kubernetes.io/kubelet-serving"
 LEGACY_SIGNER: Final = "kubernetes.io/legacy-unknown"
+
+# Applications and their tools
+APP_NAME_LABEL: Final = "app.kubernetes.io/name"
+APP_INSTANCE_LABEL: Final = "app.kubernetes.io/instance"
+MANAGED_BY_LABEL: Final = "app.kubernetes.io/managed-by"
+HELM_HOOK: Final = "helm.sh/hook"
+HELM_RELEASE_NAME: Final = "meta.helm.sh/release-name"
+HELM_RELEASE_NAMESPACE: Final = "meta.helm.sh/release-namespace"
+RANCHER_OWNER_KIND: Final = "objectset.rio.cattle.io/owner-gvk"
+PROMETHEUS_SCRAPE: Final = "prometheus.io/scrape"

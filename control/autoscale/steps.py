@@ -12,7 +12,6 @@ from typing import Final
 from control.autoscale.replicas import UnusableMetricError
 
 CONDITION: Final = "PrometheusMetricsAvailable"
-SCRAPE: Final = "prometheus.io/scrape"  # the annotation that asks for a scrape
 
 
 class Step(StrEnum):

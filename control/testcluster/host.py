@@ -17,9 +17,9 @@ from control.testcluster.usage import Usage
 from steersman._testing.protocol import SIMULATE
 from steersman.types.core import Container, Namespace, Pod
 from steersman_common.kubelet.obstacles import Obstacle, Step
+from steersman_common.wellknown import HELM_HOOK
 
 ALL_NAMESPACES: Final = "*"
-HELM_HOOK: Final = "helm.sh/hook"
 
 
 @dataclass(slots=True)

@@ -3,22 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
 
 from installer.upgradecheck.state import Affected, Cluster, label
 from installer.upgradecheck.workloads import running_pods
 from monitoring.settings import NAMESPACE
 from steersman.types import KubeObject, Service
-
-SCRAPE: Final = "prometheus.io/scrape"
+from steersman_common.wellknown import PROMETHEUS_SCRAPE
 
 
 def doubled_metrics(cluster: Cluster) -> Iterator[Affected]:
     """Find the Services that ask for scrapes of a pod that also asks for them."""
-    pods = [pod for pod in running_pods(cluster) if pod.metadata.annotations.get(SCRAPE) == "true"]
+    pods = [pod for pod in running_pods(cluster) if pod.metadata.annotations.get(PROMETHEUS_SCRAPE) == "true"]
     for service in cluster.views("services", Service):
         selector = service.spec.selector
-        if service.metadata.annotations.get(SCRAPE) != "true" or not selector:
+        if service.metadata.annotations.get(PROMETHEUS_SCRAPE) != "true" or not selector:
             continue
         if any(pod.namespace == service.namespace and selector.items() <= pod.metadata.labels.items() for pod in pods):
             yield Affected(label("service", service))

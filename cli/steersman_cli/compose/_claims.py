@@ -16,10 +16,11 @@ from steersman.document import Document
 from steersman_cli.compose import _binds
 from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.volumes.trash import RESTORED_CLAIM
+from steersman_common.wellknown import MANAGED_BY_LABEL
 
 PROJECT: Final = COMPOSE_PROJECT  # label of every object of a project
 SERVICE: Final = "compose.steersman.io/service"  # label of a service's pods
-MANAGED_BY: Final = "app.kubernetes.io/managed-by"
+MANAGED_BY: Final = MANAGED_BY_LABEL
 # Annotation of a claim: the volume's name. A claim that projects of an earlier version shared has several.
 VOLUME: Final = "compose.steersman.io/volume"
 _UNRECORDED: Final = "?"  # in VOLUME: the volume of the labelled project, until that project records its name

@@ -18,7 +18,12 @@ from steersman_common import foreign
 from steersman_common.backups import savedobjects as objects
 from steersman_common.backups.savedobjects import core_kind, group_and_kind
 from steersman_common.text.shell import shell_join
-from steersman_common.wellknown import BOOTSTRAPPING_LABEL
+from steersman_common.wellknown import (
+    BOOTSTRAPPING_LABEL,
+    HELM_RELEASE_NAME,
+    HELM_RELEASE_NAMESPACE,
+    RANCHER_OWNER_KIND,
+)
 
 SYSTEM_NAMESPACES: Final = ("kube-system", "kube-public", "kube-node-lease")
 COMPONENT_NAMESPACE: Final = re.compile(
@@ -156,7 +161,7 @@ def _is_generated(plan: Plan, document: Document) -> bool:
         kind in NEVER_MOVED
         or group_and_kind(document)[0] == HELM_GROUP
         or "HelmChart" in owners
-        or annotations_of(document).get("objectset.rio.cattle.io/owner-gvk", "").startswith(HELM_GROUP)
+        or annotations_of(document).get(RANCHER_OWNER_KIND, "").startswith(HELM_GROUP)
         or (not kind and not owners.isdisjoint(("Pod", "Node")))
         or (kind in ("Service", "Endpoints", "EndpointSlice") and key(document) == "default/kubernetes")
         or (kind == "PriorityClass" and name(document).startswith("system-"))
@@ -170,7 +175,7 @@ def _in_other_namespaces(plan: Plan) -> Iterator[Document]:
     for document in plan.source.objects:
         if namespace(document) in ("", *plan.namespaces, *plan.completed) or objects.controller_of(document):
             continue
-        users = {annotations_of(document).get("meta.helm.sh/release-namespace", "")}
+        users = {annotations_of(document).get(HELM_RELEASE_NAMESPACE, "")}
         if core_kind(document) == "RoleBinding":
             users.update(objects.field_values(document.get("subjects"), "namespace"))
         for user in sorted(users.intersection(plan.namespaces)):
@@ -250,9 +255,9 @@ def _report_releases_without_records(plan: Plan) -> None:
     for record in plan.source.of_kind("Secret", "ConfigMap"):
         locations[helm.release_name(record)].add(namespace(record))
     releases = {
-        (release, annotations_of(document).get("meta.helm.sh/release-namespace", "")): document
+        (release, annotations_of(document).get(HELM_RELEASE_NAMESPACE, "")): document
         for document in plan.objects.values()
-        if (release := annotations_of(document).get("meta.helm.sh/release-name"))
+        if (release := annotations_of(document).get(HELM_RELEASE_NAME))
     }
     for (release, target), document in releases.items():
         staying = sorted(locations[release] - {*plan.namespaces, *plan.completed})

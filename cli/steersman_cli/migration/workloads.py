@@ -33,6 +33,7 @@ from steersman_cli.migration.inventory import (
 from steersman_cli.migration.plan import API_EXTENSIONS, Level, Plan
 from steersman_common.backups.savedobjects import controller_of, display_name, field_values, group_and_kind, mappings
 from steersman_common.text.shell import shell_command
+from steersman_common.wellknown import RANCHER_OWNER_KIND
 
 # Paths that describe a node, and hold no application's data.
 SYSTEM_PATH: Final = re.compile(
@@ -129,7 +130,7 @@ def plan_stop(plan: Plan) -> None:
 def _k3s_manifest(source: Inventory, workload: Document) -> str:
     """The file from which k3s or RKE2 applies a workload at each start, or ""."""
     owner = annotations_of(workload)
-    if owner.get("objectset.rio.cattle.io/owner-gvk") != "k3s.cattle.io/v1, Kind=Addon":
+    if owner.get(RANCHER_OWNER_KIND) != "k3s.cattle.io/v1, Kind=Addon":
         return ""
     addons = (document for document in source.objects if group_and_kind(document) == ("k3s.cattle.io", "Addon"))
     files = {name(addon): addon.get("spec", {}).get("source", "") for addon in addons}

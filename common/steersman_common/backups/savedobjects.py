@@ -19,6 +19,7 @@ from steersman_common.volumes.data import HELD
 from steersman_common.wellknown import (
     BIND_COMPLETED,
     BOUND_BY_CONTROLLER,
+    HELM_RELEASE_NAMESPACE,
     LEGACY_CONTROLLER_UID,
     SERVICE_ACCOUNT_TOKEN_TYPE,
     SERVICE_ACCOUNT_UID,
@@ -263,8 +264,7 @@ def cluster_wide_dependencies(objects: Sequence[Document], namespace: str) -> li
         for document in objects
         if "namespace" not in document["metadata"]
         and core_kind(document) not in ("PersistentVolume", "IPAddress", "Namespace")
-        and namespace
-        in (*field_values(document, "namespace"), *field_values(document, "meta.helm.sh/release-namespace"))
+        and namespace in (*field_values(document, "namespace"), *field_values(document, HELM_RELEASE_NAMESPACE))
     ]
 
 

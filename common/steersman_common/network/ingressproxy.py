@@ -21,11 +21,11 @@ from steersman_common.network.networkpolicies import (
     Party,
     evaluate,
 )
-from steersman_common.wellknown import NAMESPACE_NAME_LABEL
+from steersman_common.wellknown import APP_INSTANCE_LABEL, APP_NAME_LABEL, NAMESPACE_NAME_LABEL
 
 USER: Final = 60999  # UID and GID: above the distributions' accounts, and below systemd's dynamic users
 NAMESPACE_LABEL: Final = "steersman.io/ingress-proxy"  # "true": the proxies count as pods of this namespace too
-CHART_LABELS: Final = {"app.kubernetes.io/name": "ingress-nginx", "app.kubernetes.io/instance": "ingress-nginx"}
+CHART_LABELS: Final = {APP_NAME_LABEL: "ingress-nginx", APP_INSTANCE_LABEL: "ingress-nginx"}
 POD_LABELS: Final = {
     **CHART_LABELS,
     "app.kubernetes.io/component": "controller",

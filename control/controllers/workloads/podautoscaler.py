@@ -51,6 +51,7 @@ from steersman.types.autoscaling import CrossVersionObjectReference, HorizontalP
 from steersman_common import scaledtozero
 from steersman_common.newdefaults import is_on
 from steersman_common.pods import surges
+from steersman_common.wellknown import PROMETHEUS_SCRAPE
 
 NAME = "horizontal-pod-autoscaler"
 SYNC_S: Final = 15.0  # Kubernetes' --horizontal-pod-autoscaler-sync-period; a metric is at most one interval old
@@ -430,9 +431,9 @@ def _queries(autoscaler: HorizontalPodAutoscaler) -> dict[str, str]:
 
 def _step_problem(error: steps.StepError, metric: MetricSpec, pods: Sequence[Pod]) -> str:
     """Prometheus cannot tell a pod that lacks the annotation from one that it has not discovered yet."""
-    is_annotated = any(pod.metadata.annotations.get(steps.SCRAPE) == "true" for pod in pods)
+    is_annotated = any(pod.metadata.annotations.get(PROMETHEUS_SCRAPE) == "true" for pod in pods)
     if error.step is steps.Step.NOT_SCRAPED and metric.type == "Pods" and is_annotated:
-        return f"the pods have the annotation {steps.SCRAPE}, but Prometheus has not scraped them yet"
+        return f"the pods have the annotation {PROMETHEUS_SCRAPE}, but Prometheus has not scraped them yet"
     return str(error)
 
 

@@ -19,10 +19,11 @@ from control.ingress.gateway.references import Lookup
 from control.ingress.gateway.views import Gateway
 from steersman.types import Service
 from steersman.types.proxy import Chain, Port
+from steersman_common.wellknown import MANAGED_BY_LABEL
 
 SHARED_ADDRESS: Final = "steersman.io/shared-address"  # a Gateway's annotation: "true" or "false"
 OWN_ADDRESS: Final = "steersman.io/OwnAddress"  # a Gateway's condition
-MANAGED_BY, MANAGER = "app.kubernetes.io/managed-by", "steersman-gateway"  # a label of the Gateways' Services
+MANAGED_BY, MANAGER = MANAGED_BY_LABEL, "steersman-gateway"  # a label of the Gateways' Services
 PROXY_PORTS: Final = range(28100, 30000)  # below node ports and ephemeral ports, and unused by common servers
 SERVICE_NAME: Final = re.compile(r"[a-z][-a-z0-9]{0,62}")
 

@@ -30,9 +30,10 @@ from steersman_cli.framework.output import (
 from steersman_cli.framework.session import Session, label_of
 from steersman_cli.framework.units import duration_option
 from steersman_common.notfound import ignoring
+from steersman_common.wellknown import MANAGED_BY_LABEL
 
 RBAC: Final = "rbac.authorization.k8s.io"
-MANAGED_BY: Final = {"app.kubernetes.io/managed-by": "steer-user"}  # the label of bindings that `revoke` deletes
+MANAGED_BY: Final = {MANAGED_BY_LABEL: "steer-user"}  # the label of bindings that `revoke` deletes
 PEM_FILE: Final = click.Path(path_type=Path, exists=True, dir_okay=False)
 
 

@@ -17,6 +17,7 @@ from typing import Any
 
 from steersman_cli.packages.charts import ChartError, Values
 from steersman_cli.packages.library import _library
+from steersman_common.wellknown import HELM_HOOK
 
 # Helm installs kinds in this order, and then all other kinds alphabetically.
 INSTALL_ORDER = """
@@ -77,7 +78,7 @@ def _documents(text: str) -> list[str]:
 def _manifest(library: Any, source: str, text: str) -> Manifest:
     document = library.values_from_yaml(text) or {}
     annotations = (document.get("metadata") or {}).get("annotations") or {}
-    events = str(annotations["helm.sh/hook"]).lower().split(",") if "helm.sh/hook" in annotations else ()
+    events = str(annotations[HELM_HOOK]).lower().split(",") if HELM_HOOK in annotations else ()
     return Manifest(source, text, str(document.get("kind") or ""), frozenset(event.strip() for event in events))
 
 

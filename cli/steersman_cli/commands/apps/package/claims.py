@@ -29,8 +29,8 @@ from steersman_common.volumes.data import belongs_to, data_id
 from steersman_common.volumes.listing import Volume
 from steersman_common.volumes.local import DATA_MISSING, DATA_UNCONFIRMED
 from steersman_common.volumes.trash import RESTORED_CLAIM, TrashedVolume
+from steersman_common.wellknown import HELM_RELEASE_NAME, HELM_RELEASE_NAMESPACE, MANAGED_BY_LABEL
 
-RELEASE_NAME: Final = "meta.helm.sh/release-name"
 IGNORE_ADVICE: Final = "To roll back without that data, add --ignore-missing-data"
 # If `steer` owned a restored claim's other fields, a later upgrade of its labels or size would conflict.
 OWNS_VOLUME_NAME: Final = {
@@ -137,7 +137,7 @@ def _check_applicable(manifest: Document, claim: Document | None, earlier: Volum
     current = str(claim["spec"]["resources"]["requests"]["storage"]) if claim else earlier.capacity if earlier else size
     capacity = str(claim["status"].get("capacity", {}).get("storage", current)) if claim else current
     shrinks = quantity.units(size) < quantity.units(current) and quantity.units(size) <= quantity.units(capacity)
-    if shrinks and RELEASE_NAME in (manifest["metadata"].get("annotations") or {}):
+    if shrinks and HELM_RELEASE_NAME in (manifest["metadata"].get("annotations") or {}):
         raise VolumeError(
             f"the release was not rolled back, because the claim {name} cannot shrink from {current} to {size}. "
             f"Instead, upgrade to the revision's chart and values with a size of {current}"
@@ -149,8 +149,8 @@ async def restore_claims(
 ) -> None:
     """Check all claims of a revision, and then bring back the deleted ones from the trash. Raises ApiError, VolumeError."""
     ownership = {
-        "labels": {"app.kubernetes.io/managed-by": "Helm"},
-        "annotations": {RELEASE_NAME: revision["name"], "meta.helm.sh/release-namespace": revision["namespace"]},
+        "labels": {MANAGED_BY_LABEL: "Helm"},
+        "annotations": {HELM_RELEASE_NAME: revision["name"], HELM_RELEASE_NAMESPACE: revision["namespace"]},
     }
     deleted, problems = [], []
     trashed: dict[str, dict[str, list[Volume]]] = {}  # by namespace

@@ -30,6 +30,7 @@ from steersman.types import Node, Pod, Service
 from steersman.types.core import Container
 from steersman_common.nodes.inspections import ContainerLoad, MisplacedData, NodeLoad, PodLoad, Stall
 from steersman_common.pods.references import claim_name, claim_names
+from steersman_common.wellknown import APP_INSTANCE_LABEL
 
 IGNORE: Final = "steersman.io/why-ignore"  # an annotation with the names of hazards, separated by commas
 HARMFUL: Final = (
@@ -282,7 +283,7 @@ def _of_service(view: View, service: Service) -> Iterator[Explanation]:
         yield replace(wrong("does not resolve", cause, fix), rule="external-name-address", if_needed=True)
     if untranslated := headless_port(service, backends):
         yield untranslated
-    for key in ("app.kubernetes.io/instance", "release"):
+    for key in (APP_INSTANCE_LABEL, "release"):
         release = service.metadata.labels.get(key)
         releases = {pod.metadata.labels.get(key, "") for pod in backends}
         if release in releases and (others := sorted(releases - {release, ""})):

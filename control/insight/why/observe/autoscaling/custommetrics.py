@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from control.autoscale.proposals import custom_metric_names
-from control.autoscale.steps import SCRAPE, Step
+from control.autoscale.steps import Step
 from control.controllers.workloads.podautoscaler import kind_of
 from control.insight.health import State
 from control.insight.health.autoscalers import FIRST_SCRAPE_S, lacks_pods, of_autoscaler
@@ -21,6 +21,7 @@ from steersman.types import Pod, Service
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.meta import Condition
 from steersman_common import prometheusconnection
+from steersman_common.wellknown import PROMETHEUS_SCRAPE
 
 
 def _misnamed_query(autoscaler: HorizontalPodAutoscaler) -> tuple[str, str] | None:
@@ -127,11 +128,13 @@ def _not_scraped(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condit
             "pod-not-scraped",
             "Prometheus does not scrape pod {pod}, although it is annotated with {annotation}",
             pod=annotated[0].name,
-            annotation=SCRAPE,
+            annotation=PROMETHEUS_SCRAPE,
         )
         return wrong(state, ignored, advise(text, "steer monitoring status"))
     else:
-        text = f'add the annotations {SCRAPE}: "true" and prometheus.io/port to the pods that export the metric'
+        text = (
+            f'add the annotations {PROMETHEUS_SCRAPE}: "true" and prometheus.io/port to the pods that export the metric'
+        )
     return wrong(state, cause, Fix(text, workload) if is_own_metric else text)
 
 
@@ -141,4 +144,4 @@ def _is_annotated(pod: Pod, services: Sequence[Service]) -> bool:
         for service in services
         if service.spec.selector and service.spec.selector.items() <= pod.metadata.labels.items()
     ]
-    return any(obj.metadata.annotations.get(SCRAPE) == "true" for obj in (pod, *selecting))
+    return any(obj.metadata.annotations.get(PROMETHEUS_SCRAPE) == "true" for obj in (pod, *selecting))
