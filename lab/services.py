@@ -32,7 +32,6 @@ from lab import cluster, hostnetwork, network
 from lab.balancer import ClientConnection, close_dead, enter_network
 from lab.topology import GRPC_PORT, LOCALHOST, Topology
 from net.services.datagrams import Datagrams
-from net.services.endpointslicecache import SERVICE_LABEL
 from net.services.rules import proxied, source_ranges, targets_of
 from steersman._reconciliation.events import EventRecorder, reference
 from steersman.cache import Cache
@@ -45,6 +44,7 @@ from steersman_common.annotations import PUBLISH_ON_LOCALHOST
 from steersman_common.network.holders import held_ports
 from steersman_common.network.ipfamilies import families_of, family_of, pod_cidrs
 from steersman_common.process import logs
+from steersman_common.wellknown import SERVICE_NAME_LABEL
 
 log = logging.getLogger("lab.services")
 
@@ -92,7 +92,7 @@ def listeners(
     slices_by_service: dict[str, list[EndpointSlice]] = {}
     for endpoint_slice in slices:
         slices_by_service.setdefault(
-            f"{endpoint_slice.namespace}/{endpoint_slice.metadata.labels.get(SERVICE_LABEL)}", []
+            f"{endpoint_slice.namespace}/{endpoint_slice.metadata.labels.get(SERVICE_NAME_LABEL)}", []
         ).append(endpoint_slice)
     by_listener: dict[Listener, Backends] = {}
     for service in sorted(services, key=lambda service: service.key):

@@ -23,6 +23,7 @@ from steersman_common.network.ipfamilies import host_port
 from steersman_common.pods import failover
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes.local import node_of
+from steersman_common.wellknown import APP_NAME_LABEL
 
 USER: Final = "admin"
 PORT: Final = 3000
@@ -226,7 +227,7 @@ async def _part(client: AsyncClient, deployment: Deployment) -> Part:
     advice = f"run `steer why -n {NAMESPACE} deployment/{name}` to see what it waits for"
     if state.observed_generation != deployment.metadata.generation or state.updated_replicas != state.replicas:
         return Part(name, ready=False, problem=advice)
-    pods = await client.list(Pod, NAMESPACE, labels=f"app.kubernetes.io/name={name}")
+    pods = await client.list(Pod, NAMESPACE, labels=f"{APP_NAME_LABEL}={name}")
     replicas = [pod for pod in pods if not pod.deleting and not failover.is_superseded(pod)]
     pod = next((pod for pod in replicas if pod.status.phase != "Failed"), None)
     node = pod.spec.node_name if pod else ""

@@ -23,6 +23,9 @@ EXPECTED_UNREADY: Final = "steersman.io/expected-unready"
 # On a Service of type LoadBalancer: the node that announces its address on the network. Written by the control plane.
 ANNOUNCED_BY: Final = "steersman.io/announced-by"
 
+# On an Ingress or Gateway, "false": no certificates are ordered for it, and its Secrets are left alone.
+ACME_ENABLED: Final = "steersman.io/acme"
+
 # On a Node, while the installer restarts its agent: the time at which that began. It delays evictions.
 AGENT_RESTARTED_AT: Final = "steersman.io/agent-restarted-at"
 

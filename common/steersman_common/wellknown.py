@@ -29,33 +29,33 @@ DISK_PRESSURE_TAINT: Final = "node.kubernetes.io/disk-pressure"
 MEMORY_PRESSURE_TAINT: Final = "node.kubernetes.io/memory-pressure"
 PID_PRESSURE_TAINT: Final = "node.kubernetes.io/pid-pressure"
 NETWORK_UNAVAILABLE_TAINT: Final = "node.kubernetes.io/network-unavailable"
-PREFER_AVOID_PODS: Final = "scheduler.alpha.kubernetes.io/preferAvoidPods"
+PREFER_AVOID_PODS: Final = "scheduler.alpha.kubernetes.io/preferAvoidPods"  # a deprecated annotation
 
 # Pods and workloads
 POD_TEMPLATE_HASH: Final = "pod-template-hash"
-CONTROLLER_REVISION_HASH: Final = "controller-revision-hash"
-LEGACY_CONTROLLER_UID: Final = "controller-uid"
+CONTROLLER_REVISION_HASH: Final = "controller-revision-hash"  # on the pods of StatefulSets and DaemonSets
+LEGACY_CONTROLLER_UID: Final = "controller-uid"  # on a Job's pods, beside the label with a prefix
 DEPLOYMENT_REVISION: Final = "deployment.kubernetes.io/revision"
 DELETION_COST: Final = "controller.kubernetes.io/pod-deletion-cost"
 DEFAULT_CONTAINER: Final = "kubectl.kubernetes.io/default-container"
 RESTARTED_AT: Final = "kubectl.kubernetes.io/restartedAt"
-MIRROR_POD: Final = "kubernetes.io/config.mirror"
+MIRROR_POD: Final = "kubernetes.io/config.mirror"  # marks the API's copy of a static pod
 SECCOMP_OF_POD: Final = "seccomp.security.alpha.kubernetes.io/pod"
-CONTAINER_STATUS_UNKNOWN: Final = "ContainerStatusUnknown"
+CONTAINER_STATUS_UNKNOWN: Final = "ContainerStatusUnknown"  # the reason of a container whose end nobody saw
 
 # Volumes
 DEFAULT_CLASS_ANNOTATION: Final = "storageclass.kubernetes.io/is-default-class"
 BETA_DEFAULT_CLASS_ANNOTATION: Final = "storageclass.beta.kubernetes.io/is-default-class"
-NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"
-BIND_COMPLETED: Final = "pv.kubernetes.io/bind-completed"
-BOUND_BY_CONTROLLER: Final = "pv.kubernetes.io/bound-by-controller"
+NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"  # the provisioner of a class of hand-made volumes
+BIND_COMPLETED: Final = "pv.kubernetes.io/bind-completed"  # on a claim that has its volume
+BOUND_BY_CONTROLLER: Final = "pv.kubernetes.io/bound-by-controller"  # the controller chose the volume
 BETA_MOUNT_OPTIONS: Final = "volume.beta.kubernetes.io/mount-options"
-VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"
+VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"  # keeps a volume while it is bound to a claim
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
 ATTRIBUTES_FINALIZER: Final = "kubernetes.io/vac-protection"
 
 # Namespaces, access and Secrets
-NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"
+NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"  # always has the namespace's name, for selectors
 POD_SECURITY_ENFORCE: Final = "pod-security.kubernetes.io/enforce"
 BOOTSTRAPPING_LABEL: Final = "kubernetes.io/bootstrapping"
 SERVICE_ACCOUNT_NAME: Final = "kubernetes.io/service-account.name"
@@ -77,3 +77,14 @@ HELM_RELEASE_NAME: Final = "meta.helm.sh/release-name"
 HELM_RELEASE_NAMESPACE: Final = "meta.helm.sh/release-namespace"
 RANCHER_OWNER_KIND: Final = "objectset.rio.cattle.io/owner-gvk"
 PROMETHEUS_SCRAPE: Final = "prometheus.io/scrape"
+
+# Services and Ingresses
+SERVICE_NAME_LABEL: Final = "kubernetes.io/service-name"  # on an EndpointSlice
+SLICE_MANAGED_BY: Final = "endpointslice.kubernetes.io/managed-by"
+HEADLESS_LABEL: Final = "service.kubernetes.io/headless"  # on Services and slices that no proxy serves
+SOURCE_RANGES: Final = "service.beta.kubernetes.io/load-balancer-source-ranges"  # the field takes precedence
+TOPOLOGY_HINTS: Final = "service.kubernetes.io/topology-aware-hints"
+TOPOLOGY_MODE: Final = "service.kubernetes.io/topology-mode"
+H2C_PROTOCOL: Final = "kubernetes.io/h2c"  # a port's appProtocol
+CLASS_ANNOTATION: Final = "kubernetes.io/ingress.class"  # replaced by ingressClassName in Kubernetes 1.18
+NGINX_CONTROLLER: Final = "k8s.io/ingress-nginx"  # an IngressClass's controller

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from control.admission.chain import CREATE, Request, View, newest_name
-from control.registry.kinds.networking import CLASS_ANNOTATION
 from steersman.errors import ApiError
+from steersman_common.wellknown import CLASS_ANNOTATION
 
 DEFAULT: Final = "ingressclass.kubernetes.io/is-default-class"
 

@@ -25,7 +25,6 @@ from steersman_common.transport import networkerrors
 
 END_OF_HEAD: Final = b"\r\n\r\n"
 HEAD_MAX: Final = 64 << 10  # bytes
-SERVICE_NAME: Final = "kubernetes.io/service-name"  # label of an EndpointSlice
 
 
 class Pump:

@@ -10,12 +10,12 @@ from typing import Any, Final
 
 from steersman.types.ingress import Ingress
 from steersman_common.foreign.values import TRAEFIK_CLASS, TRAEFIK_CONTROLLER
+from steersman_common.network.ingressproxy import BUILT_IN_CONTROLLER
+from steersman_common.wellknown import CLASS_ANNOTATION
 
-CONTROLLER: Final = "steersman.io/ingress"
 CLASS: Final = "steersman"  # the IngressClass of a new cluster
 # Class names that are served even if no such IngressClass exists. If one exists, its controller field decides.
 ADOPTED: Final = frozenset((CLASS, "nginx"))
-CLASS_ANNOTATION: Final = "kubernetes.io/ingress.class"  # replaced by ingressClassName in Kubernetes 1.18
 
 
 def class_of(ingress: Ingress) -> str:
@@ -40,9 +40,9 @@ def served(
     """
     class_name = name or annotations.get(CLASS_ANNOTATION)
     if not class_name:  # the Ingress was created while there was no default class
-        return not any(controller != CONTROLLER for controller in controllers.values())
+        return not any(controller != BUILT_IN_CONTROLLER for controller in controllers.values())
     if class_name in controllers:
-        return controllers[class_name] == CONTROLLER
+        return controllers[class_name] == BUILT_IN_CONTROLLER
     if class_name == TRAEFIK_CLASS:
         return k3s and TRAEFIK_CONTROLLER not in controllers.values()
     return class_name in ADOPTED

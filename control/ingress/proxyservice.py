@@ -18,10 +18,10 @@ from steersman.types.proxy import Port
 from steersman_common.network.ipfamilies import IPV6, Family, family_of
 from steersman_common.network.nodebalancer import PROXY_SERVICE
 from steersman_common.notfound import or_none
+from steersman_common.wellknown import SERVICE_NAME_LABEL, SLICE_MANAGED_BY
 
 KEY: Final = PROXY_SERVICE
 NAMESPACE, NAME = KEY.split("/")
-MANAGED_BY: Final = "endpointslice.kubernetes.io/managed-by"
 SECOND_SLICE: Final = ".ipv6"  # the name suffix of the IPv6 slice, which no Service's name can have
 
 NodeAddresses = Mapping[str, Sequence[str]]  # by node name: its address of each of the cluster's families, or ""
@@ -78,7 +78,7 @@ def _slice(
         "metadata": {
             **metadata,
             "name": metadata["name"] + suffix,
-            "labels": {"kubernetes.io/service-name": metadata["name"], MANAGED_BY: "steersman.io"},
+            "labels": {SERVICE_NAME_LABEL: metadata["name"], SLICE_MANAGED_BY: "steersman.io"},
         },
         "addressType": family.name,
         "endpoints": [

@@ -36,6 +36,7 @@ from control.store.interface import KeyValue
 from steersman.document import Document
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.network.ipfamilies import host_port
+from steersman_common.wellknown import SERVICE_NAME_LABEL
 
 Labels = dict[str, str]
 Group = dict[str, Any]  # {"targets": [ADDRESS], "labels": {…}}
@@ -43,7 +44,6 @@ Group = dict[str, Any]  # {"targets": [ADDRESS], "labels": {…}}
 CONTENT_TYPE: Final = "application/json"
 META: Final = "__meta_kubernetes_"
 MEMBER_NAME: Final = "__meta_steersman_member_name"
-SERVICE_NAME: Final = "kubernetes.io/service-name"
 NODE_ADDRESSES: Final = ("InternalIP", "ExternalIP", "LegacyHostIP", "Hostname")  # the first that a node has is scraped
 
 
@@ -253,7 +253,9 @@ def _endpoints(endpoints: Document, objects: Objects) -> LabelledAddresses:
 
 def _slices(endpoint_slice: Document, objects: Objects) -> LabelledAddresses:
     namespace, _ = _key(endpoint_slice["metadata"])
-    service = objects.find("Service", namespace, (endpoint_slice["metadata"].get("labels") or {}).get(SERVICE_NAME, ""))
+    service = objects.find(
+        "Service", namespace, (endpoint_slice["metadata"].get("labels") or {}).get(SERVICE_NAME_LABEL, "")
+    )
     shared = _object_labels("endpointslice", endpoint_slice) | (_service_labels(service) if service else {})
     shared |= _meta(endpointslice_address_type=endpoint_slice["addressType"])
     backends = []

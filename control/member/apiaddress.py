@@ -15,7 +15,6 @@ from typing import Any, Final
 from control.api.cluster.members import MemberAddresses, Members
 from control.config.member import BOOTSTRAP_PORT_OFFSET
 from control.controllers.network.announcer import API_CLASS, API_SERVICE
-from control.ingress.proxyservice import MANAGED_BY
 from control.member.bootstrap import ACTOR, CHECK_PERIOD_S
 from control.raft.interface import RaftStatus
 from control.registry import REGISTRY
@@ -23,10 +22,10 @@ from control.store.interface import Store
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.types import Service
+from steersman_common.wellknown import SERVICE_NAME_LABEL, SLICE_MANAGED_BY
 
 NAMESPACE, NAME = API_SERVICE.split("/")
 PORTS: Final = {"https": 6443, "grpc": 7443, "join": 7445}
-_LABEL: Final = "kubernetes.io/service-name"
 
 
 def service(address: str) -> Document:
@@ -53,7 +52,7 @@ def endpoint_slices(announced: Mapping[str, MemberAddresses], reachable: Mapping
     for member in sorted(announced.keys() & reachable.keys()):
         host, _, grpc_port = announced[member].grpc.rpartition(":")
         ports = int(announced[member].rest.rpartition(":")[2]), int(grpc_port), int(grpc_port) + BOOTSTRAP_PORT_OFFSET
-        labels = {_LABEL: NAME, MANAGED_BY: "steersman.io"}
+        labels = {SERVICE_NAME_LABEL: NAME, SLICE_MANAGED_BY: "steersman.io"}
         with suppress(ValueError):
             slices.append(
                 {
@@ -105,7 +104,7 @@ async def _publish(client: AsyncClient, address: str, slices: list[Document]) ->
         ],
     )
     desired_names = {endpoint_slice["metadata"]["name"] for endpoint_slice in slices}
-    for endpoint_slice in await client.list("endpointslices", NAMESPACE, labels=f"{_LABEL}={NAME}"):
+    for endpoint_slice in await client.list("endpointslices", NAMESPACE, labels=f"{SERVICE_NAME_LABEL}={NAME}"):
         if endpoint_slice["metadata"]["name"] not in desired_names:
             await client.delete("endpointslices", endpoint_slice["metadata"]["name"], NAMESPACE)
     status = {"status": {"loadBalancer": {"ingress": [{"ip": current.spec.load_balancer_ip, "ipMode": "VIP"}]}}}

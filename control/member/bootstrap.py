@@ -24,7 +24,7 @@ from control.api.flowcontrol import upkeep
 from control.api.pythonpolicies import definition as policies
 from control.api.writes import builtin_definitions
 from control.ingress.gateway.definitions import GROUP, definitions, gateway_class
-from control.ingress.ingressclass import CLASS, CONTROLLER
+from control.ingress.ingressclass import CLASS
 from control.raft.interface import RaftStatus
 from control.ranges import dualstack
 from control.registry import REGISTRY, Registry
@@ -42,11 +42,12 @@ from steersman_common import foreign
 from steersman_common.cluster.identity import CREATED_BY_VERSION
 from steersman_common.foreign.values import local_path_class
 from steersman_common.network import nodebalancer
+from steersman_common.network.ingressproxy import BUILT_IN_CONTROLLER
 from steersman_common.network.ipfamilies import family_of
 from steersman_common.newdefaults import DEFAULTS
 from steersman_common.notfound import or_none
 from steersman_common.volumes.local import PROVISIONER
-from steersman_common.wellknown import DEFAULT_CLASS_ANNOTATION
+from steersman_common.wellknown import DEFAULT_CLASS_ANNOTATION, SERVICE_NAME_LABEL
 
 log = logging.getLogger("control.bootstrap")
 
@@ -56,7 +57,6 @@ SERVICE_RANGE: Final = "kubernetes"  # the ServiceCIDR that publishes --service-
 CHECK_PERIOD_S: Final = 1.0  # how often the leader checks for unreachable members and deleted objects
 # Endpoints cannot hold a loopback address. A kube-apiserver on loopback also publishes one that it does not listen on.
 UNREACHABLE: Final = {4: "198.51.100.1", 6: "2001:db8::1"}
-_API_LABEL: Final = "kubernetes.io/service-name"
 
 
 def first_address(service_cidr: str) -> str:
@@ -109,7 +109,7 @@ def ingress_class(*, default: bool) -> Document:
         "apiVersion": "networking.k8s.io/v1",
         "kind": "IngressClass",
         "metadata": {"name": CLASS, "annotations": {DEFAULT_INGRESS_CLASS: "true"} if default else {}},
-        "spec": {"controller": CONTROLLER},
+        "spec": {"controller": BUILT_IN_CONTROLLER},
     }
 
 
@@ -157,7 +157,7 @@ def api_endpoints(rest_addresses: Sequence[str]) -> list[Document]:
             "metadata": {
                 "name": f"kubernetes-{port}{'-ipv6' if family == 'IPv6' else ''}" if number else "kubernetes",
                 "namespace": "default",
-                "labels": {_API_LABEL: "kubernetes"},
+                "labels": {SERVICE_NAME_LABEL: "kubernetes"},
             },
             "addressType": family,
             "endpoints": [{"addresses": [host], "conditions": {"ready": True}} for host in hosts[port, family]],
@@ -343,7 +343,7 @@ async def publish_api(client: AsyncClient, rest_addresses: Sequence[str]) -> Non
         return
     client = client.acting_as(ACTOR)
     desired = {document["metadata"]["name"]: document for document in api_endpoints(rest_addresses)}
-    listed = await client.list("endpointslices", "default", labels=f"{_API_LABEL}=kubernetes")
+    listed = await client.list("endpointslices", "default", labels=f"{SERVICE_NAME_LABEL}=kubernetes")
     existing = {item["metadata"]["name"]: item for item in listed}
     for name, document in desired.items():
         current = existing.get(name)

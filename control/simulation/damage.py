@@ -15,6 +15,7 @@ from control.registry.kinds.networking import ingress_backends
 from control.store.interface import KeyValue
 from steersman.document import Document
 from steersman_common.pods.references import pod_references
+from steersman_common.wellknown import SERVICE_NAME_LABEL
 
 IsReadable = Callable[[str, str, str], bool]  # by the kind's prefix in the store, a namespace and a name
 
@@ -244,7 +245,7 @@ def _lost_endpoints(before: Snapshot, after: Snapshot, namespace: str) -> Iterat
 
 def _served_services(state: Snapshot, namespace: str) -> set[str]:
     return {
-        endpoints["metadata"].get("labels", {}).get("kubernetes.io/service-name", "")
+        endpoints["metadata"].get("labels", {}).get(SERVICE_NAME_LABEL, "")
         for _, endpoints in state.objects("/discovery.k8s.io/endpointslices/", namespace)
         if any(endpoint.get("conditions", {}).get("ready", True) for endpoint in endpoints.get("endpoints") or ())
     }

@@ -11,8 +11,7 @@ from typing import TypeVar
 
 from net.view import NetworkView
 from steersman.types import EndpointSlice, KubeObject, Service
-
-SERVICE_LABEL = "kubernetes.io/service-name"
+from steersman_common.wellknown import SERVICE_NAME_LABEL
 
 O = TypeVar("O", bound=KubeObject)  # noqa: E741 - an object
 
@@ -47,7 +46,7 @@ class EndpointSliceCache:
 
 def service_of(endpoint_slice: EndpointSlice) -> str:
     """Return the key of the Service that a slice belongs to, or ""."""
-    name = endpoint_slice.metadata.labels.get(SERVICE_LABEL)
+    name = endpoint_slice.metadata.labels.get(SERVICE_NAME_LABEL)
     return f"{endpoint_slice.namespace}/{name}" if name else ""
 
 

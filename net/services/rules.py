@@ -41,13 +41,11 @@ from steersman.types.apps import EndpointHints
 from steersman.types.core import ContainerPort, ServicePort
 from steersman_common.network.holders import held_ports
 from steersman_common.network.ipfamilies import IPV4, IPV6, Family, canonical, family_of, parse_network
+from steersman_common.wellknown import HEADLESS_LABEL, SOURCE_RANGES
 
-SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"  # annotation; the field takes precedence
-
-HEADLESS = "service.kubernetes.io/headless"  # label of Services and slices that no proxy serves
 IGNORED_SERVICE_LABELS = (
     "service.kubernetes.io/service-proxy-name",
-    HEADLESS,
+    HEADLESS_LABEL,
 )  # labels of Services that this proxy leaves alone
 
 NO_HINTS = EndpointHints()
@@ -162,7 +160,7 @@ def proxied(slices: Iterable[EndpointSlice], family: Family = IPV4) -> list[Endp
     return [
         endpoint_slice
         for endpoint_slice in slices
-        if endpoint_slice.address_type == family.name and HEADLESS not in endpoint_slice.metadata.labels
+        if endpoint_slice.address_type == family.name and HEADLESS_LABEL not in endpoint_slice.metadata.labels
     ]
 
 

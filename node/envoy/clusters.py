@@ -14,6 +14,7 @@ from node.envoy.resources import address, duration, from_agent, packed
 from steersman.types import Service
 from steersman.types.core import ServicePort
 from steersman.types.proxy import Backend, BackendTLS
+from steersman_common.wellknown import H2C_PROTOCOL
 
 NOWHERE: Final = "nowhere"  # the cluster name for a backend without a target; no such cluster exists
 PASSWORDS: Final = "passwords"  # the agent's password check server
@@ -25,7 +26,7 @@ MESH_CONNECTION_S: Final = 600.0
 # Envoy's default of 1,024 connections and requests is far below a node's capacity.
 CIRCUIT_BREAKER_LIMIT: Final = 1 << 30
 MAX_HEADERS: Final = 1000  # the most headers in a request or response; nginx limits only their size
-HTTP2: Final = frozenset(("kubernetes.io/h2c", "h2c", "grpc", "http2"))
+HTTP2: Final = frozenset((H2C_PROTOCOL, "h2c", "grpc", "http2"))
 TLS: Final = frozenset(("https", "kubernetes.io/wss", "grpcs", "tls"))
 
 

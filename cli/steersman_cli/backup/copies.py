@@ -23,8 +23,10 @@ from typing import Any, Final
 from steersman.document import Document
 from steersman_cli.backup import helm
 from steersman_cli.backup.selection import of_kind
+from steersman_common.annotations import ACME_ENABLED
 from steersman_common.backups import savedobjects as objects
 from steersman_common.changes import LAST_APPLIED
+from steersman_common.network import ingressproxy, tracing
 from steersman_common.volumes import local
 from steersman_common.wellknown import NAMESPACE_NAME_LABEL
 
@@ -36,7 +38,7 @@ LABEL_FIELDS: Final = ("labels", "matchLabels", "selector", "nodeSelector")
 EXCLUSIVE_KEY: Final = re.compile(
     r"steersman\.io/(reserved-hosts|announced-by)|external-dns\..*|metallb\..*/loadBalancerIPs|.*/server-alias"
 )
-NAMESPACE_ROLES: Final = ("steersman.io/collects-traces", "steersman.io/ingress-proxy")
+NAMESPACE_ROLES: Final = (tracing.LABEL, ingressproxy.NAMESPACE_LABEL)
 
 
 class NamespaceCopy:
@@ -139,7 +141,7 @@ class NamespaceCopy:
                     spec["volumeName"] = f"{volume}-{self._target}"
             case "Ingress" | "Gateway" | "ListenerSet" | "HTTPRoute" | "GRPCRoute" | "TLSRoute":
                 if hosts := self._rename_hosts(kind, spec):
-                    metadata["annotations"] = annotations | {"steersman.io/acme": "false"}
+                    metadata["annotations"] = annotations | {ACME_ENABLED: "false"}
                     changes.append(f"serves {', '.join(dict.fromkeys(hosts))} instead of the original's hosts")
             case "TCPRoute" | "UDPRoute" if shared := self._shared_gateways(spec):
                 spec["parentRefs"] = [parent for parent in spec["parentRefs"] if parent not in shared]

@@ -10,10 +10,11 @@ from typing import Final
 
 from steersman.document import Document, annotations_of
 from steersman_cli.migration.inventory import CLAIM, name, namespace
-from steersman_cli.migration.network import BUILT_IN, class_of, controller_here
+from steersman_cli.migration.network import class_of, controller_here
 from steersman_cli.migration.plan import Level, Plan
 from steersman_common.backups.savedobjects import mappings
 from steersman_common.foreign.values import TRAEFIK_CLASS, TRAEFIK_CONTROLLER, is_tls_port, traefik_options
+from steersman_common.network.ingressproxy import BUILT_IN_CONTROLLER
 
 LOCAL_PATH: Final = "rancher.io/local-path"
 
@@ -23,7 +24,7 @@ def check_defaults(plan: Plan) -> None:
     classes = plan.source.of_kind("IngressClass")
     traefik = {name(entry): entry for entry in classes if entry["spec"]["controller"] == TRAEFIK_CONTROLLER}
     for ingress in plan.of_kind("Ingress"):
-        if controller_here(plan, ingress) != BUILT_IN:
+        if controller_here(plan, ingress) != BUILT_IN_CONTROLLER:
             continue
         if class_of(ingress) == TRAEFIK_CLASS:
             for service in _tls_backends(plan, ingress):

@@ -15,9 +15,10 @@ from steersman_common import foreign
 from steersman_common.backups.savedobjects import core_kind, is_history
 from steersman_common.checks.ingress import BROKEN
 from steersman_common.foreign.values import TRAEFIK_CLASS, TRAEFIK_CONTROLLER
+from steersman_common.network.ingressproxy import BUILT_IN_CONTROLLER
+from steersman_common.wellknown import CLASS_ANNOTATION, NGINX_CONTROLLER
 
-BUILT_IN: Final = "steersman.io/ingress"
-REPLACED: Final = ("k8s.io/ingress-nginx", TRAEFIK_CONTROLLER)
+REPLACED: Final = (NGINX_CONTROLLER, TRAEFIK_CONTROLLER)
 NGINX_CONFIGS: Final = (
     "ingress-nginx-controller",
     "nginx-load-balancer-microk8s-conf",
@@ -28,9 +29,7 @@ SYSTEM_SETTINGS: Final = ("IPAddressPool", "HelmChartConfig", "TLSStore", "TLSOp
 
 
 def class_of(ingress: Document) -> str:
-    return str(
-        ingress["spec"].get("ingressClassName") or annotations_of(ingress).get("kubernetes.io/ingress.class", "")
-    )
+    return str(ingress["spec"].get("ingressClassName") or annotations_of(ingress).get(CLASS_ANNOTATION, ""))
 
 
 def controller_here(plan: Plan, ingress: Document) -> str:
@@ -39,7 +38,7 @@ def controller_here(plan: Plan, ingress: Document) -> str:
         name(c): c["spec"]["controller"] for c in (*plan.of_kind("IngressClass"), *plan.target.of_kind("IngressClass"))
     }
     is_adopted = class_of(ingress) in ("", "nginx", TRAEFIK_CLASS)
-    return str(classes.get(class_of(ingress), BUILT_IN if is_adopted else ""))
+    return str(classes.get(class_of(ingress), BUILT_IN_CONTROLLER if is_adopted else ""))
 
 
 def plan_network(plan: Plan) -> None:
@@ -77,7 +76,7 @@ def _replace_class(plan: Plan, ingress: Document) -> None:
         plan.note(Level.PROBLEM, ingress, f"no controller here serves the class {class_of(ingress)}")
         return
     ingress_class["metadata"] = {"name": name(ingress_class), "uid": uid(ingress_class)}
-    plan.objects[uid(ingress_class)] = ingress_class | {"spec": {"controller": BUILT_IN}}
+    plan.objects[uid(ingress_class)] = ingress_class | {"spec": {"controller": BUILT_IN_CONTROLLER}}
     plan.note(Level.TRANSLATED, ingress_class, "is served by the built-in proxy")
     if len(set(map(class_of, plan.source.of_kind("Ingress")))) > 1:
         plan.note(
@@ -96,7 +95,7 @@ def _check_global_middlewares(plan: Plan) -> None:
         arguments = [argument for container in containers_of(proxy) for argument in container.get("args", ())]
         for flag in filter(GLOBAL_MIDDLEWARE.fullmatch, arguments):
             for ingress in plan.of_kind("Ingress"):
-                if controller_here(plan, ingress) == BUILT_IN:
+                if controller_here(plan, ingress) == BUILT_IN_CONTROLLER:
                     plan.drop(
                         Level.PROBLEM,
                         ingress,
@@ -108,7 +107,9 @@ def _check_global_middlewares(plan: Plan) -> None:
 def check_ingresses(plan: Plan, rules: Any) -> None:
     """Add the findings of `steer ingress check`. `rules` is the control plane's module that computes them."""
     served = {
-        key(ingress): ingress for ingress in plan.of_kind("Ingress") if controller_here(plan, ingress) == BUILT_IN
+        key(ingress): ingress
+        for ingress in plan.of_kind("Ingress")
+        if controller_here(plan, ingress) == BUILT_IN_CONTROLLER
     }
     config_maps = {key(config_map): config_map for config_map in plan.source.of_kind("ConfigMap")}
     settings = next((config_map for config_map in config_maps.values() if name(config_map) in NGINX_CONFIGS), None)

@@ -26,6 +26,7 @@ from steersman_common.foreign.values import LOCAL_PATH_CLASS
 from steersman_common.network.ipfamilies import canonical
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes.local import PROVISIONED_BY, PROVISIONER
+from steersman_common.wellknown import CLASS_ANNOTATION
 
 Manifest = Mapping[str, Any]
 
@@ -83,7 +84,7 @@ def _selected_labels(selectors: Iterable[Any], field: str = "matchLabels") -> It
 
 def _ingress(ingress: Manifest) -> Iterator[Finding]:
     annotations = mapping(ingress, "metadata.annotations")
-    class_name = text(ingress, "spec.ingressClassName") or annotations.get("kubernetes.io/ingress.class")
+    class_name = text(ingress, "spec.ingressClassName") or annotations.get(CLASS_ANNOTATION)
     if class_name == values.TRAEFIK_CLASS:
         yield Finding(TRAEFIK, WORKS, class_name, "the class traefik works", needs_default=True)
         for key in annotations:

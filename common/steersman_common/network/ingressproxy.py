@@ -23,6 +23,7 @@ from steersman_common.network.networkpolicies import (
 )
 from steersman_common.wellknown import APP_INSTANCE_LABEL, APP_NAME_LABEL, NAMESPACE_NAME_LABEL
 
+BUILT_IN_CONTROLLER: Final = "steersman.io/ingress"  # the controller of the IngressClasses that the proxies serve
 USER: Final = 60999  # UID and GID: above the distributions' accounts, and below systemd's dynamic users
 NAMESPACE_LABEL: Final = "steersman.io/ingress-proxy"  # "true": the proxies count as pods of this namespace too
 CHART_LABELS: Final = {APP_NAME_LABEL: "ingress-nginx", APP_INSTANCE_LABEL: "ingress-nginx"}

@@ -16,6 +16,7 @@ from typing import Final
 
 from steersman.types import Service
 from steersman.types.core import ServicePort
+from steersman_common.wellknown import H2C_PROTOCOL
 
 LABEL: Final = "steersman.io/mesh"
 ENABLED, STRICT = "enabled", "strict"
@@ -33,7 +34,7 @@ USUAL_EJECT_AFTER: Final = 5
 _MAX_DIGITS: Final = 9  # so that numeric settings fit Envoy's 32-bit fields
 
 # The protocols that a port can declare with its appProtocol or the prefix of its name.
-HTTP: Final = frozenset(("http", "http2", "h2c", "grpc", "ws", "kubernetes.io/h2c", "kubernetes.io/ws"))
+HTTP: Final = frozenset(("http", "http2", "h2c", "grpc", "ws", H2C_PROTOCOL, "kubernetes.io/ws"))
 OTHERS: Final = frozenset(("https", "tcp", "tls"))
 HTTP_PORTS: Final = frozenset((80, 8000, 8008, 8080))  # assumed to be HTTP if the port declares no protocol
 

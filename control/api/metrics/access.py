@@ -16,7 +16,6 @@ from urllib.parse import urlencode
 import aiohttp
 
 from control.api.context import ApiContext
-from control.api.tunnel import SERVICE_NAME
 from control.api.webhooks.client import WebhookClient, WebhookError
 from control.store.encryption import DecryptionError
 from control.transport.http import body_of
@@ -25,6 +24,7 @@ from steersman.errors import ApiError
 from steersman_common import prometheusconnection
 from steersman_common.prometheusconnection import Connection, InvalidConnectionError, ServiceName
 from steersman_common.transport import networkerrors
+from steersman_common.wellknown import SERVICE_NAME_LABEL
 
 QUERY_TIMEOUT_S: Final = 8.0  # shorter than the autoscaler's own timeout for a metric
 CONNECT_TIMEOUT_S: Final = 2.0  # short, because an unreachable host delays all autoscalers of a round by this long
@@ -50,7 +50,7 @@ class PrometheusAccess:
         """Return the names of a Service's pods, whether they are ready or not."""
         pods = []
         for endpoint_slice in self._context.objects("EndpointSlice", namespace):
-            if (endpoint_slice["metadata"].get("labels") or {}).get(SERVICE_NAME) != service:
+            if (endpoint_slice["metadata"].get("labels") or {}).get(SERVICE_NAME_LABEL) != service:
                 continue
             targets = (endpoint.get("targetRef") or {} for endpoint in endpoint_slice.get("endpoints") or ())
             pods += [target.get("name", "") for target in targets if target.get("kind") == "Pod"]

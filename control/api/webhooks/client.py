@@ -28,13 +28,14 @@ import aiohttp
 from yarl import URL
 
 from control.api.context import ApiContext
-from control.api.tunnel import SERVICE_NAME, Connector, Pump
+from control.api.tunnel import Connector, Pump
 from control.transport.duplex import Duplex
 from control.transport.http import body_of
 from steersman.errors import ApiError
 from steersman_common.images.proxies import proxy_for
 from steersman_common.transport import networkerrors
 from steersman_common.transport.tls import client_context
+from steersman_common.wellknown import SERVICE_NAME_LABEL
 
 ANSWER_LIMIT: Final = 8 << 20  # bytes: an object of 1.5 MiB comes back as a patch or twice in a review
 MAX_REDIRECTS: Final = 10
@@ -237,7 +238,7 @@ class WebhookClient:
         endpoints = [
             Endpoint(target.get("name", "") if target.get("kind") == "Pod" else "", address, slice_port["port"])
             for endpoint_slice in self._context.objects("EndpointSlice", namespace)
-            if (endpoint_slice["metadata"].get("labels") or {}).get(SERVICE_NAME) == name
+            if (endpoint_slice["metadata"].get("labels") or {}).get(SERVICE_NAME_LABEL) == name
             for slice_port in endpoint_slice.get("ports") or ()
             if (slice_port.get("name") or "") == (matching[0].get("name") or "") and slice_port.get("port")
             for endpoint in endpoint_slice.get("endpoints") or ()

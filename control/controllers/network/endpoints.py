@@ -24,19 +24,13 @@ from control.controllers.framework.controller import (
     NamespacedName,
     enqueue_changed,
 )
-from control.controllers.network.endpointslice import (
-    HEADLESS_LABEL,
-    SERVICE_LABEL,
-    TRIGGER_TIME,
-    is_managed,
-    selects_pods,
-    service_of,
-)
+from control.controllers.network.endpointslice import TRIGGER_TIME, is_managed, selects_pods, service_of
 from control.views.kinds import Endpoints
 from steersman._reconciliation.intents import NOTHING, Create, Delete, Failure, Patch, Plan, Result
 from steersman.document import Document
 from steersman.types import EndpointSlice, Service
 from steersman_common.network.ipfamilies import families_of
+from steersman_common.wellknown import HEADLESS_LABEL, SERVICE_NAME_LABEL
 
 NAME: Final = "endpoint-controller"
 MANAGED_BY: Final = "endpoints.kubernetes.io/managed-by"
@@ -198,7 +192,7 @@ class EndpointsController(Controller[NamespacedName, View]):
     def watch(self, enqueue: Enqueue) -> None:
         def slice_changed(old: EndpointSlice | None, new: EndpointSlice | None) -> None:
             for endpoint_slice in (old, new):
-                if endpoint_slice is not None and (name := endpoint_slice.metadata.labels.get(SERVICE_LABEL)):
+                if endpoint_slice is not None and (name := endpoint_slice.metadata.labels.get(SERVICE_NAME_LABEL)):
                     enqueue((endpoint_slice.namespace, name), endpoint_slice.metadata.revision)
 
         enqueue_changed(self._services, enqueue)

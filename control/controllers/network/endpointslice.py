@@ -44,14 +44,18 @@ from steersman.selectors import from_labels
 from steersman.types import EndpointSlice, KubeObject, Node, Service, core
 from steersman.types.apps import Endpoint, EndpointConditions, EndpointHints, EndpointPort, ForNode, ForZone
 from steersman.types.core import ObjectReference, ServicePort
-from steersman_common.wellknown import CONTROL_PLANE_LABEL, MASTER_LABEL, ZONE_LABEL
+from steersman_common.wellknown import (
+    CONTROL_PLANE_LABEL,
+    HEADLESS_LABEL,
+    MASTER_LABEL,
+    SERVICE_NAME_LABEL,
+    SLICE_MANAGED_BY,
+    ZONE_LABEL,
+)
 
 NAME = "endpointslice-controller"
 SLICE_MAX = 100  # endpoints per slice, as in Kubernetes: a change sends at most this many to every node
-SERVICE_LABEL = "kubernetes.io/service-name"
-MANAGED_BY_LABEL = "endpointslice.kubernetes.io/managed-by"
 MANAGED_BY = "endpointslice-controller.k8s.io"
-HEADLESS_LABEL = "service.kubernetes.io/headless"
 # Annotation: when the pod or Service changed that caused the last write. Proxies measure their latency from it.
 TRIGGER_TIME = "endpoints.kubernetes.io/last-change-trigger-time"
 # Nodes with these labels do not count towards a zone's CPUs.
@@ -111,7 +115,7 @@ def selects_pods(service: Service) -> bool:
 
 def is_managed(endpoint_slice: EndpointSlice) -> bool:
     """Return whether this controller wrote a slice."""
-    return endpoint_slice.metadata.labels.get(MANAGED_BY_LABEL) == MANAGED_BY
+    return endpoint_slice.metadata.labels.get(SLICE_MANAGED_BY) == MANAGED_BY
 
 
 def _desired_endpoints(view: View) -> dict[Group, dict[str, Endpoint]]:
@@ -320,8 +324,8 @@ def _explicit_fields(endpoint: Endpoint) -> dict[str, Any]:
 
 def _labels(service: Service) -> dict[str, str]:
     labels = {key: value for key, value in service.metadata.labels.items() if key != HEADLESS_LABEL}
-    labels[SERVICE_LABEL] = service.name
-    labels[MANAGED_BY_LABEL] = MANAGED_BY
+    labels[SERVICE_NAME_LABEL] = service.name
+    labels[SLICE_MANAGED_BY] = MANAGED_BY
     if service.headless:
         labels[HEADLESS_LABEL] = ""
     return labels
@@ -392,7 +396,7 @@ class EndpointSliceController(Controller[NamespacedName, View]):
 
         def slice_changed(old: EndpointSlice | None, new: EndpointSlice | None) -> None:
             for endpoint_slice in filter(None, (old, new)):
-                name = endpoint_slice.metadata.labels.get(SERVICE_LABEL)
+                name = endpoint_slice.metadata.labels.get(SERVICE_NAME_LABEL)
                 if name and is_managed(endpoint_slice):
                     enqueue((endpoint_slice.namespace, name), self._slices.change_revision)
 
@@ -433,7 +437,7 @@ class EndpointSliceController(Controller[NamespacedName, View]):
 
 def service_of(endpoint_slice: EndpointSlice) -> tuple[str, ...]:
     """Index a slice by its Service, as "namespace/name"."""
-    name = endpoint_slice.metadata.labels.get(SERVICE_LABEL)
+    name = endpoint_slice.metadata.labels.get(SERVICE_NAME_LABEL)
     return (f"{endpoint_slice.namespace}/{name}",) if name else ()
 
 

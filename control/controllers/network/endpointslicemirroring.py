@@ -18,19 +18,14 @@ from typing import Final
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
 from control.controllers.network.endpoints import API, is_abandoned
 from control.controllers.network.endpoints import MANAGED_BY as ENDPOINTS_MANAGED_BY
-from control.controllers.network.endpointslice import (
-    MANAGED_BY_LABEL,
-    SERVICE_LABEL,
-    Group,
-    service_of,
-    slice_document,
-)
+from control.controllers.network.endpointslice import Group, service_of, slice_document
 from control.views.kinds import Endpoints
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, Patch, Plan, RecordEvent, Result
 from steersman.document import Document
 from steersman.types import EndpointSlice, Service
 from steersman.types.apps import EndpointPort
+from steersman_common.wellknown import SERVICE_NAME_LABEL, SLICE_MANAGED_BY
 
 NAME: Final = "endpointslice-mirroring-controller"
 MANAGED_BY: Final = "endpointslicemirroring-controller.k8s.io"
@@ -123,7 +118,7 @@ def _endpoint(address: Document, ready: bool) -> Document:
 def _write(
     endpoints: Endpoints, group: Group, addresses: list[Document], existing: EndpointSlice | None, plan: Plan
 ) -> None:
-    labels = {**endpoints.metadata.labels, SERVICE_LABEL: endpoints.name, MANAGED_BY_LABEL: MANAGED_BY}
+    labels = {**endpoints.metadata.labels, SERVICE_NAME_LABEL: endpoints.name, SLICE_MANAGED_BY: MANAGED_BY}
     if existing is None:
         document = slice_document(endpoints, group, addresses, labels)
         plan.add(Create(document, endpoints.namespace), f"mirror {len(addresses)} addresses of {endpoints.key}")
@@ -161,8 +156,10 @@ class EndpointSliceMirroringController(Controller[NamespacedName, View]):
 
         def slice_changed(old: EndpointSlice | None, new: EndpointSlice | None) -> None:
             for mirror in (old, new):
-                if mirror is not None and mirror.metadata.labels.get(MANAGED_BY_LABEL) == MANAGED_BY:
-                    enqueue((mirror.namespace, mirror.metadata.labels.get(SERVICE_LABEL, "")), mirror.metadata.revision)
+                if mirror is not None and mirror.metadata.labels.get(SLICE_MANAGED_BY) == MANAGED_BY:
+                    enqueue(
+                        (mirror.namespace, mirror.metadata.labels.get(SERVICE_NAME_LABEL, "")), mirror.metadata.revision
+                    )
 
         self._services.subscribe(changed)
         self._endpoints.subscribe(changed)
@@ -172,7 +169,7 @@ class EndpointSliceMirroringController(Controller[NamespacedName, View]):
         slices = tuple(
             mirror
             for mirror in self._slices.by_index("service", f"{key[0]}/{key[1]}")
-            if mirror.metadata.labels.get(MANAGED_BY_LABEL) == MANAGED_BY
+            if mirror.metadata.labels.get(SLICE_MANAGED_BY) == MANAGED_BY
         )
         endpoints = self._endpoints.get(*key)
         if endpoints is None and not slices:

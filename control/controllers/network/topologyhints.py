@@ -13,7 +13,9 @@ import math
 from collections.abc import Mapping
 from typing import Final
 
-ANNOTATIONS: Final = ("service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode")
+from steersman_common.wellknown import TOPOLOGY_HINTS, TOPOLOGY_MODE
+
+ANNOTATIONS: Final = (TOPOLOGY_HINTS, TOPOLOGY_MODE)
 OVERLOAD: Final = 0.2  # the fraction by which an endpoint's load may exceed its fair share
 
 

@@ -18,8 +18,8 @@ from control.ingress.reports import Translated
 from control.ingress.rules import ALL
 from steersman.types import KubeObject, Secret
 from steersman.types.proxy import Chain, Port
+from steersman_common.annotations import ACME_ENABLED
 
-ENABLED: Final = "steersman.io/acme"  # an annotation; "false" leaves the object's Secrets alone
 RETRY: Final = "steersman.io/acme-retry"  # an annotation; a new value ends the back-off
 CERT_MANAGER: Final = ("cert-manager.io/issuer", "cert-manager.io/cluster-issuer")  # annotations
 MAX_HOSTS: Final = 100  # Let's Encrypt's limit per certificate
@@ -112,7 +112,7 @@ def _problem(use: _Use, request: Request) -> str:
 
 def _opts_out(obj: KubeObject) -> bool:
     annotations = obj.metadata.annotations
-    return annotations.get(ENABLED, "").lower() == "false" or any(name in annotations for name in CERT_MANAGER)
+    return annotations.get(ACME_ENABLED, "").lower() == "false" or any(name in annotations for name in CERT_MANAGER)
 
 
 def _of_ingresses(ingresses: Translated) -> Iterator[_Use]:

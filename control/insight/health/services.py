@@ -19,6 +19,7 @@ from steersman.selectors import from_labels
 from steersman.types import CronJob, DaemonSet, Deployment, EndpointSlice, Job, Pod, Service, StatefulSet
 from steersman.types.core import ServicePort
 from steersman_common.network.ipfamilies import IPV6, Family, families_of
+from steersman_common.wellknown import SERVICE_NAME_LABEL
 
 CLUSTER_DNS: Final = ("kube-system", "kube-dns")  # has no endpoints, because each node answers queries itself
 _IPV4: Final = re.compile(r"\d{1,3}(\.\d{1,3}){3}")
@@ -194,7 +195,7 @@ def _of_operator(service: Service, message: str, cluster: Cluster) -> Health | N
 def _without_selector(service: Service, cluster: Cluster) -> Health:
     if not cluster.objects.may_list(EndpointSlice, service.namespace):
         return unknown(Reason.FORBIDDEN, f"you may not list EndpointSlices in namespace {service.namespace}")
-    selector = from_labels({"kubernetes.io/service-name": service.name})
+    selector = from_labels({SERVICE_NAME_LABEL: service.name})
     slices = cluster.objects.list(EndpointSlice, service.namespace, selector)
     entries = [endpoint for endpoint_slice in slices for endpoint in endpoint_slice.endpoints]
     if not entries:

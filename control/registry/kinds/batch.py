@@ -134,7 +134,7 @@ def _prepare_job(document: Document) -> None:
     for key, value in _generated_labels(meta).items():
         labels.setdefault(key, value)
     selector = spec.setdefault("selector", {}).setdefault("matchLabels", {})
-    selector.setdefault(f"{PREFIX}controller-uid", meta["uid"])
+    selector.setdefault(f"{PREFIX}{LEGACY_CONTROLLER_UID}", meta["uid"])
     _inherit_template_labels(document)
 
 

@@ -21,8 +21,8 @@ from control.registry.resources import Column, Resource, default_spec, immutable
 from control.registry.selectors import parsed, validate_selector
 from control.registry.tables import NONE, created, list_text
 from steersman.document import Document
+from steersman_common.wellknown import CLASS_ANNOTATION
 
-CLASS_ANNOTATION: Final = "kubernetes.io/ingress.class"  # replaced by ingressClassName in Kubernetes 1.18
 PATH_TYPES: Final = ("Exact", "ImplementationSpecific", "Prefix")
 CONTROLLER_MAX: Final = 250  # characters
 # Sequences that would make an Exact or Prefix path ambiguous.
@@ -169,7 +169,7 @@ def _ingress_row(document: Document, now: dt.datetime) -> list[Any]:
 
 
 def _ingress_warnings(document: Document, old: Document | None) -> list[str]:
-    key = "kubernetes.io/ingress.class"
+    key = CLASS_ANNOTATION
     annotated = key in document["metadata"].get("annotations", ())
     if old is not None or not annotated or "ingressClassName" in document["spec"]:
         return []

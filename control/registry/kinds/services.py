@@ -22,6 +22,7 @@ from control.registry.metadata import validate_labels
 from control.registry.resources import Column
 from control.registry.tables import NONE, created, selector_text
 from steersman.document import Document
+from steersman_common.wellknown import SOURCE_RANGES, TOPOLOGY_HINTS, TOPOLOGY_MODE
 
 TYPES = ("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")
 EXTERNAL_TYPES = ("LoadBalancer", "NodePort")
@@ -31,9 +32,6 @@ AFFINITY_SECONDS_MAX = 86400
 DISTRIBUTIONS = ("PreferClose", "PreferSameZone", "PreferSameNode")
 FAMILY_POLICIES = ("PreferDualStack", "RequireDualStack", "SingleStack")
 # Annotation keys.
-SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"
-TOPOLOGY_HINTS = "service.kubernetes.io/topology-aware-hints"
-TOPOLOGY_MODE = "service.kubernetes.io/topology-mode"
 HEADLESS = "None"  # spec.clusterIP of a Service without an address of its own
 
 COLUMNS = (
@@ -372,7 +370,7 @@ def warn(document: Document, old: Document | None) -> list[str]:  # noqa: ARG001
     spec, warnings = document["spec"], []
     is_external_name = spec.get("type") == "ExternalName"
     headless = spec.get("type", "ClusterIP") == "ClusterIP" and spec.get("clusterIP") == "None"
-    if "service.kubernetes.io/topology-aware-hints" in document["metadata"].get("annotations", ()):
+    if TOPOLOGY_HINTS in document["metadata"].get("annotations", ()):
         warnings.append(
             "annotation service.kubernetes.io/topology-aware-hints is deprecated, "
             "please use service.kubernetes.io/topology-mode instead"

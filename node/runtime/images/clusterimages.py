@@ -27,6 +27,7 @@ from steersman_common.images.errors import Cause, RegistryError
 from steersman_common.images.manifests import Manifest
 from steersman_common.images.remote import RemoteImage
 from steersman_common.images.transport import Endpoint
+from steersman_common.wellknown import SERVICE_NAME_LABEL
 
 log = logging.getLogger("node.runtime.images.pull")
 
@@ -44,7 +45,7 @@ def member_addresses(slices: Iterable[EndpointSlice]) -> list[str]:
         f"[{address}]:{port.port}" if ":" in address else f"{address}:{port.port}"
         for endpoint_slice in slices
         if endpoint_slice.metadata.namespace == "default"
-        and endpoint_slice.metadata.labels.get("kubernetes.io/service-name") == "kubernetes"
+        and endpoint_slice.metadata.labels.get(SERVICE_NAME_LABEL) == "kubernetes"
         for port in endpoint_slice.ports
         for endpoint in endpoint_slice.endpoints
         for address in endpoint.addresses

@@ -25,8 +25,9 @@ from steersman_common.checks.ingress import BROKEN, DIFFERENT, IGNORED, Differen
 from steersman_common.foreign.findings import COREDNS
 from steersman_common.foreign.values import TRAEFIK_CONTROLLER
 from steersman_common.notfound import ignoring
+from steersman_common.wellknown import NGINX_CONTROLLER
 
-CONTROLLERS: Final = ("k8s.io/ingress-nginx", TRAEFIK_CONTROLLER)
+CONTROLLERS: Final = (NGINX_CONTROLLER, TRAEFIK_CONTROLLER)
 NGINX_CONFIG: Final = "ingress-nginx/ingress-nginx-controller"
 HEADER_KEYS: Final = ("add-headers", "proxy-set-headers")  # settings that name another ConfigMap
 RELATED_KINDS: Final = ("Service", "NetworkPolicy", "HelmChartConfig")

@@ -22,13 +22,14 @@ from yarl import URL
 from control.api.authentication.authenticator import SUBPROTOCOL_PREFIX
 from control.api.rest.streams.links import PAGE_MAX, with_prefix_encoded
 from control.api.rest.streams.upgrade import SWITCHING, join, upgrade_headers
-from control.api.tunnel import SERVICE_NAME, Connector, Pump
+from control.api.tunnel import Connector, Pump
 from control.transport.duplex import Duplex
 from steersman.client import AsyncClient
 from steersman.clock import Entropy
 from steersman.errors import bad_request, unavailable
 from steersman.types import EndpointSlice, Pod, Service
 from steersman_common.transport import networkerrors
+from steersman_common.wellknown import SERVICE_NAME_LABEL
 
 HOP_BY_HOP: Final = frozenset(
     (
@@ -116,7 +117,7 @@ class ProxySubresource:
         scheme, service_name, port = split_name(name)
         service = await self._client.get(Service, service_name, namespace)
         port_name = service_port(service, port)
-        slices = await self._client.list(EndpointSlice, namespace, labels=f"{SERVICE_NAME}={service_name}")
+        slices = await self._client.list(EndpointSlice, namespace, labels=f"{SERVICE_NAME_LABEL}={service_name}")
         backends = [
             (endpoint.target_ref.name, slice_port.port)
             for endpoint_slice in slices.items

@@ -2,8 +2,9 @@ from __future__ import annotations
 
 import pytest
 
-from control.ingress.ingressclass import CONTROLLER, served
+from control.ingress.ingressclass import served
 from control.ingress.ingresses import join, translate
+from steersman_common.network.ingressproxy import BUILT_IN_CONTROLLER
 from tests.unit.control.ingress.asking import Proxies, ingress, rule, service_of
 
 # The examples of Kubernetes' documentation of path types: type, path, request, whether it matches.
@@ -102,14 +103,14 @@ def test_nothing_listens_without_an_ingress():
 @pytest.mark.parametrize(
     ("name", "annotation", "controllers", "expected"),
     [
-        ("steersman", "", {"steersman": CONTROLLER}, True),
-        ("nginx", "", {"steersman": CONTROLLER}, True),
-        ("", "nginx", {"steersman": CONTROLLER}, True),
+        ("steersman", "", {"steersman": BUILT_IN_CONTROLLER}, True),
+        ("nginx", "", {"steersman": BUILT_IN_CONTROLLER}, True),
+        ("", "nginx", {"steersman": BUILT_IN_CONTROLLER}, True),
         ("nginx", "", {"nginx": "k8s.io/ingress-nginx"}, False),
-        ("traefik", "", {"steersman": CONTROLLER}, False),
-        ("ours", "", {"ours": CONTROLLER}, True),
-        ("", "", {"steersman": CONTROLLER}, True),
-        ("", "", {"steersman": CONTROLLER, "other": "example.com/other"}, False),
+        ("traefik", "", {"steersman": BUILT_IN_CONTROLLER}, False),
+        ("ours", "", {"ours": BUILT_IN_CONTROLLER}, True),
+        ("", "", {"steersman": BUILT_IN_CONTROLLER}, True),
+        ("", "", {"steersman": BUILT_IN_CONTROLLER, "other": "example.com/other"}, False),
     ],
 )
 def test_which_classes_are_served(name, annotation, controllers, expected):

@@ -16,8 +16,8 @@ from steersman_cli.commands.objects.descriptions.page import (
     selector_text,
 )
 from steersman_common.network.ipfamilies import host_port
+from steersman_common.wellknown import SERVICE_NAME_LABEL
 
-SERVICE_NAME: Final = "kubernetes.io/service-name"
 SHOWN_ENDPOINTS: Final = 3
 
 
@@ -83,7 +83,7 @@ def describe_ingress(page: Page, document: Document, services: list[Document] | 
         service = next((each for each in services if each["metadata"]["name"] == name), None)
         if service is None:
             return f'{name}:{port} (<error: services "{name}" not found>)'
-        own_slices = [each for each in slices if each["metadata"].get("labels", {}).get(SERVICE_NAME) == name]
+        own_slices = [each for each in slices if each["metadata"].get("labels", {}).get(SERVICE_NAME_LABEL) == name]
         ports = [each for each in service["spec"].get("ports", ()) if port in (each["port"], each.get("name"))]
         return f"{name}:{port} ({_endpoints_text(own_slices, ports[0]) if ports else '<none>'})"
 

@@ -12,6 +12,7 @@ from steersman_cli.commands.objects.descriptions.page import (
     generic_lines,
 )
 from steersman_common.notfound import ignoring
+from steersman_common.wellknown import SERVICE_NAME_LABEL
 
 SLICES: Final = "discovery.k8s.io/v1/EndpointSlice"
 DESCRIBERS: Final = access.DESCRIBERS | batch.DESCRIBERS | network.DESCRIBERS | policies.DESCRIBERS | storage.DESCRIBERS
@@ -23,7 +24,7 @@ async def describe_other_kind(client: Reads, page: Page, document: Document) -> 
     namespace = document["metadata"].get("namespace", "")
     match document["kind"]:
         case "Service":
-            slices = await _readable(client, SLICES, namespace, f"{network.SERVICE_NAME}={name}")
+            slices = await _readable(client, SLICES, namespace, f"{SERVICE_NAME_LABEL}={name}")
             network.describe_service(page, document, slices or [])
         case "Ingress":
             services = await _readable(client, "v1/Service", namespace)

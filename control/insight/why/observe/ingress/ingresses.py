@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from control.ingress.ingressclass import ADOPTED, CONTROLLER, class_of
+from control.ingress.ingressclass import ADOPTED, class_of
 from control.ingress.reports import HOST_CONFLICT, NOT_SERVED, PORT_CONFLICT
 from control.insight.health import ingresses
 from control.insight.health.ingresses import Server
@@ -29,6 +29,7 @@ from steersman.document import Document
 from steersman.types import Service
 from steersman.types.ingress import Ingress
 from steersman_common.foreign.values import entry_points
+from steersman_common.network.ingressproxy import BUILT_IN_CONTROLLER
 from steersman_common.nodes.inspections import Url
 
 UNREACHABLE: Final = "is unreachable"
@@ -169,7 +170,9 @@ def class_faults(view: View, ingress: Document) -> Iterator[Explanation]:
     if server is Server.OTHER:
         yield Explanation(grade=Grade.PAST, state="has an address, and was not checked", cause=cause, undecided=True)
         return
-    builtin_classes = [name for name, controller in controllers.items() if controller == CONTROLLER] or sorted(ADOPTED)
+    builtin_classes = [name for name, controller in controllers.items() if controller == BUILT_IN_CONTROLLER] or sorted(
+        ADOPTED
+    )
     remedy: Remedy = f"check that a controller for it is running, or set ingressClassName: {builtin_classes[0]}"
     if obj.spec.ingress_class_name and (meant := spelling.meant(chosen, {*controllers, *ADOPTED})):
         patch = {"spec": {"ingressClassName": meant}}

@@ -24,6 +24,7 @@ from steersman.types.networking import NetworkPolicy
 from steersman_common.network import networkpolicies as rules
 from steersman_common.network.ipfamilies import family_of
 from steersman_common.newdefaults import INTERNAL_NETWORKS, is_on
+from steersman_common.wellknown import SERVICE_NAME_LABEL
 
 UNREACHABLE = "is unreachable"
 
@@ -228,7 +229,7 @@ def isolating(view: View, pod: Pod, owners: Sequence[Service], address: str, por
     `owners` are the Services without a selector that have this address. Without a port, all ports must be blocked.
     """
     for service in owners[:1]:
-        slices = view.list(EndpointSlice, service.namespace, from_labels({"kubernetes.io/service-name": service.name}))
+        slices = view.list(EndpointSlice, service.namespace, from_labels({SERVICE_NAME_LABEL: service.name}))
         targets = (endpoint.addresses[0] for part in slices for endpoint in part.endpoints if endpoint.addresses)
         address = next(targets, "")
         port = next((str(entry.port) for part in slices for entry in part.ports), "")

@@ -9,7 +9,6 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from control.controllers.network.endpoints import API
-from control.controllers.network.endpointslice import MANAGED_BY_LABEL
 from control.insight.health import Reason, relations
 from control.insight.health.relations import selected_pods, selects
 from control.insight.health.services import CLUSTER_DNS, address_of, of_service, port_of, without_ipv6
@@ -43,6 +42,7 @@ from steersman.selectors import from_labels
 from steersman.types import EndpointSlice, Pod, Service
 from steersman.types.core import ServicePort
 from steersman_common.network.ipfamilies import IPV6, Family, families_of
+from steersman_common.wellknown import SERVICE_NAME_LABEL, SLICE_MANAGED_BY
 
 UNREACHABLE: Final = "is unreachable"
 WORKLOAD_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet")
@@ -261,9 +261,9 @@ def _without_selector(view: View, service: Service, ports: Sequence[ServicePort]
     if not view.may_list(EndpointSlice, service.namespace):
         cause = Cause("hidden", "you may not list EndpointSlices in namespace {namespace}", namespace=service.namespace)
         return Explanation(grade=Grade.PAST, state="was not checked", cause=cause, undecided=True)
-    slices = view.list(EndpointSlice, service.namespace, from_labels({"kubernetes.io/service-name": service.name}))
+    slices = view.list(EndpointSlice, service.namespace, from_labels({SERVICE_NAME_LABEL: service.name}))
     count = sum(len(endpoint_slice.endpoints) for endpoint_slice in slices)
-    managers = {part.metadata.labels.get(MANAGED_BY_LABEL) for part in slices}
+    managers = {part.metadata.labels.get(SLICE_MANAGED_BY) for part in slices}
     is_built_in = (service.namespace, service.name) == API or "steersman.io" in managers
     backends = view.nodes.backends(service) if count and not service.headless else {}
     port = _unrouted(ports, backends)
