@@ -7,6 +7,7 @@ steersman.ObjectList: steersman._client.results.ObjectList
 steersman.WatchEvent: steersman._client.results.WatchEvent
 steersman.WriteResult: steersman._client.results.WriteResult
 steersman.annotations: module
+steersman.annotations.ACME_ENABLED: value
 steersman.annotations.AGENT_RESTARTED_AT: value
 steersman.annotations.ANNOUNCED_BY: value
 steersman.annotations.BY_LEASE: value
@@ -323,7 +324,9 @@ steersman.compose.running.UpOptions: 'class (wait=True, no_deps=False, force_rec
 steersman.compose.running.VOLUMES: value
 steersman.compose.running.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.scheduling: module
+steersman.compose.scheduling.HOSTNAME: value
 steersman.compose.scheduling.Notes: steersman_cli.compose.notes.Notes
+steersman.compose.scheduling.OS_LABEL: value
 steersman.compose.scheduling.placement: '(service, selector, notes)'
 steersman.compose.scheduling.protect_data: '(service, pod, selector, notes)'
 steersman.compose.scheduling.replicas: (service)
@@ -689,6 +692,7 @@ steersman.mesh.API: value
 steersman.mesh.EJECT_AFTER: value
 steersman.mesh.ENABLED: value
 steersman.mesh.FAIL_CLOSED: value
+steersman.mesh.H2C_PROTOCOL: value
 steersman.mesh.HTTP: value
 steersman.mesh.HTTP_PORTS: value
 steersman.mesh.LABEL: value

@@ -13,8 +13,6 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from steersman_cli.framework.servers import needs_full_installation
-
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoints
 
@@ -131,6 +129,8 @@ class ExtensibleGroup(LazyGroup):
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> Any:
         if args[0] in self.server_commands and self.get_command(ctx, args[0]) is None:
+            from steersman_cli.framework.servers import needs_full_installation  # noqa: PLC0415 - only for this error
+
             raise needs_full_installation(f"{ctx.command_path} {args[0]}")
         return super().resolve_command(ctx, args)
 

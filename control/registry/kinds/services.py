@@ -31,7 +31,6 @@ AFFINITY_SECONDS = 10800  # how long ClientIP affinity lasts by default: three h
 AFFINITY_SECONDS_MAX = 86400
 DISTRIBUTIONS = ("PreferClose", "PreferSameZone", "PreferSameNode")
 FAMILY_POLICIES = ("PreferDualStack", "RequireDualStack", "SingleStack")
-# Annotation keys.
 HEADLESS = "None"  # spec.clusterIP of a Service without an address of its own
 
 COLUMNS = (
