@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import tempfile
 import threading
@@ -18,13 +19,27 @@ ERROR_TAIL: Final = 1000  # how much of tar's error output is reported
 
 
 @contextmanager
-def packing(source: Path, *, block: bool = False, changed: threading.Event | None = None) -> Iterator[Iterator[bytes]]:
+def packing(
+    source: Path, *, block: bool = False, changed: threading.Event | None = None, names: Sequence[bytes] | None = None
+) -> Iterator[Iterator[bytes]]:
     """Yield the chunks of a volume's archive. Raises OSError at the end if the archive is incomplete.
 
     With `changed`, files may change while they are read, and the event is set at the end if tar has noticed that.
+    With `names`, it has only these entries. tar would follow a link that replaces a directory, so nothing may change.
     """
-    with _tar(archives.create_command(source, block=block), changed) as (_, output):
-        yield iter(lambda: output.read(CHUNK), b"")
+    command = archives.create_command(source, block=block) if names is None else archives.create_listed_command(source)
+    with os.fdopen(os.memfd_create("names"), "w+b") as name_list:
+        name_list.writelines(name + b"\0" for name in names or ())
+        name_list.seek(0)
+        with _tar(command, changed, name_list) as (_, output):
+            yield iter(lambda: output.read(CHUNK), b"")
+
+
+@contextmanager
+def reading(archive: Path) -> Iterator[Iterator[bytes]]:
+    """Yield the chunks of an archive that is a file."""
+    with archive.open("rb") as file:
+        yield iter(lambda: file.read(CHUNK), b"")
 
 
 @contextmanager
@@ -42,22 +57,29 @@ def unpacking(directory: Path, *, block: bool = False) -> Iterator[Callable[[byt
 
 
 @contextmanager
-def _tar(command: Sequence[str], changed: threading.Event | None = None) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
-    """Run tar, and yield its standard input and output. Raises OSError with its messages if it fails."""
+def _tar(
+    command: Sequence[str], changed: threading.Event | None = None, source: IO[bytes] | None = None
+) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
+    """Run tar, and yield its input, which is `source` or a pipe, and its output. Raises OSError with its messages if it fails."""
     with tempfile.TemporaryFile() as messages:
         process = subprocess.Popen(
-            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=messages, env=archives.environment()
+            command,
+            stdin=source or subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=messages,
+            env=archives.environment(),
         )
-        assert process.stdin is not None
+        tar_input = source or process.stdin
+        assert tar_input is not None
         assert process.stdout is not None
         try:
-            yield process.stdin, process.stdout
+            yield tar_input, process.stdout
         except BaseException:
             process.kill()
             raise
         finally:
             with suppress(BrokenPipeError):
-                process.stdin.close()
+                tar_input.close()
             process.stdout.close()
             process.wait()
         messages.seek(0)

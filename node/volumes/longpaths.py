@@ -14,10 +14,10 @@ from pathlib import Path
 from typing import Final
 
 from steersman.clock import SystemEntropy
+from steersman_common.volumes import pax
+from steersman_common.volumes.pax import BLOCK
 
-BLOCK: Final = tarfile.BLOCKSIZE
 MAX_PATH_BYTES: Final = 3000  # leaves room for the volume's own path and one more name
-MAX_HEADER_BYTES: Final = 16 << 20  # a header is held in memory
 _PIECE: Final = 256 << 10
 
 
@@ -47,19 +47,17 @@ class LongPaths:
         """Copy the archive entry by entry. Each `yield` asks for a number of bytes."""
         while True:
             header, records = (yield BLOCK), {}
-            if header[156:157] == tarfile.XHDTYPE:
-                if (size := _size(header)) > MAX_HEADER_BYTES:
-                    raise ValueError(f"a header has {size} bytes")
-                extension = yield size + -size % BLOCK
-                records, original, header = _decode(extension[:size]), header + extension, (yield BLOCK)
-                keys = (b"path", b"GNU.sparse.name", *([b"linkpath"] if header[156:157] == tarfile.LNKTYPE else []))
+            if pax.type_of(header) == tarfile.XHDTYPE:
+                size = pax.extension_size(header)
+                extension = yield pax.padded(size)
+                records, original, header = pax.decode(extension[:size]), header + extension, (yield BLOCK)
+                keys = (b"path", pax.SPARSE_NAME, *([b"linkpath"] if pax.type_of(header) == tarfile.LNKTYPE else []))
                 short = {
                     key: self._shorten(records[key]) for key in keys if len(records.get(key, b"")) > MAX_PATH_BYTES
                 }
                 self._output(_encode(records | short) if short else original)
             self._output(header)
-            size = int(records.get(b"size") or _size(header))
-            for remaining in range(size + -size % BLOCK, 0, -_PIECE):
+            for remaining in range(pax.data_size(header, records), 0, -_PIECE):
                 self._output((yield min(remaining, _PIECE)))
 
     def _shorten(self, path: bytes) -> bytes:
@@ -103,22 +101,6 @@ class LongPaths:
             os.utime(handle, ns=(status.st_atime_ns, status.st_mtime_ns))
         finally:
             os.close(handle)
-
-
-def _size(header: bytes) -> int:
-    return int.from_bytes(header[125:136]) if header[124] == 0x80 else int(header[124:136].strip(b"\0 ") or b"0", 8)
-
-
-def _decode(extension: bytes) -> dict[bytes, bytes]:
-    """Parse pax records. Each is a line "LENGTH KEY=VALUE", and LENGTH counts the whole line."""
-    records, start = {}, 0
-    while start < len(extension):
-        space = extension.index(b" ", start)
-        if (end := start + int(extension[start:space])) <= space:
-            raise ValueError("a header has an invalid length")
-        key, _, value = extension[space + 1 : end - 1].partition(b"=")
-        records[key], start = value, end
-    return records
 
 
 def _encode(records: dict[bytes, bytes]) -> bytes:

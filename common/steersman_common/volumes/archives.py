@@ -30,6 +30,11 @@ def create_command(source: PurePath, *, block: bool) -> list[str]:
     return [*_CREATE, f"--directory={source}", "."]
 
 
+def create_listed_command(source: PurePath) -> list[str]:
+    """The command that archives only the entries of a directory whose names it reads, each ended by a null byte."""
+    return [*_CREATE, f"--directory={source}", "--no-recursion", "--null", "--no-unquote", "--files-from=-"]
+
+
 def extract_command(directory: PurePath, *, block: bool) -> list[str]:
     """The command that unpacks an archive from standard input into an empty directory."""
     return [*_EXTRACT, f"--directory={directory}", *([BLOCK_FILE] if block else [])]

@@ -1,6 +1,8 @@
 """Sends and receives the data of local volumes, for `steer backup` and `steer volume move`.
 
 export.py     a point-in-time copy of volumes that are in use
+volumecopy.py the copy of one of them
+changes.py    finds the files that an earlier backup already has
 restore.py    a new volume that replaces the old one when it is complete
 streams.py    serves the call `Streams.Volumes` with these
 """

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import io
 import threading
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from concurrent.futures import Future
@@ -32,6 +33,7 @@ from steersman.v1 import streams_pb2 as pb
 from steersman_common.gate.erasing import Overwrite, PathUser
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.pods.references import claim_names
+from steersman_common.volumes import stamps
 from steersman_common.volumes.lineage import Lineage
 from steersman_common.volumes.local import is_local
 
@@ -160,24 +162,27 @@ class VolumeStreams:
             return lineage.before_copy(volume, in_use=in_use).text
 
     def _export(self, start: pb.VolumesStart, volumes: Sequence[PersistentVolume], peer: _BlockingPeer) -> None:
+        known = {}
+        if start.wants_layers and start.mode == start.EXPORT:
+            peer.send(Frame(volumes_ready=pb.VolumesReady(wants_stamps=True)))
+            known = {volume.name: _receive_stamps(peer) for volume in volumes}
         lineages = [self._lineage(start, volume) for volume in volumes if start.wants_lineage]
         opened: AbstractContextManager[export.Sources]
         if start.mode == start.EXPORT_UNUSED:
             opened = nullcontext(export.unused(volumes, self._notes))
         else:
-            opened = export.captured(volumes, self._cgroups_of, self._notes, start.max_freeze_seconds, self._room)
+            limit_s = start.max_freeze_seconds
+            opened = export.captured(volumes, self._cgroups_of, self._notes, limit_s, self._room, known)
         with opened as sources:
-            peer.send(Frame(volumes_ready=pb.VolumesReady(live_reason=sources.live_reason, lineages=lineages)))
+            ready = pb.VolumesReady(
+                live_reason=sources.live_reason,
+                lineages=lineages,
+                layered=list(sources.layers),
+                plain_reasons=sources.plain_reasons,
+            )
+            peer.send(Frame(volumes_ready=ready))
             for volume, path in zip(volumes, sources.paths, strict=True):
-                digest = hashlib.sha256()
-                changed = threading.Event() if sources.live_reason else None
-                with archives.packing(path, block=provisioned.is_block(volume), changed=changed) as chunks:
-                    for chunk in chunks:
-                        digest.update(chunk)
-                        sources.check()
-                        peer.send(Frame(stdout=chunk), sources.check)
-                end = pb.VolumeEnd(sha256=digest.hexdigest(), files_changed=changed is not None and changed.is_set())
-                peer.send(Frame(volume_end=end))
+                _send_volume(peer, volume, path, sources)
 
     def _overwrite_request(self, volume: PersistentVolume) -> Overwrite:
         """Collect the current facts for the gate. Raises ConfigError if another command has created the volume."""
@@ -217,6 +222,41 @@ class VolumeStreams:
             finally:
                 self._trash.collect_replaced()
         peer.send(Frame(volume_end=pb.VolumeEnd(layout=layout, replaced=restore.replaced)))
+
+
+def _receive_stamps(peer: _BlockingPeer) -> set[bytes]:
+    content = bytearray()
+    while (frame := peer.receive(lambda: None)).WhichOneof("frame") == "stdin":
+        content += frame.stdin
+        if len(content) > stamps.MAX_LIST_BYTES:
+            raise ConfigError(f"the list of stamps exceeds {stamps.MAX_LIST_BYTES >> 20} MiB")
+    if frame.volume_end.sha256 != hashlib.sha256(content).hexdigest():
+        raise ConfigError("the list of stamps is incomplete or damaged")
+    return set(bytes(content).split())
+
+
+def _send_volume(peer: _BlockingPeer, volume: PersistentVolume, path: Path, sources: export.Sources) -> None:
+    changed = threading.Event() if sources.live_reason else None
+    if layer := sources.layers.get(volume.name):
+        files = io.BytesIO(stamps.encode(layer.files))
+        sha256 = _send_chunks(peer, iter(lambda: files.read(archives.CHUNK), b""), sources.check)
+        peer.send(Frame(volume_end=pb.VolumeEnd(sha256=sha256)))
+        archive = archives.packing(path, names=layer.names) if path.is_dir() else archives.reading(path)
+    else:
+        archive = archives.packing(path, block=provisioned.is_block(volume), changed=changed)
+    with archive as chunks:
+        sha256 = _send_chunks(peer, chunks, sources.check)
+    peer.send(Frame(volume_end=pb.VolumeEnd(sha256=sha256, files_changed=changed is not None and changed.is_set())))
+
+
+def _send_chunks(peer: _BlockingPeer, chunks: Iterator[bytes], check: Check) -> str:
+    """Returns their checksum."""
+    digest = hashlib.sha256()
+    for chunk in chunks:
+        digest.update(chunk)
+        check()
+        peer.send(Frame(stdout=chunk), check)
+    return digest.hexdigest()
 
 
 def _unpack(peer: _BlockingPeer, target: Target, *, block: bool) -> None:

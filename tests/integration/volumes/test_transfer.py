@@ -22,7 +22,7 @@ from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import archives, diskimage, freezer, freezing, inventory, replaced, shared, staging
-from node.volumes.transfer import export
+from node.volumes.transfer import export, volumecopy
 from steersman.types import Node, Pod
 from steersman_cli.volumes.recovery import affinity
 from steersman_common.kubelet.sources import ConfigError
@@ -180,7 +180,7 @@ async def test_without_space_for_a_copy_the_volume_is_read_live_and_says_so(
     host: TransferHost, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(host.room, "spare", lambda _directory: Space(0, 0))
-    monkeypatch.setattr(export, "_supports_reflinks", lambda _path: False)
+    monkeypatch.setattr(volumecopy, "_supports_reflinks", lambda _path: False)
     shell(host.mount(host.document(1)), "echo saved >rows")
     frames = await host.call(Start.EXPORT, host.document(1))
     assert "can spare 0 MiB" in frames[0].volumes_ready.live_reason

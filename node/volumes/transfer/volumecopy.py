@@ -1,0 +1,162 @@
+"""The temporary copy of one volume that a backup reads. `export` decides when its steps run.
+
+The copy is a reflink where the disk supports them, which takes no time and no space. Otherwise it needs the space of the
+volume's data. So does the copy of a reserved volume, which must keep its blocks to itself (`copies`).
+
+If an earlier backup has some of the files (`changes`), a copy that needs space is only an archive of the others.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+from collections.abc import Container
+from pathlib import Path
+from typing import Final
+
+from node.host.commands import run
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import archives, copies, diskimage, imagedata, provisioned, staging
+from node.volumes.transfer import changes
+from node.volumes.usage import tree_size
+
+ARCHIVE: Final = "layer.tar"
+
+
+class VolumeCopy:
+    """The steps of a copy, in the order of its methods. They block, and raise OSError.
+
+    `place` and `archive_place` are unused temporary paths. `known` has the stamps of the files that the backup has
+    already, and is None if the backup wants a plain archive.
+
+    Attributes:
+        layer: None if the copy has all files, and no stamps.
+        plain_reason: why there is no layer, although one was wanted.
+        is_torn: something changed files that were not frozen while they were copied.
+    """
+
+    def __init__(
+        self, volume: PersistentVolume, place: Path, archive_place: Path, known: Container[bytes] | None
+    ) -> None:
+        self.volume = volume
+        self.original = provisioned.path_of(volume)
+        self.has_file_system = provisioned.image_of(volume).exists() and not provisioned.is_block(volume)
+        self.layer: changes.Layer | None = None
+        self.plain_reason = ""
+        self.is_torn = False
+        self._image = provisioned.image_of(volume)
+        self._place = place
+        self._archive = archive_place / ARCHIVE
+        self._known = None if provisioned.is_block(volume) else known
+        self._has_reflinks = _supports_reflinks(place)
+        self._needs_own_blocks = (
+            provisioned.requires_reservation(volume)
+            and self._image.exists()
+            and diskimage.sharing_ends_reservations(self._image.parent)
+        )
+
+    @property
+    def _needs_space(self) -> bool:
+        return self._needs_own_blocks or not self._has_reflinks
+
+    @property
+    def is_archive(self) -> bool:
+        return self.layer is not None and self.layer.omits_files and self._needs_space
+
+    def prepare(self) -> int:
+        """Estimate the bytes that the copy needs. This also fills the kernel's caches, which shortens the pause."""
+        self._compare(may_change=True)
+        if not self._needs_space:
+            return 0
+        if self.layer is not None and self.is_archive:
+            return self.layer.size
+        if not self._image.exists():
+            return tree_size(self.original)[0]
+        written = imagedata.written_bytes(self._image)
+        return min(written, shutil.disk_usage(self.original).used) if self.has_file_system else written
+
+    def _compare(self, *, may_change: bool) -> changes.Scan | None:
+        self.layer = None
+        if self._known is None:
+            return None
+        try:
+            if not self.has_file_system:  # freezing a file system syncs it
+                run("sync", "--file-system", str(self.original))
+            found = changes.scan(self.original, may_change=may_change)
+        except changes.NotComparableError as error:
+            self._known, self.plain_reason = None, str(error)
+            return None
+        self.layer = changes.layer_of(found, self._known)
+        return found
+
+    def take(self, check: copies.Check) -> None:
+        """Copy the volume, whose writes must be stopped."""
+        found = self._compare(may_change=False)
+        try:
+            if self.is_archive and not self._has_reflinks:
+                self._pack(self.original, check)
+            elif self._image.exists():
+                with copies.flushed(diskimage.attach(self._image)):
+                    copies.copy_image(self._image, staging.image_at(self._place), check, formatted=self.has_file_system)
+            else:
+                self._place.mkdir(mode=0o700)
+                copies.copy_directory(self.original, self._place, check)
+        except OSError:
+            if not (self.is_archive and self._has_changed(found)):
+                raise
+            self.is_torn = True
+        else:
+            self.is_torn = self._has_changed(found)
+
+    def _has_changed(self, found: changes.Scan | None) -> bool:
+        """Pausing pods does not stop the host's own programs."""
+        if found is None or self.has_file_system:
+            return False
+        try:
+            return not found.has_same_files(changes.scan(self.original))
+        except changes.NotComparableError:
+            return True
+
+    def release_blocks(self, check: copies.Check) -> None:
+        """Stop sharing blocks with a reserved volume. Writes may have resumed."""
+        if not (self._needs_own_blocks and self._has_reflinks):
+            return
+        image = staging.image_at(self._place)
+        if not self.is_archive:
+            copies.separate(image, check, formatted=self.has_file_system)
+            return
+        diskimage.mount(image, self._place, 0, discard=False)
+        with image.open("r+b") as file:
+            self._pack(self._place, check)
+            staging.remove(self._place)
+            os.truncate(file.fileno(), 0)  # XFS would release the blocks of a deleted file only later
+
+    def open(self) -> Path:
+        """Return the archive, the copied directory, or the image of a block volume."""
+        image = staging.image_at(self._place)
+        if self.is_archive:
+            return self._archive
+        if provisioned.is_block(self.volume):
+            return image
+        if image.exists():
+            diskimage.mount(image, self._place, 0, discard=False)
+        return self._place
+
+    def _pack(self, directory: Path, check: copies.Check) -> None:
+        assert self.layer is not None
+        self._archive.parent.mkdir(mode=0o700)
+        with self._archive.open("xb") as file, archives.packing(directory, names=self.layer.names) as chunks:
+            for chunk in chunks:
+                check()
+                file.write(chunk)
+
+
+def _supports_reflinks(free_path: Path) -> bool:
+    free_path.mkdir()
+    try:
+        (free_path / "original").write_bytes(b"x")
+        command = ("cp", "--reflink=always", "original", "copy")
+        return subprocess.run(command, cwd=free_path, capture_output=True, check=False).returncode == 0
+    finally:
+        shutil.rmtree(free_path)
