@@ -22,6 +22,7 @@ from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, Sto
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common import foreign, scaledtozero
 from steersman_common.annotations import OBSERVED_ADDRESS
+from steersman_common.backups import results as backups
 from steersman_common.backups.retention import Retention
 from steersman_common.checks.findings import Status
 from steersman_common.cluster import versions
@@ -157,6 +158,17 @@ async def _backup_retention(client: AsyncClient, _settings: Namespace) -> AsyncI
             yield f"the backup schedule keeps {retention} backups, and would keep all until its repository is full"
 
 
+async def _incremental_backups(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+    with ignoring("NotFound"):
+        record = (await client.get("configmaps", backups.RECORD_NAME, backups.RECORD_NAMESPACE)).get("data", {})
+        if record.get("format", "1") != "1":
+            yield f"backup {record.get('id')} is incremental, so the cluster could not recover a dead node from it"
+    with ignoring("NotFound", "MethodNotAllowed"):
+        status = await client.transport.unary("Cluster", "GetBackupSchedule", pb.BackupScheduleRequest())
+        if status.incremental:
+            yield "the backup schedule makes incremental backups, and could neither read nor free those that exist"
+
+
 async def _reopened(default: Default, _client: AsyncClient, settings: Namespace) -> AsyncIterator[str]:
     is_in_use = settings.metadata.annotations.get(default.annotation, "false") != "false"
     if is_in_use and (effect := default.loss or default.risk):
@@ -196,6 +208,10 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
             "counts. A schedule or a prune with only --keep would delete the older daily, weekly and monthly backups"
         ),
     ),
+    "incremental-backups": (
+        _incremental_backups,
+        "make a backup right after the rollback. Keep a `steer` of this version, to restore and prune the earlier ones",
+    ),
     **{
         feature.check: (
             partial(_pods, partial(_agent_feature, feature)),
@@ -206,7 +222,15 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
 }
 # A rollback is an emergency path, so findings that may be harmless do not stop it.
 WARNINGS: Final = frozenset(
-    ("nested-files", "exited-services", "envoy-sandbox", "stopped-targets", "nodes-behind-nat", "backup-retention")
+    (
+        "nested-files",
+        "exited-services",
+        "envoy-sandbox",
+        "stopped-targets",
+        "nodes-behind-nat",
+        "backup-retention",
+        "incremental-backups",
+    )
 )
 SINCE: Final = {
     **{name: default.since for name, default in DEFAULTS.items()},
@@ -224,6 +248,7 @@ SINCE: Final = {
     "stopped-targets": "0.8.0",
     "nodes-behind-nat": "0.8.0",
     "backup-retention": "0.8.0",
+    "incremental-backups": backups.INCREMENTAL_SINCE,
 }
 
 

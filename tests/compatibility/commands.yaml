@@ -192,6 +192,7 @@ steer autoscale -o: {takes: form}
 steer autoscale <1>: {takes: text, values: -1}
 steer backup: {does: group}
 steer backup create: {does: command}
+steer backup create --full: {takes: nothing}
 steer backup create --max-freeze: {takes: duration, default: 5m}
 steer backup create --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup create --password-file: {takes: file}

@@ -190,6 +190,7 @@ steersman.v1.BackupSchedule.time_zone: 2 string
 steersman.v1.BackupSchedule.timeout_seconds: 7 uint32
 steersman.v1.BackupScheduleStatus.cluster_id: 3 string
 steersman.v1.BackupScheduleStatus.failures: 12 uint32
+steersman.v1.BackupScheduleStatus.incremental: 18 bool
 steersman.v1.BackupScheduleStatus.last_backup: 14 string
 steersman.v1.BackupScheduleStatus.last_result: 13 steersman.v1.BackupJobResult
 steersman.v1.BackupScheduleStatus.last_success: 15 string
@@ -916,9 +917,14 @@ steersman.v1.VolumeEnd.files_changed: 10 bool
 steersman.v1.VolumeEnd.layout: 2 string
 steersman.v1.VolumeEnd.replaced: 3 string
 steersman.v1.VolumeEnd.sha256: 1 string
+steersman.v1.VolumesReady.PlainReasonsEntry.key: 1 string
+steersman.v1.VolumesReady.PlainReasonsEntry.value: 2 string
 steersman.v1.VolumesReady.holds: 2 bool
+steersman.v1.VolumesReady.layered: 12 repeated string
 steersman.v1.VolumesReady.lineages: 10 repeated string
 steersman.v1.VolumesReady.live_reason: 1 string
+steersman.v1.VolumesReady.plain_reasons: 13 repeated steersman.v1.VolumesReady.PlainReasonsEntry
+steersman.v1.VolumesReady.wants_stamps: 11 bool
 steersman.v1.VolumesStart.Mode.EXPORT: '1'
 steersman.v1.VolumesStart.Mode.EXPORT_UNUSED: '2'
 steersman.v1.VolumesStart.Mode.IMPORT: '3'
@@ -932,6 +938,7 @@ steersman.v1.VolumesStart.node: 1 string
 steersman.v1.VolumesStart.renames_orphan: 12 bool
 steersman.v1.VolumesStart.spare_bytes: 6 uint64
 steersman.v1.VolumesStart.volumes: 2 repeated bytes
+steersman.v1.VolumesStart.wants_layers: 13 bool
 steersman.v1.VolumesStart.wants_lineage: 10 bool
 steersman.v1.WatchEvent.Kind.ADDED: '1'
 steersman.v1.WatchEvent.Kind.BOOKMARK: '4'

@@ -6,6 +6,10 @@ locks.py        decides whether a lock is dead
 runs.py         records our restic processes, which shows that one has ended
 unlocking.py    reads locks, and removes the dead ones
 catalog.py      what a backup consists of, and finding and reading backups
+layers.py       the index and the layers of an incremental copy
+incremental.py  finds the layers that a backup can build on, and stores new ones
+extraction.py   takes a copy's files out of an older layer
+smallarchives.py writes and reads archives in memory
 verification.py reads backups back, and records their damaged archives
 rotation.py     verifies a scheduled backup: new data, and the rest in turns
 turns.py        decides which turns are due

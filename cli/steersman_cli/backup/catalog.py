@@ -2,15 +2,15 @@
 
 A backup is a set of restic snapshots with the tag `backup=ID`. Each holds one tar archive:
 
-    pvc-….tar      a volume
+    pvc-….tar      a volume, or in format 2 the index of a volume's `layers`
     images.tar     the cluster's own images, as `steer image save` writes them
     cluster.tar    backup.json (the `Manifest`), state.snapshot, pki/ and objects.json
 
 `cluster.tar` is stored last and atomically, and its manifest has the checksums of the other archives. A backup that was
 interrupted has no `cluster.tar`, so it is never listed or restored. A backup is damaged if its snapshots hold fewer
 bytes than its tag `size` says: an archive was deleted with restic, or an earlier version was killed while it stored
-`cluster.tar`. It is also damaged if a read has shown that: `verification` then sets the tag `status`, which earlier versions
-read, and names each damaged archive in a tag `damaged`.
+`cluster.tar`. It is also damaged if a layer is missing, or a read has shown damage: `verification` then sets the tag
+`status`, which earlier versions read, and names each damaged archive in a tag `damaged`.
 
 Backups are sorted by their tag `order`: the time in seconds, but always more than that of the backups before. So a backup
 with a wrong date neither stays the latest, nor is pruned as the oldest.
@@ -26,7 +26,7 @@ import io
 import tarfile
 from collections import Counter
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import takewhile
@@ -37,10 +37,13 @@ import msgspec
 
 from steersman.clock import parse_time
 from steersman.document import Document
+from steersman_cli.backup import extraction, layers
 from steersman_cli.backup.restic import BackupError, LostDataError, Restic, Upload
+from steersman_cli.backup.smallarchives import archive_of, files_in
 from steersman_cli.volumes.transfer import CHUNK, Progress
 
-FORMAT: Final = 1  # raise it when the meaning of the archives changes, and keep reading the older ones
+# A backup has the lowest format that its archives allow. Add one when their meaning changes, and keep reading the others.
+PLAIN_FORMAT, LAYERED_FORMAT = 1, 2
 TAG: Final = "steersman"
 CLUSTER_FILE: Final = "cluster.tar"
 MANIFEST, STATE, OBJECTS, PKI = "backup.json", "state.snapshot", "objects.json", "pki"
@@ -48,6 +51,7 @@ COMPLETE, PARTIAL, DAMAGED = "Complete", "Partial", "Damaged"
 LACKS_ONLY_VOLUMES: Final = "lacks=volumes"  # tag of a partial backup that has all objects and images
 DAMAGED_TAG: Final = "damaged"
 LIVE_TAG: Final = "live"
+TOTAL_TAG: Final = "total"  # like `size`, but with the files in layers
 MAX_LIVE_TAGS: Final = 200  # more might not fit into a command line, so such a backup gets none and has to be opened
 LIVE, SHARED, ACCEPTED = "live", "shared", "accepted"  # the kinds of live copies
 LATEST: Final = "latest"
@@ -64,14 +68,18 @@ class DamagedError(BackupError):
         self.reason = reason
 
 
-class Part(msgspec.Struct, frozen=True, rename="camel"):
-    """One archive in the repository. `added` is the number of its bytes that were new to the repository."""
+class Part(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
+    """One archive in the repository. `added` is the number of its bytes that were new to the repository.
+
+    If it has an `index_size`, the file is an index with that size and checksum, and `size` estimates the whole copy.
+    """
 
     snapshot: str
     file: str
     size: int
     sha256: str
     added: int
+    index_size: int = 0
 
 
 class SavedVolume(msgspec.Struct, frozen=True, rename="camel"):
@@ -120,7 +128,7 @@ class Manifest(msgspec.Struct, rename="camel"):
     cluster: str
     time: str
     version: str
-    format: int = FORMAT
+    format: int = PLAIN_FORMAT
     volumes: list[SavedVolume] = []
     image_names: list[str] = []
     images: Part | None = None
@@ -179,20 +187,41 @@ class Backup:
         wanted = ("v1", "PersistentVolume", saved.name)
         return next(d for d in self.objects if (d["apiVersion"], d["kind"], d["metadata"]["name"]) == wanted)
 
+    @cached_property
+    def _layer_snapshots(self) -> dict[str, str]:
+        return {layers.id_of(snapshot): snapshot["id"] for snapshot in self.restic.unscoped.snapshots(layers.TAG)}
+
     def read(self, part: Part) -> Generator[bytes, None, None]:
-        """Yield an archive's bytes. Raises DamagedError, at the latest after the last byte, or another BackupError."""
+        """Yield an archive's bytes, or those of one archive with the files of all of its layers.
+
+        Raises DamagedError, at the latest after the last byte, or another BackupError.
+        """
         if self.snapshots and part.file not in self.snapshots:
             raise DamagedError(self.manifest.id, part.file, "it was deleted from the repository")
-        digest = hashlib.sha256()
         try:
-            with self.restic.download(self.snapshots.get(part.file, part.snapshot), part.file) as stream:
-                while chunk := stream.read(CHUNK):
-                    digest.update(chunk)
-                    yield chunk
-        except LostDataError as error:
+            chunks = self._download(self.snapshots.get(part.file, part.snapshot), part.file, part.sha256)
+            yield from self._merged(layers.decode(b"".join(chunks))) if part.index_size else chunks
+        except (LostDataError, ValueError) as error:
             raise DamagedError(self.manifest.id, part.file, str(error)) from None
-        if digest.hexdigest() != part.sha256:
-            raise DamagedError(self.manifest.id, part.file, "its checksum does not match")
+
+    def _merged(self, index: Sequence[layers.Layer]) -> Iterator[bytes]:
+        """The backup's own layer comes last, so that its directories get their owners and times after all files."""
+        if missing := [layer.id for layer in index if layer.id not in self._layer_snapshots]:
+            raise ValueError(f"its layer {missing[0]} was deleted from the repository")
+        for layer in index:
+            chunks = self._download(self._layer_snapshots[layer.id], layers.file_of(layer.id), layer.sha256)
+            with closing(chunks):
+                names = [file.name for file in layer.files]
+                yield from chunks if layer is index[-1] else extraction.entries(chunks, names)
+
+    def _download(self, snapshot: str, file: str, sha256: str) -> Generator[bytes, None, None]:
+        digest = hashlib.sha256()
+        with self.restic.download(snapshot, file) as stream:
+            while chunk := stream.read(CHUNK):
+                digest.update(chunk)
+                yield chunk
+        if digest.hexdigest() != sha256:
+            raise ValueError("its checksum does not match")
 
     def older(self, file: str) -> Iterator[Backup]:
         """The same cluster's older backups that have this archive, newest first. Raises BackupError."""
@@ -247,24 +276,22 @@ def finish(
     lacks_only_volumes: bool = False,
 ) -> Part:
     """Store `cluster.tar`, which makes the backup visible."""
-    archive = io.BytesIO()
-    with tarfile.open(fileobj=archive, mode="w") as tar:
-        for name, content in {MANIFEST: msgspec.json.encode(manifest), **files}.items():
-            entry = tarfile.TarInfo(name)
-            entry.size, entry.mode = len(content), 0o600
-            tar.addfile(entry, io.BytesIO(content))
-    size = sum(part.size for part in manifest.parts) + archive.tell()
+    archive = archive_of({MANIFEST: msgspec.json.encode(manifest), **files})
+    size = sum(part.index_size or part.size for part in manifest.parts) + len(archive)
     tags = [f"time={manifest.time}", f"status={manifest.status}", f"volumes={len(manifest.volumes)}", f"size={size}"]
-    stored = restic.unscoped.snapshots(TAG)
+    tags += [f"{TOTAL_TAG}={sum(part.size for part in manifest.parts) + len(archive)}"]
+    stored = restic.unscoped.snapshots(TAG, layers.TAG)
     earlier = (_order(s) + 1 for s in stored if s["hostname"] == manifest.cluster and "status" in tags_of(s))
     tags += [f"order={max([int(parse_time(manifest.time).timestamp()), *earlier])}"]
     tags += [LACKS_ONLY_VOLUMES] if lacks_only_volumes else []
     live = [f"{LIVE_TAG}.{volume.name}={volume.liveness}" for volume in manifest.volumes if volume.liveness]
     tags += [f"{LIVE_TAG}={len(live)}", *live] if len(live) <= MAX_LIVE_TAGS else []
-    if {part.file for part in manifest.parts} - set(archives_of(stored, manifest.id)):
+    if {part.file for part in manifest.parts} - set(archives_of(stored, manifest.id)) or manifest.id in lacking_layers(
+        stored
+    ):
         raise BackupError(f"backup {manifest.id} was pruned while it was being made: repeat the command")
     with writing(restic, manifest, CLUSTER_FILE, progress, *tags) as writer:
-        writer.write(archive.getvalue())
+        writer.write(archive)
     return writer.part
 
 
@@ -307,7 +334,7 @@ def summaries(restic_snapshots: Sequence[Document]) -> list[Summary]:
             tags["time"],
             tags["status"],
             int(tags["volumes"]),
-            int(tags["size"]),
+            int(tags.get(TOTAL_TAG, tags["size"])),
             snapshot["id"],
             tags.get("cluster-uid", ""),
         )
@@ -315,13 +342,26 @@ def summaries(restic_snapshots: Sequence[Document]) -> list[Summary]:
     ]
 
 
+def lacking_layers(stored: Sequence[Document]) -> set[str]:
+    """The backups that need a layer which is not among these snapshots."""
+    present = set(map(layers.id_of, stored))
+    return {tags_of(snapshot).get("backup", "") for snapshot in stored if layers.needed_by([snapshot]) - present}
+
+
 def inventory(restic: Restic) -> tuple[list[Document], list[Summary]]:
-    """Restic's snapshots, and the backups among them."""
-    restic_snapshots, sizes, stored = restic.snapshots(TAG), restic.sizes(TAG), Counter[str]()
+    """Restic's snapshots, without the layers, and the backups among them."""
+    restic_snapshots, sizes = restic.snapshots(TAG), restic.sizes(TAG)
+    stored, expected = Counter[str](), Counter[str]()
     for snapshot in restic_snapshots:
-        stored[tags_of(snapshot).get("backup", "")] += sizes.get(snapshot["id"], 0)
+        tags = tags_of(snapshot)
+        stored[tags.get("backup", "")] += sizes.get(snapshot["id"], 0)
+        if "status" in tags:
+            expected[tags["backup"]] = int(tags["size"])
+    damaged = set(expected - stored)
+    if layers.needed_by(restic_snapshots):
+        damaged |= lacking_layers([*restic_snapshots, *restic.unscoped.snapshots(layers.TAG)])
     return restic_snapshots, [
-        backup if stored[backup.id] >= backup.size else msgspec.structs.replace(backup, status=DAMAGED)
+        msgspec.structs.replace(backup, status=DAMAGED) if backup.id in damaged else backup
         for backup in summaries(restic_snapshots)
     ]
 
@@ -392,13 +432,10 @@ def open_listed(restic: Restic, summary: Summary, restic_snapshots: Sequence[Doc
     try:
         with restic.download(summary.snapshot, CLUSTER_FILE) as stream:
             content = stream.read()
-        with tarfile.open(fileobj=io.BytesIO(content)) as tar:
-            files = {entry.name: file.read() for entry in tar if (file := tar.extractfile(entry))}
-        if msgspec.json.decode(files[MANIFEST])["format"] > FORMAT:
+        files = files_in(content)
+        if msgspec.json.decode(files[MANIFEST])["format"] > LAYERED_FORMAT:
             raise BackupError(f"backup {summary.id} was made by a newer version: upgrade steer to read it")
         manifest = msgspec.json.decode(files.pop(MANIFEST), type=Manifest)
-        if not content.endswith(bytes(2 * tarfile.BLOCKSIZE)):  # tarfile accepts an archive that ends between two files
-            raise tarfile.ReadError("unexpected end of data")
         return Backup(restic, manifest, files, snapshots=archives_of(restic_snapshots, summary.id))
     except (LostDataError, tarfile.TarError, KeyError, msgspec.MsgspecError) as error:
         raise DamagedError(summary.id, CLUSTER_FILE, str(error)) from None

@@ -6,18 +6,20 @@ Names, link targets and contents count. Owners, modes and times do not, because 
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import tarfile
 from collections.abc import Callable, Iterator
 from contextlib import closing
-from itertools import zip_longest
 from types import SimpleNamespace
-from typing import IO, cast
+from typing import IO, Final, cast
 
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman_cli.backup.catalog import Backup, Part
 from steersman_cli.volumes import transfer
 from steersman_cli.volumes.recovery import VolumeError
+
+CHANGED: Final = "its files have changed since the backup"
 
 
 async def check_same_files(client: AsyncClient, node: str, volume: Document, backup: Backup, part: Part) -> None:
@@ -31,25 +33,30 @@ async def check_same_files(client: AsyncClient, node: str, volume: Document, bac
 
         def compare() -> None:
             with closing(backup.read(part)) as chunks:
-                current = _files(lambda: asyncio.run_coroutine_threadsafe(receive(), loop).result())
-                if any(old != new for old, new in zip_longest(_files(lambda: next(chunks, b"")), current)):
-                    raise VolumeError("its files have changed since the backup")
+                saved = set(_files(lambda: next(chunks, b"")))  # layers do not keep the order of the files
+            for file in _files(lambda: asyncio.run_coroutine_threadsafe(receive(), loop).result()):
+                if file not in saved:
+                    raise VolumeError(CHANGED)
+                saved.remove(file)
+            if saved:
+                raise VolumeError(CHANGED)
 
         await asyncio.to_thread(compare)
 
 
-def _files(next_chunk: Callable[[], bytes]) -> Iterator[object]:
-    """Yield a description of each file of an archive, followed by its contents in pieces."""
+def _files(next_chunk: Callable[[], bytes]) -> Iterator[bytes]:
+    """Yield a hash of each file of an archive."""
     stream = cast("IO[bytes]", SimpleNamespace(read=lambda _size: next_chunk()))  # tarfile buffers any excess
     try:
         with tarfile.open(fileobj=stream, mode="r|") as archive:
             while entry := archive.next():
                 archive.members.clear()  # type: ignore[attr-defined]  # a volume may have millions of files
-                if entry.name != "./lost+found":  # only disk images have it
-                    yield entry.name, entry.isdir(), entry.linkname, entry.size
+                digest = hashlib.sha256(ascii((entry.name, entry.isdir(), entry.linkname, entry.size)).encode())
                 if entry.isfile() and (file := archive.extractfile(entry)):
                     while piece := file.read(transfer.CHUNK):
-                        yield piece
+                        digest.update(piece)
+                if entry.name != "./lost+found":  # only disk images have it
+                    yield digest.digest()
     except tarfile.TarError as error:
         raise VolumeError(f"its files cannot be compared with the backup: {error}") from None
     while next_chunk():  # the checksum is verified at the end

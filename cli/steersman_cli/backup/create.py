@@ -23,12 +23,13 @@ from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2
 from steersman.version import VERSION
-from steersman_cli.backup import ancestry, catalog, images, room, verification
+from steersman_cli.backup import ancestry, catalog, images, incremental, room, verification
 from steersman_cli.backup.catalog import Manifest, Omission, SavedVolume
 from steersman_cli.backup.consistency import Reading, Users, live_reasons
 from steersman_cli.backup.history import CLUSTER_ID_TAG, lineage_tag
 from steersman_cli.backup.holders import read_trash
 from steersman_cli.backup.hooks import BUDGET_S, Budget, Hooks
+from steersman_cli.backup.layers import Layer
 from steersman_cli.backup.restic import BackupError, Restic, ResticError
 from steersman_cli.backup.selection import NO_DATA_YET, Group, bound_claim, claim_key, label, of_kind, select_volumes
 from steersman_cli.images.cluster_registry import ClusterRegistry
@@ -64,6 +65,8 @@ class Creator:
         drill_namespace: save no images and only this namespace's volumes, and do not count as a backup for monitoring.
         hook_budget_s: how long the hooks of one namespace may take together.
         is_verified_next: the caller verifies the backup.
+        reads_everything: build on no earlier backup.
+        is_plain: use only the format that released versions can read, which also reads everything.
     """
 
     client: AsyncClient
@@ -75,6 +78,9 @@ class Creator:
     drill_namespace: str = ""
     hook_budget_s: float = BUDGET_S
     is_verified_next: bool = False
+    reads_everything: bool = False
+    is_plain: bool = False
+    _parents: incremental.Parents | None = None
     _cluster_id: str = ""
     _readings: list[Reading] = field(default_factory=list)
 
@@ -107,6 +113,8 @@ class Creator:
         selection = select_volumes(objects, self.drill_namespace)
         manifest.skipped += selection.skipped
         manifest.failed += selection.failed
+        if selection.groups and not (self.is_plain or self.reads_everything):
+            self._parents = await asyncio.to_thread(incremental.Parents, self.restic, manifest, now)
         budgets = defaultdict[str, Budget](lambda: Budget(self.hook_budget_s))  # by namespace
         for group in selection.groups:
             await self._save_group(group, manifest, budgets[group.volumes[0].claim.partition("/")[0]])
@@ -229,26 +237,33 @@ class Creator:
 
     async def _copy(self, group: Group, hooks: Hooks, users: Users, manifest: Manifest) -> None:
         self.progress.begin(f"copying {', '.join(label(v.name, v.claim) for v in group.volumes)} on {group.node}")
+        offered = {volume.name: await self._layers_for(volume.name) for volume in group.volumes}
+        known = {name: [file.stamp for layer in own for file in layer.files] for name, own in offered.items()}
         await hooks.before()
-        documents = [volume.document for volume in group.volumes]
         async with transfer.exported(
-            self.client, group.node, documents, max_freeze_s=self.max_freeze_s, wants_lineage=True
+            self.client,
+            group.node,
+            [volume.document for volume in group.volumes],
+            max_freeze_s=self.max_freeze_s,
+            wants_lineage=True,
+            known=None if self.is_plain else known,
         ) as export:
             pods = users.pods
             if not export.live_reason:
                 await hooks.after()
             for volume in group.volumes:
                 subject = label(volume.name, volume.claim)
-                self.progress.begin(f"saving {subject}")
+                reason = export.plain_reasons.get(volume.name)
+                self.progress.begin(f"saving all of {subject}, because {reason}" if reason else f"saving {subject}")
                 lineage = export.lineage(volume.name)
                 if not volume.node:
                     lineage = await ancestry.of_shared_copy(self.client, volume.document, self.progress.warn)
                 tags = [f"data={volume.data_id}", lineage_tag(lineage), f"{CLUSTER_ID_TAG}={self._cluster_id}"]
                 if volume.claim:
                     tags.append(f"claim={volume.claim}")
-                with catalog.writing(self.restic, manifest, f"{volume.name}.tar", self.progress, *tags) as writer:
-                    async for chunk in export.next_archive():
-                        await asyncio.to_thread(writer.write, chunk)
+                part = await incremental.save(
+                    self.restic, manifest, volume.name, export, offered[volume.name], self.progress, tags
+                )
                 if export.live_reason:
                     await users.catch_up()
                     pods = users.pods
@@ -262,9 +277,10 @@ class Creator:
                     failed_hooks=hooks.unprepared,
                 )
                 self._readings.append(reading)
-                manifest.volumes.append(
-                    SavedVolume(volume.name, volume.claim, volume.node, writer.part, lineage=lineage)
-                )
+                manifest.volumes.append(SavedVolume(volume.name, volume.claim, volume.node, part, lineage=lineage))
+
+    async def _layers_for(self, volume: str) -> list[Layer]:
+        return await asyncio.to_thread(self._parents.layers_for, f"{volume}.tar") if self._parents else []
 
     def _with_consistency(self, volumes: Sequence[SavedVolume], claims: Mapping[str, Document]) -> list[SavedVolume]:
         """Mark the live copies. `claims` has the claims by the name of their volume."""
@@ -295,7 +311,12 @@ class Creator:
             "apiVersion": "v1",
             "kind": "ConfigMap",
             "metadata": {"name": backups.RECORD_NAME},
-            "data": {"id": manifest.id, "time": manifest.time, "repository": self.restic.display_name},
+            "data": {
+                "id": manifest.id,
+                "time": manifest.time,
+                "repository": self.restic.display_name,
+                "format": str(manifest.format),
+            },
         }
         try:
             await self.client.apply([record], namespace=backups.RECORD_NAMESPACE, force=True, check=True)

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import datetime as dt
 import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from steersman.document import Document
-from steersman_cli.backup import ledger
+from steersman_cli.backup import catalog, expiry, layers, ledger
 from steersman_cli.backup.catalog import tags_of
 from steersman_cli.backup.restic import BackupError, NoSpaceError, Restic
 from steersman_cli.volumes.transfer import format_size
@@ -21,7 +22,7 @@ UNUSED: Final = re.compile(r"unused size after prune: ([\d.]+) (B|[KMGT]iB)")
 UNITS: Final = ("B", "KiB", "MiB", "GiB", "TiB")
 
 
-def erase(restic: Restic, restic_snapshots: Sequence[Document], requests: Sequence[Prune]) -> None:
+def erase(restic: Restic, restic_snapshots: Sequence[Document], requests: Sequence[Prune], now: dt.datetime) -> None:
     """Delete backups, and free the space that no backup uses. Raises BackupError, and deletes nothing if one is refused."""
     for request in requests:
         if refusal := gate.decide(request):
@@ -34,6 +35,9 @@ def erase(restic: Restic, restic_snapshots: Sequence[Document], requests: Sequen
     _forget(restic, manifests)
     _forget(restic, archives)
     try:
+        # Any backup may need a layer, also one of another schedule, or one that has begun meanwhile.
+        stored = restic.unscoped.snapshots(catalog.TAG, layers.TAG)
+        _forget(restic, expiry.unneeded_layers(stored, layers.needed_by(doomed), now))
         _forget(restic, [snapshot["id"] for snapshot in ledger.snapshots(restic)[:-1]])
         free_space(restic)  # also if nothing has expired: an interrupted backup or prune leaves unused data
     except BackupError as error:

@@ -11,12 +11,12 @@ from __future__ import annotations
 
 import datetime as dt
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from typing import Final
 
 from steersman.clock import parse_time, rfc3339
 from steersman.document import Document
-from steersman_cli.backup import catalog
+from steersman_cli.backup import catalog, layers
 from steersman_cli.backup.catalog import COMPLETE, DAMAGED, ID_TIME, PARTIAL, Summary, tags_of
 from steersman_common.backups.retention import Retention
 
@@ -87,6 +87,21 @@ def expired(
         if backup_id in expired_ids or is_leftover:
             result.setdefault(backup_id, []).append(snapshot["id"])
     return result
+
+
+def unneeded_layers(stored: Sequence[Document], released: Container[str], now: dt.datetime) -> list[str]:
+    """Return the snapshots of the layers that no archive needs, among all snapshots of backups and layers.
+
+    A running backup stores a layer before the index that names it. So a young layer goes only if it was `released` by a
+    backup that has just been deleted.
+    """
+    needed, abandoned = layers.needed_by(stored), (now - ABANDONED_AFTER).strftime(ID_TIME)
+    unneeded = []
+    for snapshot in stored:
+        layer_id = layers.id_of(snapshot)
+        if layer_id and layer_id not in needed and (layer_id in released or layer_id < abandoned):
+            unneeded.append(snapshot["id"])
+    return unneeded
 
 
 def contents_of(restic_snapshots: Sequence[Document]) -> dict[str, set[str]]:

@@ -177,7 +177,7 @@ def prune(
                 f"period of {human_duration(deleted_period_s)} has ended"
             )
     if not dry_run:
-        erasure.erase(restic, history.snapshots, list(allowed.values()))
+        erasure.erase(restic, history.snapshots, list(allowed.values()), now)
         for backup_id, snapshot in manifests.items():
             if current is not None and backup_id not in allowed:
                 deletedage.store(restic, snapshot, ages.get(backup_id))

@@ -216,10 +216,10 @@ class Restic:
                 output.read()
                 stack.close()
 
-    def snapshots(self, tag: str) -> list[dict[str, Any]]:
-        """The restic snapshots with this tag."""
-        tag = f"{tag},{self.scope}" if self.scope else tag
-        return json.loads(self.run("snapshots", "--no-lock", "--json", "--tag", tag)) or []
+    def snapshots(self, *tags: str) -> list[dict[str, Any]]:
+        """The restic snapshots with any of these tags."""
+        filters = [f"--tag={tag},{self.scope}" if self.scope else f"--tag={tag}" for tag in tags]
+        return json.loads(self.run("snapshots", "--no-lock", "--json", *filters)) or []
 
     def sizes(self, tag: str) -> dict[str, int]:
         """The number of bytes in each restic snapshot with this tag, by the snapshot's ID."""

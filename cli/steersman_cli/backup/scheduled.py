@@ -209,7 +209,7 @@ def _back_up(
 ) -> None:
     """Create and verify a backup. Prune old backups only if the new backup is readable."""
     status = job.status
-    manifest, restic = asyncio.run(_create(request, status.schedule, restic, reporter))
+    manifest, restic = asyncio.run(_create(request, status, restic, reporter))
     result.backup = manifest.id
     reporter.warnings += [f"{entry.what} is not in the backup: {entry.reason}" for entry in manifest.skipped]
     reporter.warnings += [
@@ -259,9 +259,10 @@ async def _recover(request: Request, job: pb.BackupJob) -> pb.NodeRecoveryPlan:
 
 
 async def _create(
-    request: Request, schedule: pb.BackupSchedule, restic: Restic, reporter: Reporter
+    request: Request, status: pb.BackupScheduleStatus, restic: Restic, reporter: Reporter
 ) -> tuple[catalog.Manifest, Restic]:
     """Returns the manifest, and the repository with the limits of `room`."""
+    schedule = status.schedule
     cluster = _cluster(request, schedule.cluster_name)
     async with AsyncClient(GrpcTransport.from_config(cluster), lossless=False) as client:
         with ClusterRegistry.of(cluster) as registry:
@@ -274,6 +275,7 @@ async def _create(
                 schedule.max_freeze_seconds,
                 hook_budget_s=schedule.timeout_seconds / 4,
                 is_verified_next=True,
+                is_plain=not status.incremental,
             )
             manifest, _ = await creator.run()
     return manifest, creator.restic

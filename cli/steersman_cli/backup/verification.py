@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from steersman.document import Document
-from steersman_cli.backup import catalog, ledger
+from steersman_cli.backup import catalog, layers, ledger
 from steersman_cli.backup.catalog import (
     CLUSTER_FILE,
     DAMAGED,
@@ -120,8 +120,9 @@ def check_new_backup(restic: Restic, backup_id: str, progress: Progress, *, is_v
     With `is_verified_next`, an older damaged backup is no such sign, because it may be kept long after the repair.
     """
     progress.begin("checking the repository")
-    backups = catalog.summaries(restic.unscoped.snapshots(catalog.TAG))
-    if is_verified_next or all(backup.status != DAMAGED for backup in backups):
+    stored = restic.unscoped.snapshots(catalog.TAG, layers.TAG)
+    has_no_sign = is_verified_next or all(backup.status != DAMAGED for backup in catalog.summaries(stored))
+    if has_no_sign and backup_id not in catalog.lacking_layers(stored):
         with suppress(BackupError):  # `verify` reports it
             if not restic.check().is_damaged:
                 return
@@ -170,17 +171,22 @@ def _repair(restic: Restic, found: Findings) -> str:
             f"its index lists data files that are missing or truncated ({len(found.packs)}), so new backups can be "
             f"unreadable too. Run `{command}`, and then make a new backup. See {MANUAL}"
         )
-    broken = [each for each in restic.unscoped.snapshots(catalog.TAG) if each["tree"][:SHORT_ID] in found.trees]
+    stored = restic.unscoped.snapshots(catalog.TAG, layers.TAG)
+    broken = [each for each in stored if each["tree"][:SHORT_ID] in found.trees]
     if not broken:
         if records := [each["id"] for each in ledger.snapshots(restic) if each["tree"][:SHORT_ID] in found.trees]:
             command = shell_command("restic -r {} forget {}", restic.display_name, records)
             return f"a record of earlier verifications has lost data. `{command}` deletes it, and no backup"
         return f"snapshots that Steersman did not make have lost data, and `restic check` names them. See {MANUAL}"
-    backup_ids = sorted({tags_of(snapshot).get("backup", "") for snapshot in broken})
+    broken_layers = set(map(layers.id_of, broken))
+    affected = [*broken, *(each for each in stored if layers.needed_by([each]) & broken_layers)]
+    backup_ids = sorted({tags_of(snapshot).get("backup", "") for snapshot in affected} - {""})
     for backup_id in backup_ids:
-        record_damage(restic.unscoped, backup_id, catalog.archives_of(broken, backup_id))
+        record_damage(restic.unscoped, backup_id, catalog.archives_of(affected, backup_id))
     snapshot_ids = [snapshot["id"][:SHORT_ID] for snapshot in broken]
     command = shell_command("restic -r {} forget {}", restic.display_name, snapshot_ids)
+    if not backup_ids:
+        return f"layers that no backup needs have lost data, which stops pruning. `{command}` deletes them"
     return (
         f"archives of these backups have lost data, which stops pruning: {', '.join(backup_ids)}. Make a new backup, "
         f"which stores that data again if it still exists. If this message stays, `{command}` deletes only the damaged "

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import json
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Sequence
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Iterable, Mapping, Sequence
+from contextlib import aclosing, asynccontextmanager, suppress
 from typing import Final, Protocol
 
 from steersman._mergepatch import merge_patch
@@ -16,6 +16,7 @@ from steersman.errors import ApiError
 from steersman.transport import Duplex
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.volumes.recovery import VolumeError
+from steersman_common.volumes import stamps
 from steersman_common.volumes.builder import attainable_capacity
 
 Start = pb.VolumesStart
@@ -68,6 +69,7 @@ class _Call:
         wants_lineage: bool = False,
         lineage: str = "",
         renames_orphan: bool = False,
+        wants_layers: bool = False,
     ) -> pb.VolumesReady:
         documents = [json.dumps(volume).encode() for volume in volumes]
         await self.send(
@@ -82,10 +84,17 @@ class _Call:
                     wants_lineage=wants_lineage,
                     lineage=lineage,
                     renames_orphan=renames_orphan,
+                    wants_layers=wants_layers,
                 )
             )
         )
         return (await self.receive("volumes_ready")).volumes_ready
+
+    async def send_stamps(self, known: Iterable[bytes]) -> None:
+        content = b"\n".join(known)
+        for start in range(0, len(content), CHUNK):
+            await self.send(pb.StreamFrame(stdin=content[start : start + CHUNK]))
+        await self.send(pb.StreamFrame(volume_end=pb.VolumeEnd(sha256=hashlib.sha256(content).hexdigest())))
 
     async def receive(self, *expected: str) -> pb.StreamFrame:
         try:
@@ -129,15 +138,30 @@ class Commit:
 class Export:
     """The archives of some volumes. `live_reason` says why they are not a point-in-time copy; "" if they are."""
 
-    def __init__(self, call: _Call, live_reason: str, lineages: dict[str, str]) -> None:
+    def __init__(self, call: _Call, ready: pb.VolumesReady, names: Sequence[str]) -> None:
         self._call = call
-        self.live_reason = live_reason
+        self.live_reason = ready.live_reason
+        self.layered = frozenset(ready.layered)  # call `next_files` before `next_archive` for these volumes
+        self.plain_reasons = dict(ready.plain_reasons)  # by volume: why its files could not be compared
         self.files_changed = False  # whether the node saw files change while it read the last archive
-        self._lineages = lineages
+        self._lineages = dict(zip(names, ready.lineages, strict=False))
 
     def lineage(self, volume: str) -> str:
         """The lineage of a volume's archive; "" if it is unknown."""
         return self._lineages.get(volume, "")
+
+    async def next_files(self) -> list[stamps.File]:
+        """The files of the next volume that have a stamp. Its archive lacks the known ones. Raises VolumeError."""
+        content = bytearray()
+        async with aclosing(self.next_archive()) as chunks:
+            async for chunk in chunks:
+                content += chunk
+                if len(content) > stamps.MAX_LIST_BYTES:
+                    raise VolumeError("the volume's list of files is too large")
+        try:
+            return stamps.decode(bytes(content))
+        except ValueError as error:
+            raise VolumeError(str(error)) from None
 
     async def next_archive(self) -> AsyncGenerator[bytes, None]:
         """The archive of the next volume. Raises VolumeError instead of ending if it is incomplete."""
@@ -159,17 +183,26 @@ async def exported(
     max_freeze_s: int = 0,
     unused: bool = False,
     wants_lineage: bool = False,
+    known: Mapping[str, Iterable[bytes]] | None = None,
 ) -> AsyncIterator[Export]:
     """Have a node copy PersistentVolumes at one point in time. Volumes that are `unused` are read without a copy.
+
+    With `known`, which has stamps for each volume by its name, the node may leave out the files that have them.
 
     Raises ApiError, NoDataError, VolumeError.
     """
     call = _Call(client, node)
     try:
         mode = Start.EXPORT_UNUSED if unused else Start.EXPORT
-        ready = await call.start(mode, volumes, max_freeze_s, wants_lineage=wants_lineage)
+        ready = await call.start(
+            mode, volumes, max_freeze_s, wants_lineage=wants_lineage, wants_layers=known is not None
+        )
         names = [volume["metadata"]["name"] for volume in volumes]
-        yield Export(call, ready.live_reason, dict(zip(names, ready.lineages, strict=False)))
+        if known is not None and ready.wants_stamps:
+            for name in names:
+                await call.send_stamps(known[name])
+            ready = (await call.receive("volumes_ready")).volumes_ready
+        yield Export(call, ready, names)
         await call.receive("exit")  # the node has deleted its copies
     finally:
         call.stream.cancel()

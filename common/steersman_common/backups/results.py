@@ -19,6 +19,7 @@ OPT_OUT: Final = "steersman.io/backup"  # "false" leaves its data out
 ACCEPT_LIVE: Final = "steersman.io/backup-accept-live"  # "true": the user accepts copies that are not consistent
 LIVE_COPY: Final = "steersman.io/backup-live-copy"  # why its last copy is not consistent; a backup sets and removes it
 
+INCREMENTAL_SINCE: Final = "0.8.0"  # the first version that can read incremental backups
 SCHEDULE_USER: Final = "system:backup-schedule"  # the user that scheduled backups run as
 PRUNE_GRACE: Final = dt.timedelta(hours=1)  # the lock of a killed restic prevents pruning for 30 minutes
 

@@ -21,6 +21,7 @@ from control.api.cluster.members import Members
 from control.api.context import ApiContext
 from control.api.grpc.forwarding import LeaderClient
 from control.config.member import MemberConfig
+from control.member import peerversions
 from control.member.backupschedule import settings, timing
 from control.member.backupschedule.process import JobRunner
 from control.member.backupschedule.recoveries import NodeRecoveries
@@ -34,7 +35,7 @@ from steersman.errors import ApiError, bad_request
 from steersman.v1 import cluster_pb2 as pb
 from steersman.v1.cluster_pb2_grpc import ClusterStub
 from steersman_common.backups.job import Report
-from steersman_common.backups.results import SCHEDULE_USER, schedule_failure
+from steersman_common.backups.results import INCREMENTAL_SINCE, SCHEDULE_USER, schedule_failure
 from steersman_common.backups.retention import KEEP_ALL, PERIOD_FLAGS
 from steersman_common.process.cancellation import cancel_all
 
@@ -132,6 +133,8 @@ class BackupScheduler:
         elif delay_s := timing.seconds_until_due(status, self._clock.now()):
             await alarm.wait(delay_s, lambda: changed(self._store, revision))
         else:
+            answers = await peerversions.ask(self._link, self._members, self._config.name)
+            status.incremental = peerversions.all_have(INCREMENTAL_SINCE, answers, if_unknown=status.incremental)
             status.running_on, self.step = self._config.name, ""
             await self._run_unless_changed(status, await self._write(status, revision))
 

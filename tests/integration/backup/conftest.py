@@ -1,12 +1,18 @@
-"""A real restic repository."""
+"""A real restic repository, and a node's volumes."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from node.host import mounts
+from node.volumes.transfer import changes
 from steersman_cli.backup.restic import PASSWORD_VARIABLES, Restic
+from tests.integration.backup.layered import RECENT_S
+from tests.integration.volumes.conftest import detach_images
+from tests.integration.volumes.transfers import TransferHost
 from tests.support.restic import create_repository
 
 
@@ -18,3 +24,13 @@ def restic(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Restic:
     monkeypatch.setenv("RESTIC_HOST", "laptop")  # restic 0.17 filters snapshots by it
     create_repository(tmp_path / "repository", "secret")
     return Restic(str(tmp_path / "repository"), None, ("--no-cache",), records=tmp_path / "records")
+
+
+@pytest.fixture
+def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[TransferHost]:
+    """A node whose volumes are in the temporary directory."""
+    monkeypatch.setattr(changes, "RECENT_S", RECENT_S)
+    yield TransferHost(tmp_path)
+    detach_images(tmp_path)
+    for place in mounts.mounts_below(tmp_path):
+        mounts.unmount(place)

@@ -159,11 +159,11 @@ async def test_a_retention_is_applied_hidden_from_older_members_and_named_by_a_r
         assert not report.not_checked
         return [finding.check for finding in report.findings]
 
-    assert "backup-retention" not in await rollback_findings()
+    assert {"backup-retention", "incremental-backups"}.isdisjoint(await rollback_findings())
     await scheduled.set(retention={"monthly": 12}, time_zone="Asia/Kolkata")
     first = await scheduled.until(lambda status: status.runs == 1)
     assert first.schedule.keep == KEEP_ALL
-    assert "backup-retention" in await rollback_findings()
+    assert {"backup-retention", "incremental-backups"} <= set(await rollback_findings())
     await scheduled.call("Run")
     second = await scheduled.until(lambda status: status.runs == 2)
     snapshots = Restic(str(scheduled.repository), flags=["--no-cache"]).snapshots(catalog.TAG)

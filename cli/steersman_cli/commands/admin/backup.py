@@ -182,14 +182,17 @@ backup.add_command(schedule)
     default="5m",
     text="Longest time that a volume's writes may wait while it is copied; 0 for no limit.",
 )
+@click.option("--full", is_flag=True, help="Read all files, also those that have not changed since the last backup.")
 @repository_options
 @click.pass_obj
 @on_interrupt(
     "An unfinished backup is not listed and cannot be restored. Earlier backups are unchanged, and no volume stays "
     "frozen. Run the command again to make a backup."
 )
-def create(session: Session, /, max_freeze: float, output: str, **repository: Any) -> None:
+def create(session: Session, /, max_freeze: float, full: bool, output: str, **repository: Any) -> None:
     """Back up the whole cluster. The repository is created if it does not exist.
+
+    Nodes send only the files that have changed, and those that were last read more than 30 days ago.
 
     Exit code 1: the backup failed, or it lacks a volume or image that it should have.
 
@@ -203,7 +206,9 @@ def create(session: Session, /, max_freeze: float, output: str, **repository: An
     cluster = session.registry_config()
     with open_repository(**repository) as (restic, progress), ClusterRegistry.of(cluster) as registry:
         manifest, added = session.run(
-            lambda client: Creator(client, registry, restic, cluster.name, progress, math.ceil(max_freeze)).run()
+            lambda client: Creator(
+                client, registry, restic, cluster.name, progress, math.ceil(max_freeze), reads_everything=full
+            ).run()
         )
     _warn_of_gaps(manifest)
     contents = f"volumes: {len(manifest.volumes)}, images: {len(manifest.image_names)}, new data: {format_size(added)}"

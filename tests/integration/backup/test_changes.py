@@ -1,0 +1,212 @@
+"""An incremental backup sends only what has changed, and misses no change."""
+
+from __future__ import annotations
+
+import datetime as dt
+import mmap
+import os
+import shutil
+import time
+from pathlib import Path
+
+import pytest
+
+from node.host import mounts
+from node.host.commands import run
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import diskimage, provisioned
+from node.volumes.transfer import changes, volumecopy
+from steersman_cli.backup.restic import Restic
+from steersman_common.volumes import local, stamps
+from tests.integration.backup.layered import Volume, describe
+from tests.integration.volumes.transfers import TransferHost
+
+PHOTO_BYTES = 2_000_000
+FILL = rf"""
+head -c {PHOTO_BYTES} /dev/urandom >photo
+mkdir -p a/deep b empty; echo first >a/file; echo other >b/file; touch -r a/file b/file; echo rows >a/deep/file
+echo linked >a/link; ln a/link b/link; ln -s /etc/passwd a/deep/absolute; mkfifo fifo; chown -R 70:71 a; chmod 2750 a
+for name in "$(printf 'not-utf8-\377')" "$(printf '%0200d')" "$(printf '%098d')" --help größe '*' 'a b' \
+  $'new\nline' 'back\n' a-b; do echo x >./"$name"; done
+truncate -s 10M sparse; echo end >>sparse; head -c 8192 /dev/zero >mapped; echo same >rewritten; echo x >attributes
+"""
+CHANGES = r"""
+touch -r rewritten time; echo SAME | dd of=rewritten conv=notrunc status=none; touch -r time rewritten; rm time
+mv b c; mkdir b; mv c/file b/moved
+rm fifo; mkdir fifo; rmdir empty; echo file >empty; chmod 600 attributes; rm größe
+"""
+both_layouts = pytest.mark.parametrize("watched", [False, True], ids=["image", "directory"])
+
+
+async def saved_volume(host: TransferHost, restic: Restic, *, watched: bool = True) -> Volume:
+    volume = Volume(host, restic, watched=watched)
+    volume.shell(FILL)
+    volume.settle()
+    await volume.back_up_and_record()
+    assert volume.sent > PHOTO_BYTES
+    return volume
+
+
+@both_layouts
+async def test_only_changes_are_sent_and_each_backup_restores_with_and_without_steersman(
+    host: TransferHost, restic: Restic, watched: bool
+) -> None:
+    volume = await saved_volume(host, restic, watched=watched)
+    volume.shell(CHANGES)
+    os.setxattr(volume.path / "sparse", "user.checksum", b"\0\xff")
+    volume.settle()
+    await volume.back_up_and_record()
+    assert volume.sent < PHOTO_BYTES / 20
+    volume.shell("mv a swap; mv c a; mv swap c; echo more >>a/link")
+    last = await volume.back_up_and_record()
+    assert volume.sent < PHOTO_BYTES / 20
+    for backup_id in volume.expected:
+        await volume.assert_restores(backup_id)
+    assert describe(volume.restored_by_hand(last)) == volume.expected[last]
+
+
+@both_layouts
+async def test_a_second_write_to_a_mapped_page_is_seen(host: TransferHost, restic: Restic, watched: bool) -> None:
+    volume = Volume(host, restic, watched=watched)
+    volume.shell("head -c 8192 /dev/zero >mapped")
+    with (volume.path / "mapped").open("r+b") as file, mmap.mmap(file.fileno(), 0) as page:
+        page[0] = 1
+        volume.settle()
+        await volume.back_up()
+        page[0] = 2
+        volume.settle()
+        await volume.assert_restores(await volume.back_up_and_record())
+
+
+def test_two_writes_within_one_tick_of_the_clock_are_seen(tmp_path: Path) -> None:
+    """Both scans see the same times, as they do if the second write comes in the tick of the first."""
+    (tmp_path / "file").write_text("first")
+    found = changes.scan(tmp_path)
+    known = {file.stamp for file in changes.layer_of(found, ()).files}
+    assert b"./file" in changes.layer_of(found._replace(started_at=found.started_at + 60), known).names
+
+
+@pytest.mark.parametrize("event", ["the clock goes back", "the host boots", "nothing"])
+def test_equal_times_prove_nothing_after(event: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (volume := tmp_path / "volume").mkdir()
+    (volume / "file").write_text("first")
+    real_time, ahead_s = time.clock_gettime, 3600
+    monkeypatch.setattr(
+        time, "clock_gettime", lambda clock: real_time(clock) + ahead_s * (clock == time.CLOCK_REALTIME)
+    )
+    known = {file.stamp for file in changes.layer_of(changes.scan(volume), ()).files}
+    if event == "the clock goes back":
+        ahead_s -= 60
+    elif event == "the host boots":
+        (tmp_path / "boot_id").write_text("another")
+        monkeypatch.setattr(changes, "BOOT_ID", tmp_path / "boot_id")
+    assert (b"./file" in changes.layer_of(changes.scan(volume), known).names) == (event != "nothing")
+
+
+async def test_a_volume_that_was_restored_or_moved_is_read_again(host: TransferHost, restic: Restic) -> None:
+    volume = await saved_volume(host, restic)
+    (first,) = volume.expected
+    volume.shell(CHANGES)
+    volume.settle()
+    await volume.back_up()
+    older = await volume.restored(first)
+    shutil.rmtree(volume.path)
+    older.rename(volume.path)
+    volume.settle()
+    assert describe(await volume.restored(await volume.back_up())) == volume.expected[first]
+
+
+async def test_a_hard_link_that_leaves_with_its_directory_is_sent_again(host: TransferHost, restic: Restic) -> None:
+    volume = await saved_volume(host, restic)
+    (volume.path / "a").rename(host.notes.parent / "outside")  # this changes no ctime of a file
+    await volume.assert_restores(await volume.back_up_and_record())
+
+
+async def test_every_file_is_read_again_after_30_days(host: TransferHost, restic: Restic) -> None:
+    volume = await saved_volume(host, restic)
+    for days, is_read in ((29, False), (1, True), (1, False), (-10, True)):
+        volume.now += dt.timedelta(days=days)
+        await volume.back_up()
+        assert (volume.sent > PHOTO_BYTES) == is_read, days
+
+
+@both_layouts
+async def test_the_room_for_a_copy_is_that_of_the_changes(
+    host: TransferHost, restic: Restic, watched: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    volume = await saved_volume(host, restic, watched=watched)
+    volume.shell(CHANGES)
+    spare = host.room.spare(host.parent)._replace(size=PHOTO_BYTES // 10)
+    monkeypatch.setattr(host.room, "spare", lambda _: spare)
+    await volume.assert_restores(await volume.back_up_and_record())
+    assert not volume.plain_reason
+    volume.shell("touch photo")
+    await volume.assert_restores(await volume.back_up_and_record())
+    assert "a copy needs" in volume.plain_reason
+
+
+@pytest.mark.parametrize("script", ["echo more >>rewritten", "rm -r fifo"])
+async def test_a_writer_that_was_not_paused_makes_the_copy_live(
+    host: TransferHost, restic: Restic, script: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    volume = await saved_volume(host, restic)
+    pack = volumecopy.VolumeCopy._pack
+
+    def write_and_pack(*arguments: object) -> None:
+        volume.shell(script)
+        pack(*arguments)
+
+    monkeypatch.setattr(volumecopy.VolumeCopy, "_pack", write_and_pack)
+    assert describe(await volume.restored(await volume.back_up())) == describe(volume.path)
+    assert "outside its pods" in volume.plain_reason
+
+
+@pytest.mark.parametrize("obstacle", ["mounted inside", "tmpfs", "more than 5 files", "a path of more than"])
+async def test_a_volume_that_cannot_be_compared_is_sent_whole(
+    host: TransferHost, restic: Restic, obstacle: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    volume = await saved_volume(host, restic)
+    if obstacle == "mounted inside":
+        mounts.mount_tmpfs(volume.path / "empty")
+    elif obstacle == "tmpfs":
+        mounts.mount_tmpfs(volume.path)
+        volume.shell(FILL)
+    elif obstacle == "more than 5 files":
+        monkeypatch.setattr(stamps, "MAX_FILES", 5)
+    else:
+        volume.shell("name=$(printf '%0250d'); for _ in {1..17}; do mkdir $name; cd $name; done")
+    restored = await volume.restored(await volume.back_up())
+    assert obstacle in volume.plain_reason
+    assert (restored / "photo").read_bytes() == (volume.path / "photo").read_bytes()
+
+
+@pytest.mark.parametrize(
+    ("kind", "size"), [("xfs", local.RESERVED), ("xfs", ""), ("xfs", local.WATCHED), ("btrfs", local.WATCHED)]
+)
+async def test_on_a_disk_with_reflinks(
+    host: TransferHost, restic: Restic, tmp_path: Path, kind: str, size: str
+) -> None:
+    if not shutil.which(f"mkfs.{kind}"):
+        pytest.skip(f"mkfs.{kind} is not installed")
+    run("truncate", "--size=400M", str(tmp_path / "disk.img"))
+    run(f"mkfs.{kind}", "-q", str(tmp_path / "disk.img"))
+    host.parent.mkdir()
+    mounts.mount(str(diskimage.attach(tmp_path / "disk.img")), host.parent, kind)
+    volume = Volume(host, restic, watched=size == local.WATCHED)
+    if size == local.RESERVED:
+        volume.document["metadata"]["annotations"][local.SIZE] = size
+    volume.shell(FILL)
+    image, shared = provisioned.image_of(PersistentVolume.from_dict(volume.document)), []
+    with (volume.path / "mapped").open("r+b") as file, mmap.mmap(file.fileno(), 0) as page:
+        page[0] = 1
+        volume.settle()
+        await volume.back_up()
+        page[0] = 2
+        volume.shell(CHANGES)
+        expected = describe(volume.path)
+        last = await volume.back_up(
+            on_frame=lambda frame: frame.stdout and image.exists() and shared.extend(diskimage.shared_extents(image))
+        )
+    assert volume.sent < PHOTO_BYTES / 20
+    assert not (shared and size == local.RESERVED), "a reserved volume keeps its blocks to itself"
+    assert describe(await volume.restored(last)) == expected

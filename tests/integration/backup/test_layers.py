@@ -1,0 +1,215 @@
+"""Layers stay while a backup needs them, and no backup builds on a live or damaged one."""
+
+from __future__ import annotations
+
+import datetime as dt
+import os
+import random
+import shutil
+import stat
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+
+from steersman_cli.backup import catalog, layers, verification
+from steersman_cli.backup.restic import BackupError, Restic
+from tests.integration.backup.layered import Volume, describe
+from tests.integration.volumes.transfers import Frame, TransferHost
+
+PHOTO_BYTES = 500_000
+SEEDS = range(*map(int, os.environ.get("LAYER_SEEDS", "0:1").split(":")))
+STEPS = 14
+NAMES = ("a", "b", "c", "a b", "é")
+
+
+class KilledError(Exception):
+    pass
+
+
+@pytest.fixture
+async def volume(host: TransferHost, restic: Restic) -> Volume:
+    """A volume with two backups, which share the layer of a photo."""
+    volume = Volume(host, restic, watched=True)
+    for script in (f"head -c {PHOTO_BYTES} /dev/urandom >photo; echo 1 >log", "echo 2 >>log"):
+        volume.shell(script)
+        volume.settle()
+        await volume.back_up_and_record()
+    assert volume.sent < PHOTO_BYTES
+    return volume
+
+
+def statuses(volume: Volume) -> list[str]:
+    return [backup.status for backup in catalog.inventory(volume.restic)[1]]
+
+
+async def test_pruning_frees_exactly_the_layers_that_no_backup_needs(volume: Volume) -> None:
+    base, _second = volume.stored_layers()
+    volume.shell("echo 3 >>log")
+    last = await volume.back_up_and_record()
+    own = list(volume.stored_layers())[-1]
+    assert len(volume.prune(1)) == 2
+    assert list(volume.stored_layers()) == [base, own]
+    await volume.assert_restores(last)
+    assert catalog.inventory(volume.restic)[1][0].size > PHOTO_BYTES, "the list counts the reused files"
+
+
+async def test_a_schedule_keeps_the_layers_that_a_manual_backup_needs(host: TransferHost, restic: Restic) -> None:
+    scheduled = replace(restic, scope="schedule=1")
+    volume = Volume(host, scheduled, watched=True)
+    volume.shell(f"head -c {PHOTO_BYTES} /dev/urandom >photo")
+    volume.settle()
+    await volume.back_up()
+    volume.restic = restic
+    manual = await volume.back_up_and_record()
+    volume.restic = scheduled
+    volume.shell("rm photo")
+    await volume.back_up()
+    assert len(volume.prune(1)) == 1
+    volume.restic = restic
+    await volume.assert_restores(manual)
+
+
+async def test_a_layer_without_an_index_stays_while_its_backup_may_be_running(volume: Volume) -> None:
+    running = f"{volume.now.strftime(catalog.ID_TIME)}-wxyz-123456"
+    with volume.restic.upload("layer.tar", "prod", (layers.TAG, f"{layers.ID_TAG}={running}")) as upload:
+        upload.stream.write(b"rows")
+    volume.prune(2)
+    assert running in volume.stored_layers()
+    volume.now += dt.timedelta(days=3)
+    volume.prune(2)
+    assert running not in volume.stored_layers()
+    assert statuses(volume) == ["Complete"] * 2
+
+
+async def test_a_backup_fails_if_its_layers_are_pruned_while_it_runs(volume: Volume) -> None:
+    base = next(iter(volume.stored_layers().values()))
+    with pytest.raises(BackupError, match="was pruned while it was being made"):
+        await volume.back_up(on_frame=lambda frame: frame.volumes_ready.layered and volume.restic.run("forget", base))
+
+
+async def test_a_deleted_layer_damages_its_backups_and_is_read_again(volume: Volume) -> None:
+    volume.restic.run("forget", next(iter(volume.stored_layers().values())))
+    assert statuses(volume) == ["Damaged"] * 2
+    with pytest.raises(catalog.DamagedError, match=r"its layer .* was deleted"):
+        volume.read("latest")
+    await volume.assert_restores(await volume.back_up_and_record())
+
+
+async def test_no_backup_builds_on_a_layer_of_a_damaged_copy(volume: Volume) -> None:
+    verification.record_damage(volume.restic, next(iter(volume.expected)), [f"{volume.name}.tar"])
+    await volume.back_up()
+    assert volume.sent > PHOTO_BYTES
+
+
+async def test_lost_data_of_a_layer_is_found_and_the_next_backup_repairs_it(volume: Volume) -> None:
+    max(Path(volume.restic.repository).glob("data/*/*"), key=lambda path: path.stat().st_size).unlink()
+    volume.restic.run(*volume.restic.index_repair_command())
+    assert all(backup_id in verification.repository_problem(volume.restic) for backup_id in volume.expected)
+    assert statuses(volume) == ["Damaged"] * 2
+    last = await volume.back_up_and_record()
+    await volume.assert_restores(last)
+    assert not verification.verify(volume.restic, last, Mock()).damaged
+
+
+async def test_no_backup_builds_on_a_live_copy(volume: Volume) -> None:
+    volume.shell(f"head -c {PHOTO_BYTES} /dev/urandom >new")
+    volume.settle()
+    await volume.back_up(live_reason="a hook failed")
+    await volume.back_up()
+    assert PHOTO_BYTES < volume.sent < 2 * PHOTO_BYTES
+
+
+def change(root: Path, rng: random.Random) -> None:
+    """Make one random change. A change that the file system refuses is none."""
+    paths = sorted(root.rglob("*"))
+    directories = [root, *(path for path in paths if stat.S_ISDIR(path.lstat().st_mode))]
+    files = [path for path in paths if stat.S_ISREG(path.lstat().st_mode)]
+    place, kind = rng.choice(directories) / rng.choice(NAMES), rng.randrange(12)
+    with suppress(OSError):
+        if kind < 2 or not files:
+            with place.open("xb") as file:
+                file.seek(rng.choice((0, 0, 1 << 20)))
+                file.write(rng.randbytes(rng.choice((0, 1, 512, 70_000))))
+        elif kind == 2:
+            status = (path := rng.choice(files)).stat()
+            with path.open("r+b") as file:
+                file.write(rng.randbytes(min(status.st_size, 100)))
+            os.utime(path, ns=(status.st_atime_ns, status.st_mtime_ns))
+        elif kind in (3, 4):
+            place.mkdir()
+        elif kind in (5, 6):
+            rng.choice(paths).rename(place)
+        elif kind == 7:
+            place.hardlink_to(rng.choice(files))
+        elif kind == 8:
+            place.symlink_to(rng.choice(("missing", "../missing", "/missing")))
+        elif kind == 9:
+            os.setxattr(rng.choice([*files, *directories]), "user.note", rng.randbytes(4))
+        elif kind == 10:
+            os.chown(path := rng.choice([*files, *directories]), rng.randrange(3), rng.randrange(3))
+            path.chmod(rng.choice((0o555, 0o700, 0o2770)))
+        elif (path := rng.choice(paths)) in directories:
+            shutil.rmtree(path)
+        else:
+            path.unlink()
+
+
+def killing_after(frames: int):
+    remaining = iter(range(frames))
+
+    def on_frame(_frame: Frame) -> None:
+        if next(remaining, None) is None:
+            raise KilledError
+
+    return on_frame
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+async def test_generated_histories_restore_byte_for_byte(
+    host: TransferHost, restic: Restic, seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Files change between backups, some of which are killed. Any backup is deleted, and prunes are killed too."""
+    rng = random.Random(seed)
+    monkeypatch.setattr(layers, "MAX_LAYERS", rng.choice((3, 64)))
+    volume = Volume(host, restic, watched=seed % 2 == 1)
+    for number in range(STEPS):
+        for _ in range(rng.choice((0, 2, 8)) if number else 40):
+            change(volume.path, rng)
+        if rng.random() < 0.8:
+            volume.settle()
+        volume.now += dt.timedelta(days=rng.choice((0, 0, 0, 3, 20)))
+        step = rng.random()
+        if step < 0.6 or len(volume.expected) < 2:
+            await volume.back_up_and_record()
+        elif step < 0.7:
+            with pytest.raises(KilledError):
+                await volume.back_up(on_frame=killing_after(rng.randrange(5)))
+        elif step < 0.8:
+            doomed = rng.choice(list(volume.expected))
+            restic.run("forget", *catalog.archives_of(restic.snapshots(catalog.TAG), doomed).values())
+            del volume.expected[doomed]
+        else:
+            prune(volume, rng, monkeypatch)
+    assert statuses(volume) == ["Complete"] * len(volume.expected)
+    for backup_id in volume.expected:
+        await volume.assert_restores(backup_id)
+    assert describe(volume.restored_by_hand(backup_id)) == volume.expected[backup_id]
+
+
+def prune(volume: Volume, rng: random.Random, monkeypatch: pytest.MonkeyPatch) -> None:
+    run, kill, keep = Restic.run, killing_after(rng.randrange(6)), rng.randint(1, 4)
+
+    def run_until_killed(restic: Restic, *arguments: str) -> bytes:
+        if arguments[0] in ("forget", "prune"):
+            kill(Frame())
+        return run(restic, *arguments)
+
+    with monkeypatch.context() as patches, suppress(KilledError):
+        patches.setattr(Restic, "run", run_until_killed)
+        volume.prune(keep)
+    listed = {backup.id for backup in catalog.inventory(volume.restic)[1]}
+    assert listed >= set(list(volume.expected)[-keep:])
+    volume.expected = {backup_id: files for backup_id, files in volume.expected.items() if backup_id in listed}
