@@ -19,7 +19,7 @@ from dbus_fast.aio import MessageBus
 
 from node.pressure.logind import DROP_IN, Logind
 from node.pressure.shutdown import InhibitorError
-from tests.support.patience import PATIENCE_S, wait_until
+from tests.support.patience import PATIENCE_S, until
 
 LOGIND = ("org.freedesktop.login1", "/org/freedesktop/login1", "org.freedesktop.login1.Manager")
 SYSTEMD = ("org.freedesktop.systemd1", "/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager")
@@ -45,10 +45,15 @@ class Host:
         config = self.directory / "bus.conf"
         config.write_text(BUS_CONFIG.format(address=self.address))
         self._spawn("dbus-daemon", "--nofork", f"--config-file={config}")
-        wait_until((self.directory / "bus").exists, lambda: "dbus-daemon did not start")
-        self.bus = await MessageBus(self.address).connect()
+        self.bus = await until(self._connect, "dbus-daemon listens")
         self.bus.add_message_handler(self._answer)
         await self.bus.request_name(SYSTEMD[0])
+
+    async def _connect(self) -> MessageBus | None:
+        try:
+            return await MessageBus(self.address).connect()
+        except (FileNotFoundError, ConnectionRefusedError):  # the socket exists before the daemon listens on it
+            return None
 
     async def start_logind(self) -> None:
         self.drop_in.parent.mkdir(parents=True)
