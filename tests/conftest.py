@@ -3,8 +3,9 @@
 import gc
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -12,6 +13,7 @@ from hypothesis import HealthCheck, settings
 from tests import groups
 from tests.check import needs
 from tests.check.parts import ONE_LOOP, PARTS, ROOT, Part
+from tests.check.sampling import mark_unsampled
 from tests.support.patience import TEST_S
 
 # Unit tests are not retried, so neither chance nor a busy machine may decide their result.
@@ -67,6 +69,14 @@ def pytest_collection() -> Iterator[None]:
         gc.freeze()
         gc.set_threshold(10_000)  # Python's 700 spend much time on the many objects of large tests
         gc.enable()
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)  # sees the cases after pytest-asyncio has replaced them
+def pytest_pycollect_makeitem() -> Generator[None, Any, Any]:
+    collected = yield
+    if isinstance(collected, list):  # the cases of one function
+        mark_unsampled(collected)
+    return collected
 
 
 @pytest.hookimpl(tryfirst=True)  # before pytest-xdist reads the groups

@@ -48,7 +48,7 @@ SHORT = (
 )
 
 ORDER = ("e2e", "provisioning", "three", "kubectl", *LONG, "quick", *SHORT)
-SHARES = max(1, WORKERS // 2)  # how many processes raise the usual lab, and how many kubectl's
+SHARES = max(1, WORKERS // 2)  # how many processes raise the usual lab, and how many kubectl's, if slow tests run
 
 Place = tuple[int, str]  # in the queue, and the name of the group
 
@@ -83,6 +83,8 @@ def _labs(items: list[pytest.Item]) -> dict[pytest.Item, Place]:
     places: dict[pytest.Item, Place] = {}
     shares: dict[object, int] = {}
     sizes: dict[str, Counter[int]] = {}
+    # Without the slow tests, a second lab of the same kind takes longer to raise than it saves.
+    share_count = SHARES if any(item.get_closest_marker("slow") for item in items) else 1
     for item in items:
         folder = item.path.relative_to(TESTS).parts[0]
         if folder not in PARTS or not PARTS[folder].labs:
@@ -93,7 +95,7 @@ def _labs(items: list[pytest.Item]) -> dict[pytest.Item, Place]:
         elif kind == folder:
             together = item if folder == "kubectl" else item.path  # scenarios are independent of each other
             size = sizes.setdefault(kind, Counter())
-            share = shares.setdefault(together, min(range(SHARES), key=size.__getitem__))
+            share = shares.setdefault(together, min(range(share_count), key=size.__getitem__))
             size[share] += 1
             group = f"{kind}-{share}"
         places[item] = (ORDER.index(kind), group)

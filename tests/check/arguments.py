@@ -152,7 +152,7 @@ def _named_suites(words: Sequence[str]) -> list[Suite]:
 
 def _select_parts(request: Request, words: Sequence[str], *, only_changed: bool) -> None:
     request.parts = chosen(words)
-    request.skip_slow = only_changed or all(word in NAMES for word in words)
+    request.skip_slow = not only_changed and all(word in NAMES for word in words)
     if only_changed:
         files = changed.files()
         tests = changed.affected(files)

@@ -18,7 +18,6 @@ from tests.check.suites import ALL_BUDGET_MIN, DEFAULT, SUITES, Suite, is_test_p
 HIDDEN = re.compile(r"/(\.[^/]*|build|dist|venv|node_modules)/")
 HAS_TESTS = re.compile(r"^((async )?def test_|class Test[A-Z])", re.MULTILINE)
 IMPORTS_TESTS = re.compile(r"^ *(from|import) (tests|\.)[\w.]*( import (\([\w\s,]*|[\w ,]*))?\btest_", re.MULTILINE)
-SLOW = re.compile(r"^ *(@|pytestmark\b.*)pytest\.mark\.slow", re.MULTILINE)
 MARKER = re.compile(r"^ *(@|pytestmark\b.*|)pytest\.mark\.(suite|needs)\(", re.MULTILINE)
 
 
@@ -37,8 +36,6 @@ def problems(root: Path, files: list[str], suites: Mapping[str, Suite]) -> Itera
         source = (root / file).read_text()
         if "test_" in source and IMPORTS_TESTS.search(source):
             yield f"{file}: it imports a test module. Move what they share to a module of its own"
-        if SLOW.search(source) and file.startswith(("tests/unit/", "tests/sim/")):
-            yield f"{file}: the suite slow has only tests with servers. Make the test faster, or give it a suite marker"
         if not Path(file).match("test_*.py"):
             if HAS_TESTS.search(source) and _defines_tests(source):
                 yield f"{file}: pytest does not collect it. Name it test_*.py, and give it a suite marker if it is slow"

@@ -60,7 +60,6 @@ ONE_LOOP = ("-o", "asyncio_default_test_loop_scope=session", "-o", "asyncio_defa
 CORES = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1  # macOS lacks it
 # Tests with servers wait about half of their time. Each process may have a lab: memory is the limit.
 WORKERS = min(8, 2 * CORES)
-INTEGRATION_WORKERS = min(8, 3 * CORES)  # without labs, tests wait about two thirds of their time
 
 LINT = "lint"
 PARTS = {

@@ -14,7 +14,7 @@ from typing import Final
 
 from tests.check.linters import LINTERS
 from tests.check.markers import on_demand
-from tests.check.parts import CORES, INTEGRATION_WORKERS, LINT, PARTS, WORKERS
+from tests.check.parts import CORES, LINT, PARTS, WORKERS
 from tests.check.suites import DEFAULT, SEED, Suite, is_test_path
 
 LONG_TEST_S: Final = 12 * 3600  # a suite's settings can turn one test into thousands of cases
@@ -110,13 +110,12 @@ def default_steps(selection: Mapping[str, Sequence[str]], *, skip_slow: bool, se
         steps.append(_tests("sim", selection["sim"], options))
     later = []
     if "unit" in selection:
-        has_company = CORES <= 3 and any(name != LINT and PARTS[name].machine for name in selection)
-        later += _unit_steps(selection["unit"], options, workers=1 if has_company else max(2, CORES // 2))
+        later += _unit_steps(selection["unit"], options)
     # The labs come first, because the many small groups of the integration tests leave no core idle at the end.
     if labs := [target for name in selection if name != LINT and PARTS[name].labs for target in selection[name]]:
         later.append(_shared_queue(_tests("labs", labs, options)))
     if "integration" in selection:
-        later.append(_shared_queue(_tests("integration", selection["integration"], options), INTEGRATION_WORKERS))
+        later.append(_shared_queue(_tests("integration", selection["integration"], options)))
     if not set_up:
         return steps + later
     names_a_module = any(".py" in target for targets in selection.values() for target in targets)
@@ -124,11 +123,12 @@ def default_steps(selection: Mapping[str, Sequence[str]], *, skip_slow: bool, se
     return steps + [replace(step, after=installation) for step in later]
 
 
-def _unit_steps(targets: Sequence[str], options: tuple[str, ...], workers: int) -> list[Step]:
+def _unit_steps(targets: Sequence[str], options: tuple[str, ...]) -> list[Step]:
     step = _tests("unit", targets, options)
     if "tests/unit" not in targets:
         paths = tuple(target.split("::")[0] for target in targets)
         return [replace(step, reads_documents=any(test.startswith(paths) for test in DOCUMENT_TESTS))]
+    workers = max(2, CORES // 2)  # this step ends last, and one process would leave a core idle
     return [
         replace(_tests("documents", DOCUMENT_TESTS, options), reads_documents=True),
         replace(step, targets=("tests/unit",), ignored=(*step.ignored, *DOCUMENT_TESTS), workers=workers),
@@ -144,11 +144,11 @@ def _tests(name: str, targets: Sequence[str], options: Sequence[str]) -> Step:
     return replace(step, servers=True, load=1) if part and part.machine else step
 
 
-def _shared_queue(step: Step, workers: int = WORKERS) -> Step:
+def _shared_queue(step: Step) -> Step:
     """Spread tests that are independent of each other over workers. A module outside tests/kubectl is never split."""
     modules = {target.split("::")[0] for target in step.targets}
     can_split = any(not module.endswith(".py") or module.startswith("tests/kubectl") for module in modules)
-    return replace(step, workers=workers if can_split else min(workers, len(modules)), retry=Retry.TESTS)
+    return replace(step, workers=WORKERS if can_split else min(WORKERS, len(modules)), retry=Retry.TESTS)
 
 
 def suite_steps(suite: Suite, seed: int) -> list[Step]:

@@ -85,7 +85,12 @@ _ALL = (
     Suite(
         "slow",
         "The tests with the marker slow",
-        ("tests/provisioning tests/e2e tests/kubectl -m slow", "tests/integration -m slow"),
+        (
+            "tests/provisioning tests/e2e tests/kubectl -m slow",
+            "tests/integration -m slow",
+            "tests/sim -m slow",
+            "tests/unit -m slow",
+        ),
         budget_min=8,
     ),
     # Features in labs.

@@ -1,7 +1,7 @@
 """Which tests with servers or simulations `./check --changed` runs for a file, in addition to the unit tests.
 
-A key is the beginning of a path, and every row that matches counts. A value has paths below tests/. A directory runs
-without its slow tests. Keep the tests for one file near two minutes: name those that would notice a fault first.
+A key is the beginning of a path, and every row that matches counts. A value has paths below tests/. Slow tests
+run too. Keep the tests for one file near two minutes: name those that would notice a fault first.
 `tests/unit/check/test_testmap.py` fails if a source file or a directory of tests has no row.
 """
 

@@ -92,7 +92,7 @@ def source_files() -> list[str]:
 
 
 def modules_with_tests() -> list[str]:
-    """Return the test modules of all areas that plain `./check` runs."""
+    """Return the test modules of all areas that belong to no suite."""
     paths = [*(path for area in AREAS for path in area.unit_tests), *OTHER_TESTS]
     modules = _matching(tuple(path if path.endswith(".py") else f"{path}/**/test_*.py" for path in paths))
     return [module for module in modules if module not in on_demand()]

@@ -15,7 +15,7 @@ import pytest
 
 from tests.check.parts import ONE_LOOP, ROOT
 
-OPTIONS = ("--capture=no", "--tb=line", "--timeout=0", "-m", "not slow", "-p", "no:cacheprovider", *ONE_LOOP)
+OPTIONS = ("--capture=no", "--tb=line", "--timeout=0", "-p", "no:cacheprovider", *ONE_LOOP)
 
 
 class CollectionError(Exception):

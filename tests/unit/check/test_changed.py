@@ -65,6 +65,11 @@ def test_a_name_outside_ascii_is_not_quoted():
     assert changed.files(Path.cwd()) == ["control/größe.py"]
 
 
+@pytest.mark.usefixtures("branch")
+def test_the_slow_tests_of_a_changed_file_run_too():
+    assert not arguments.parse(["--changed"]).skip_slow
+
+
 def test_a_selection_keeps_the_narrower_of_two_paths():
     selection = {"unit": ["tests/unit/net"], "sim": ["tests/sim"], "e2e": ["tests/e2e"]}
     tests = ["tests/unit", "tests/sim/raft", "tests/integration/net"]

@@ -10,9 +10,13 @@ from tests import groups
 
 
 class Item:
-    def __init__(self, file: str) -> None:
+    def __init__(self, file: str, *, is_slow: bool = True) -> None:
         self.path = groups.TESTS / f"{file}.py"
         self.group = ""
+        self.markers = {"slow": pytest.mark.slow.mark} if is_slow else {}
+
+    def get_closest_marker(self, name: str) -> pytest.Mark | None:
+        return self.markers.get(name)
 
     def add_marker(self, marker: pytest.MarkDecorator) -> None:
         (self.group,) = marker.args
@@ -47,6 +51,13 @@ def test_modules_stay_together_and_scenarios_are_spread(monkeypatch: pytest.Monk
         ("test_faults", ["test_faults"]),
         ("test_scale", ["test_scale"]),
     ]
+
+
+def test_without_slow_tests_each_kind_of_lab_is_raised_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(groups, "SHARES", 2)
+    items = [Item(file, is_slow=False) for file in ("e2e/test_a", "e2e/test_b", "kubectl/test_a", "kubectl/test_a")]
+    groups.arrange(items)
+    assert [item.group for item in items] == ["e2e-0", "e2e-0", "kubectl-0", "kubectl-0"]
 
 
 def test_integration_tests_that_share_servers_stay_together() -> None:

@@ -18,7 +18,7 @@ MARKED = "pytestmark = [pytest.mark.suite('{}'), pytest.mark.needs('{}')]\n" + T
         ("tests/e2e/test_a.py", "from tests.e2e.test_b import pod", "imports a test"),
         ("tests/e2e/test_a.py", "from .test_b import pod", "imports a test"),
         ("tests/e2e/a.py", "from tests.e2e import (\n    labs,\n    test_b,\n)", "imports a test"),
-        ("tests/unit/test_a.py", "@pytest.mark.slow\n" + TEST, "only tests with servers"),
+        ("tests/unit/test_a.py", "@pytest.mark.slow\n" + TEST, ""),
         ("tests/e2e/a.py", TEST, "does not collect"),
         ("tests/other/test_a.py", TEST, "no suite runs it"),
         ("tests/unit/build/test_a.py", TEST, "no suite runs it"),

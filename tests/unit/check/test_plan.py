@@ -107,6 +107,7 @@ NOT_FORGIVEN = {
 }
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("case", NOT_FORGIVEN)
 def test_a_retry_does_not_hide(case: str, checked: Check) -> None:
     code, lines = checked(TESTS + NOT_FORGIVEN[case])
