@@ -102,7 +102,7 @@ def shrink(options: Options, file: Path, seconds: float) -> None:
 @main.command()
 @click.pass_obj
 def record(options: Options) -> None:
-    """Rewrite the record that plain ./check replays. A sequence with an unlisted difference is reported and left out."""
+    """Rewrite the record that ./check replays. A sequence with an unlisted difference is reported and left out."""
     recordings = []
     with _campaign(replace(options, corpus=None), []) as campaign:
         passed = _report(options, in_parallel(partial(campaign.record, recordings), recording.tasks(), options.threads))

@@ -1,4 +1,4 @@
-"""Records Kubernetes' observations, so that plain `./check` can compare a member with them without a peer.
+"""Records Kubernetes' observations, so that `./check` can compare a member with them without a peer.
 
 The record holds only what does not depend on timing. It has no tables, no watches with a timeout and no scenarios of controllers.
 A sequence is left out if Kubernetes answers it differently in two runs. A sequence with an unlisted difference is left

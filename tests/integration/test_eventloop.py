@@ -41,6 +41,7 @@ asyncio.Runner(loop_factory=EventLoop).run(main())
 """
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("prelude", ["", "import sys; sys.modules['uvloop'] = None"], ids=["uvloop", "asyncio"])
 def test_many_operations_complete_in_one_turn_of_the_loop(prelude: str) -> None:
     operations = 100 * 10 * 4

@@ -82,6 +82,7 @@ def rotating(step: str):
         )
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("step", STEPS)
 def test_an_interrupted_step_locks_nobody_out_and_can_be_repeated(step: str) -> None:
     interrupt_each_step(partial(rotating, step), sample=4, always=["kill at os.rename #3"])

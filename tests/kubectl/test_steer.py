@@ -11,7 +11,7 @@ import pytest
 
 from tests.e2e.raised import Lab
 from tests.kubectl.player import play
-from tests.kubectl.selection import SLOW_WITH_STEER, WITH_STEER
+from tests.kubectl.selection import SAMPLE_WITH_STEER, WITH_STEER
 from tests.kubectl.versions import Kubectl
 from tests.support.copies import quick_steer
 
@@ -19,7 +19,8 @@ LIKE = (1, 33)  # where versions of kubectl differ, it does as this one
 
 
 @pytest.mark.parametrize(
-    "scenario", [pytest.param(name, marks=[pytest.mark.slow] if name in SLOW_WITH_STEER else []) for name in WITH_STEER]
+    "scenario",
+    [pytest.param(name, marks=[] if name in SAMPLE_WITH_STEER else [pytest.mark.slow]) for name in WITH_STEER],
 )
 def test_the_terminal_shows_the_same(lab: Lab, scenario: str, tmp_path: Path) -> None:
     (path,) = (Path(__file__).parent / "scenarios").glob(f"*/{scenario}.txt")

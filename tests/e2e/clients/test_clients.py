@@ -35,7 +35,9 @@ API = "10.96.0.1"  # the Service `kubernetes`
 COLLECTIONS = TOOLS / "ansible" / "usr" / "lib" / "python3" / "dist-packages"
 HERE = Path(__file__).parent
 PORT = 9090
-pytestmark = [  # the Python client leaves its streams' sockets to the garbage collector
+pytestmark = [
+    pytest.mark.slow,
+    # The Python client leaves its streams' sockets to the garbage collector.
     pytest.mark.filterwarnings("ignore::ResourceWarning"),
     pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning"),
 ]
@@ -240,7 +242,6 @@ def test_prometheus_discovers_and_scrapes(lab: Lab, namespace: str, core: client
 # --- Ansible ---------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.slow
 def test_ansibles_kubernetes_modules_work(lab: Lab, namespace: str, tmp_path: Path) -> None:
     environment = {
         **os.environ,

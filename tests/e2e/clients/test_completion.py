@@ -10,6 +10,8 @@ import pytest
 
 from tests.e2e.raised import Lab, eventually, pod
 
+pytestmark = pytest.mark.slow
+
 BASH = """
 source <(steer completion bash)
 for line; do
@@ -22,7 +24,6 @@ done
 """
 
 
-@pytest.mark.slow
 def test_bash_completes_kinds_names_namespaces_and_containers(lab: Lab, namespace: str) -> None:
     lab.apply(pod("web"), namespace=namespace)
     (container,) = (one.name for one in lab.pods(namespace)[0].spec.containers)

@@ -25,21 +25,8 @@ from tests.support import copies
 from tests.support.manual import PAGES, blocks
 from tests.support.reader import Reader
 
-# Other tests cover the features of these pages, and `./check --changed` runs a page that has changed.
-SLOW_PAGES = (
-    "docs/guides/autoscale.md",
-    "docs/guides/charts.md",
-    "docs/guides/compose.md",
-    "docs/guides/connections.md",
-    "docs/guides/controllers.md",
-    "docs/guides/images.md",
-    "docs/guides/ingress.md",
-    "docs/guides/policies.md",
-    "docs/guides/testing.md",
-    "docs/guides/whatif.md",
-    "docs/start/lab.md",
-    "docs/start/tutorial.md",
-)
+# Plain `./check` runs only these pages. `./check --changed` runs any page that has changed.
+SAMPLED_PAGES = ("README.md", "docs/guides/keep-data.md", "docs/guides/steer.md", "docs/start/install.md")
 # The pages' lab is called `lab`, and so may be a developer's. This `steer` directs `steer lab` at the test's own lab.
 # Other commands are forked from a process that has imported everything, which saves CPU time.
 STEER_SCRIPT = """\
@@ -86,7 +73,7 @@ def reader(station: Workstation, lab_name: str) -> Iterator[Reader]:
 @pytest.mark.parametrize(
     "page",
     [
-        pytest.param(page, marks=[pytest.mark.slow] if page in SLOW_PAGES else [])
+        pytest.param(page, marks=[] if page in SAMPLED_PAGES else [pytest.mark.slow])
         for page in PAGES
         if any(block.is_run for block in blocks(page))
     ],

@@ -168,6 +168,7 @@ def standing(lab: Lab) -> Iterator[None]:
     lab.steer("delete", "deploy/standing")
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize("what", REFUSALS)
 def test_refused_in_a_sentence(lab: Lab, standing: None, what: str) -> None:
     arguments, stdin, words = REFUSALS[what]

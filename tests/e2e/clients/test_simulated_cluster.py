@@ -20,6 +20,8 @@ from steersman.testing import simulated_cluster
 from tests.e2e.raised import BUSYBOX
 from tests.support.patience import PATIENCE_S
 
+pytestmark = pytest.mark.slow
+
 
 class Door(Resource, api_version="parity.example.com/v1"):
     class Status(Model):

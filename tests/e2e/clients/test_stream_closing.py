@@ -9,6 +9,8 @@ import asyncio
 from contextlib import closing, suppress
 from dataclasses import replace
 
+import pytest
+
 from steersman.client import AsyncClient
 from steersman.v1.streams_pb2 import ExecStart, StreamFrame
 from tests.differential.engine.client import Cluster
@@ -16,6 +18,8 @@ from tests.differential.streams.cases import Case, Runner, generate
 from tests.e2e.raised import BUSYBOX, Lab, eventually, pod
 from tests.kubectl.versions import chosen
 from tests.support.patience import wait_until
+
+pytestmark = pytest.mark.slow
 
 
 def test_a_close_delivers_the_input_and_the_command_runs_to_its_end(lab: Lab, namespace: str) -> None:

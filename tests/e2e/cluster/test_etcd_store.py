@@ -16,6 +16,8 @@ from tests.e2e.raised import ROOT, Lab, deployment, eventually, service
 from tests.kubectl.player import play
 from tests.kubectl.versions import chosen
 
+pytestmark = pytest.mark.slow
+
 FOLDER = ROOT / "tests" / "kubectl" / "scenarios" / "verbs"
 # What a store could do otherwise.
 SCENARIOS = ("apply-serverside", "create-secrets", "delete-finalizers", "get-watch", "patch")
@@ -48,12 +50,10 @@ def test_the_main_job(on_etcd: Lab) -> None:
 
 
 @pytest.mark.parametrize("scenario", SCENARIOS)
-@pytest.mark.slow
 def test_kubectl_works_as_on_the_embedded_store(on_etcd: Lab, scenario: str, tmp_path: Path) -> None:
     play(on_etcd, chosen("")[-1], FOLDER / f"{scenario}.txt", tmp_path)
 
 
-@pytest.mark.slow
 def test_a_new_key_is_used_for_all_secrets_and_the_old_one_can_go(on_etcd: Lab) -> None:
     lab = on_etcd
     folders = [lab.topology.host_directory(host) / "etc" / "pki" for host in lab.topology.controls]
@@ -85,7 +85,6 @@ def etcds_are_well(lab: Lab) -> bool:
     return True
 
 
-@pytest.mark.slow
 def test_etcds_members_are_shown_and_hosts_may_come_without_one(on_etcd: Lab) -> None:
     lab = on_etcd
     eventually(lambda: etcds_are_well(lab), "all of etcd's members are shown, and well")
@@ -98,7 +97,6 @@ def test_etcds_members_are_shown_and_hosts_may_come_without_one(on_etcd: Lab) ->
     assert "etcdctl --endpoints https://172.29.0." in saved.stderr
 
 
-@pytest.mark.slow
 def test_another_member_leads_when_the_leaders_host_is_lost_and_writes_go_on(on_etcd: Lab) -> None:
     lab = on_etcd
     written: list[str] = []
@@ -127,7 +125,6 @@ def test_another_member_leads_when_the_leaders_host_is_lost_and_writes_go_on(on_
     assert set(written) <= {item["metadata"]["name"] for item in kept}, "an acknowledged write is gone"
 
 
-@pytest.mark.slow
 def test_a_rolling_restart_of_members_and_etcds_loses_no_pod(on_etcd: Lab) -> None:
     lab = on_etcd
     lab.apply(deployment("web", 2, "sleep 1000000"))  # as `test_the_main_job` leaves it, so its pods are reused

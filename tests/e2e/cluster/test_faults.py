@@ -120,6 +120,7 @@ def assert_on_every_member(lab: Lab, namespace: str, acknowledged: list[int], tm
         eventually(all_there, f"every acknowledged write is on {member}", every=0.5)
 
 
+@pytest.mark.slow
 def test_killing_agents_and_containerd_restarts_no_container(lab: Lab, namespace: str) -> None:
     lab.apply(deployment("steady", 6), service("steady"), pod("asker"), namespace=namespace)
     pods = [*lab.wait_count(namespace, "app=steady", 6), *lab.wait_ready(namespace, "asker")]
@@ -140,6 +141,7 @@ def test_killing_agents_and_containerd_restarts_no_container(lab: Lab, namespace
     eventually(lambda: {node: lab.running(node) for node in lab.nodes} == running, "the same containers run")
 
 
+@pytest.mark.slow
 def test_a_killed_shim_costs_one_restart_and_leaves_no_second_instance(lab: Lab, namespace: str) -> None:
     marker = "sleep 4712"  # one process that never forks: a child has its parent's command line until it runs its own
     lab.apply(deployment("victim", 1, f"exec {marker}"), namespace=namespace)
@@ -248,6 +250,7 @@ def test_a_member_without_disk_space_steps_down_says_so_and_comes_back(
         eventually(caught_up, f"{victim} has the last write", every=0.5)
 
 
+@pytest.mark.slow
 def test_a_killed_nodes_pods_run_elsewhere_soon_and_the_node_comes_back_clean(lab: Lab, namespace: str) -> None:
     lab.apply(deployment("web", 6), service("web"), namespace=namespace)
     lab.wait_count(namespace, "app=web", 6)

@@ -11,6 +11,8 @@ import pytest
 from tests.e2e.compose import comparison
 from tests.e2e.raised import Lab, eventually
 
+pytestmark = pytest.mark.slow
+
 FILE = ("compose", "-f", "examples/compose/compose.yaml", "-p", "visits")
 VISIT = ("exec", "-T", "web", "wget", "-q", "-O", "-", "http://localhost:8000/")
 
@@ -39,7 +41,6 @@ def test_a_compose_file_runs_and_keeps_its_data(visits: Lab) -> None:
     assert eventually(lambda: visits.steer(*FILE, *VISIT), "the page") == "You are visitor 2\n"
 
 
-@pytest.mark.slow
 def test_a_container_that_writes_to_a_bind_mount_stops_before_its_successor_starts(lab: Lab, tmp_path: Path) -> None:
     script = "trap 'sleep 1; echo stop >>/data/log; exit' TERM; echo start >>/data/log; sleep 3600 & wait"
     file, log = tmp_path / "compose.yaml", tmp_path / "data" / "log"
@@ -59,7 +60,6 @@ def test_a_container_that_writes_to_a_bind_mount_stops_before_its_successor_star
         lab.run(*compose, "down")
 
 
-@pytest.mark.slow
 def test_a_file_behaves_as_on_a_real_docker_engine(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> None:
     directory = tmp_path_factory.mktemp("d")  # short, because it holds a socket
     with comparison.sides(lab, directory) as both:

@@ -24,6 +24,8 @@ from tests.e2e.raised import STEER, eventually, pod
 from tests.support.patience import PATIENCE_S
 from tests.world import BUSYBOX_MARK, NGINX_PAGE, names
 
+pytestmark = pytest.mark.slow
+
 SMALL = ("--control", "1", "--nodes", "1")
 WAIT = f"--timeout={PATIENCE_S:.0f}s"
 
@@ -197,7 +199,6 @@ def test_a_node_keeps_its_nameserver_when_the_machine_replaces_resolv_conf(onlin
     eventually(lambda: subprocess.check_output(read) == b"nameserver 172.29.0.1\n", "the node has its own file")
 
 
-@pytest.mark.slow
 def test_behind_a_proxy_a_second_lab_pulls_and_downloads_no_layer_again(online: OnlineLab) -> None:
     station, world = online.station, online.station.world
     image = build([[*busybox_files(), File("/unique", b"downloaded once")]])
@@ -218,7 +219,6 @@ def test_behind_a_proxy_a_second_lab_pulls_and_downloads_no_layer_again(online: 
     station.output("sudo", STEER, "lab", "down", "--name", second.name)
 
 
-@pytest.mark.slow
 def test_an_offline_lab_sends_nothing_and_says_how_to_get_an_image(station: Workstation) -> None:
     lab = OnlineLab(station, station.new_lab(), {})
     assert station.lab_up(lab.name, *SMALL, STEERSMAN_OFFLINE="1")["offline"] is True  # sudo removes the variable
@@ -248,7 +248,6 @@ def answer_lab_down(station: Workstation, name: str, answer: str) -> subprocess.
         return subprocess.run(command, stdin=stdin, capture_output=True, text=True, check=False, timeout=PATIENCE_S)
 
 
-@pytest.mark.slow
 def test_a_lab_keeps_its_data_across_a_stop_and_a_reboot() -> None:
     claim = {
         "apiVersion": "v1",

@@ -18,6 +18,8 @@ from lab import cgroups, network
 from tests.e2e.raised import STEER, Lab, deployment, eventually, own_topology, pod
 from tests.support.patience import PATIENCE_S
 
+pytestmark = pytest.mark.slow
+
 BALANCER = " lab-balancer "
 
 
@@ -53,7 +55,6 @@ def assert_nothing_left(lab: Lab, pids: dict[int, str]) -> None:
     assert t.name not in (lab.config.read_text() if lab.config.exists() else "")
 
 
-@pytest.mark.slow
 def test_a_lab_whose_start_was_killed_can_be_deleted_or_completed(small: Lab) -> None:
     t = small.topology
     where = ("--grpc-port", str(t.grpc_port), "--rest-port", str(t.rest_port))
@@ -73,7 +74,6 @@ def test_a_lab_whose_start_was_killed_can_be_deleted_or_completed(small: Lab) ->
     small.settle()
 
 
-@pytest.mark.slow
 def test_labs_that_start_at_the_same_time_get_different_ports(small: Lab) -> None:
     other = Lab(own_topology("s", 1, 0), small.config)
     flags = ("--control", "1", "--nodes", "0", "--no-images", "-o", "json")
@@ -87,7 +87,6 @@ def test_labs_that_start_at_the_same_time_get_different_ports(small: Lab) -> Non
         other.down()
 
 
-@pytest.mark.slow
 def test_a_process_that_exits_fails_the_start_with_its_own_error(small: Lab) -> None:
     name = small.topology.name
     failed = small.run("lab", "up", "--name", name, "--control", "1", "--nodes", "1", "--node-flag=--no-such-flag")
@@ -96,7 +95,6 @@ def test_a_process_that_exits_fails_the_start_with_its_own_error(small: Lab) -> 
     assert "--no-such-flag" in failed.stderr
 
 
-@pytest.mark.slow
 def test_interrupting_the_creation_of_a_cluster_is_reported_and_leaves_nothing(small: Lab) -> None:
     """As by Ctrl-C in a terminal, which every process of the command's group hears."""
     name = small.topology.name
@@ -136,7 +134,6 @@ def test_down_ends_everything_of_a_lab_in_use(small: Lab) -> None:
     assert small.down() == f"lab/{small.topology.name} was not up\n"
 
 
-@pytest.mark.slow
 def test_a_cluster_is_made_resized_and_deleted_by_the_words_of_the_clouds(small: Lab, tmp_path: Path) -> None:
     kubeconfig = tmp_path / "kubeconfig"
     small.environment["KUBECONFIG"] = str(kubeconfig)

@@ -10,6 +10,8 @@ import pytest
 from tests.e2e import dockerengine
 from tests.e2e.raised import Lab
 
+pytestmark = pytest.mark.slow
+
 BUILDER = os.environ["STEERSMAN_BUILDER"]
 DOCKERFILE = """FROM busybox
 ARG VERSION
@@ -64,7 +66,6 @@ def test_what_is_built_runs_and_what_is_rebuilt_replaces_it(lab: Lab, tmp_path: 
         lab.run("delete", "pod", "hello-1", "hello-2", "--now", "--ignore-not-found")
 
 
-@pytest.mark.slow
 def test_current_dockerfile_features_work_with_any_builder(lab: Lab, tmp_path: Path) -> None:
     (tmp_path / "token").write_text("it's secret")
     directory = Path(__file__).with_name("dockerfiles")

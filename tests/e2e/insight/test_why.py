@@ -49,6 +49,7 @@ def test_generated_faults_are_named_and_repaired(lab: Lab, namespace: str) -> No
         eventually(lambda: judge.check_repairs(fixed), "every fix repairs its application", every=2)
 
 
+@pytest.mark.slow
 def test_a_fix_waits_until_the_replacement_of_a_pod_works(lab: Lab, namespace: str) -> None:
     web = manifest("deploy/web", {"envFrom": [{"configMapRef": {"name": "setings"}}]})
     lab.apply(manifest("cm/settings", {}), web, namespace=namespace)
@@ -65,6 +66,7 @@ def test_the_error_in_a_log_is_quoted(lab: Lab, namespace: str) -> None:
     assert "relation users" in follow(lab, why(lab, namespace, "job/migrate"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("request_", ["list secrets", "patch deployments", "list nodes"])
 def test_the_suggested_role_grants_the_right(lab: Lab, namespace: str, request_: str) -> None:
     question = (*request_.split(), "--as", f"system:serviceaccount:{namespace}:default")

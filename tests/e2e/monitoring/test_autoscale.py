@@ -6,8 +6,12 @@ from __future__ import annotations
 
 import subprocess
 
+import pytest
+
 from tests.e2e.raised import ROOT, Lab, eventually, pod
 from tests.kubectl.versions import found
+
+pytestmark = pytest.mark.slow
 
 EXAMPLE = ROOT / "examples" / "autoscale"
 

@@ -45,6 +45,7 @@ def cpu(quantity: str) -> float:
     return int(quantity.removesuffix("n")) / 1e9
 
 
+@pytest.mark.slow
 def test_every_member_reports_the_same_and_sums_agree(lab: Lab, namespace: str, at_member: Read) -> None:
     limits = {"resources": {"limits": {"cpu": "150m", "memory": "64Mi"}}}
     lab.apply(pod("burner", "while :; do :; done", container=limits), namespace=namespace)
@@ -111,6 +112,7 @@ def test_pages_need_a_right_and_nodes_open_only_the_ports_of_kubernetes(lab: Lab
     assert 'cannot get resource "nodes/proxy"' in refused.stderr
 
 
+@pytest.mark.slow
 def test_add_ons_find_the_kubelets_api_logs_and_volumes(lab: Lab, namespace: str) -> None:
     lab.apply(pod("talker", "echo hello; sleep 3600"), namespace=namespace)
     (talker,) = lab.wait_ready(namespace, "talker")

@@ -18,6 +18,8 @@ from steersman.document import Document
 from tests.e2e.monitored import known_load
 from tests.e2e.raised import BUSYBOX, ROOT, Lab, eventually, pod
 
+pytestmark = pytest.mark.slow
+
 DASHBOARDS = ROOT / "monitoring" / "grafana" / "dashboards"
 EXAMPLE = ROOT / "examples" / "metrics" / "counter.yaml"
 
@@ -78,7 +80,6 @@ def test_everything_is_found_and_can_be_scraped(watched: Lab) -> None:
     eventually(scraped, "every target is up")
 
 
-@pytest.mark.slow
 def test_a_known_load_is_measured_once(watched: Lab) -> None:
     """The pod and two Services are annotated. The queries are those of public dashboards, without Steersman's rules."""
     watched.apply(*known_load.documents())

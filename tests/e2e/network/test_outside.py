@@ -5,6 +5,8 @@ from __future__ import annotations
 import socket
 import urllib.request
 
+import pytest
+
 from steersman.types import Service
 from tests.e2e.raised import Lab, deployment, eventually, pod, service
 from tests.support.patience import PATIENCE_S
@@ -49,6 +51,7 @@ def test_a_load_balancer_and_its_node_port_answer_on_this_machine(lab: Lab, name
     eventually(closed, "nobody listens there any more")
 
 
+@pytest.mark.slow
 def test_a_network_policy_lets_in_whom_it_names_wherever_they_run(lab: Lab, namespace: str) -> None:
     lab.apply(service("web"), deployment("web", 2), namespace=namespace)
     lab.wait_count(namespace, "app=web", 2)

@@ -16,6 +16,8 @@ from tests.e2e.teams.team import Team
 from tests.support.browser import new_page, steer_ui
 from tests.support.patience import PATIENCE_S
 
+pytestmark = pytest.mark.slow
+
 REVISION = "deployment.kubernetes.io/revision"
 SCRIPT = 'echo "mode is $MODE <b>"; [ $MODE = good ] || exit 1; echo serving; exec sleep 1000'
 
@@ -26,7 +28,6 @@ def page() -> Iterator[Any]:
         yield tab
 
 
-@pytest.mark.slow
 def test_a_broken_deployment_is_fixed_using_only_the_dashboard(lab: Lab, owner: Team, page: Any) -> None:
     def click(role: str, name: str, within: Any = page) -> None:
         within.get_by_role(role, name=name, exact=True).click()

@@ -66,6 +66,7 @@ def test_only_the_owner_reads_its_image(owner: Team, other: Team, digest: str, t
     assert "copy:1 loaded" in owner.steer("image", "load", archive, "-t", "copy:1")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("digest")
 def test_a_teams_image_hides_nothing_outside_its_namespace(lab: Lab, owner: Team, other: Team, tmp_path: Path) -> None:
     other.steer("image", "build", "-t", APP, "-t", BUSYBOX, write_dockerfile(other, tmp_path))

@@ -6,10 +6,14 @@ import json
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from steersman_common.volumes.trash import TrashedVolume
 from tests.e2e.advice import follow
 from tests.e2e.raised import STEER, Lab, eventually
 from tests.e2e.sampledata import database, scale, start_database
+
+pytestmark = pytest.mark.slow
 
 RETENTION = "persistentVolumeClaimRetentionPolicy"
 

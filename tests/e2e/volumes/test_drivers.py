@@ -11,9 +11,13 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from steersman import ApiError
 from steersman.types import DaemonSet, Pod
 from tests.e2e.raised import BUSYBOX, ROOT, Lab, eventually
+
+pytestmark = pytest.mark.slow
 
 KUBELET = "/var/lib/kubelet"
 ATTACHMENT = "storage.k8s.io/v1/VolumeAttachment"

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.e2e.raised import Lab, eventually, pod
+
+pytestmark = pytest.mark.slow
 
 
 def test_collected_logs_hold_what_every_node_s_pods_print(lab: Lab, namespace: str) -> None:

@@ -35,6 +35,7 @@ def test_an_interrupted_move_loses_nothing_and_can_be_repeated(lab: Lab, namespa
     interrupt_each_step(partial(moving, lab, namespace), sample=2, always=[WITHOUT_VOLUME])
 
 
+@pytest.mark.slow
 def test_data_written_after_a_cancelled_move_is_moved_too(lab: Lab, namespace: str) -> None:
     claim = Claim(lab, namespace)
     assert run(claim.command, claim.env, target=BEFORE_DELETION).status < 0
@@ -46,6 +47,7 @@ def test_data_written_after_a_cancelled_move_is_moved_too(lab: Lab, namespace: s
     assert (state["copies"], state["policy"]) == ([(claim.target, ["newer"])], "Delete")
 
 
+@pytest.mark.slow
 def test_a_move_never_switches_to_a_copy_that_a_concurrent_move_has_deleted(
     lab: Lab, namespace: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -62,6 +64,7 @@ def test_a_move_never_switches_to_a_copy_that_a_concurrent_move_has_deleted(
     assert claim.files(claim.source) == ["rows"]
 
 
+@pytest.mark.slow
 def test_a_pod_that_waits_on_the_old_node_does_not_hide_the_old_copy(lab: Lab, namespace: str) -> None:
     claim = Claim(lab, namespace)
     assert run(claim.command, claim.env, target="kill at Objects.Delete #2").status < 0

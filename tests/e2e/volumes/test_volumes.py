@@ -23,5 +23,6 @@ def test_an_orphaned_volume_keeps_its_node_and_can_be_adopted_or_deleted(lab: La
     VolumeFaults(lab, namespace).volume_is_orphaned()
 
 
+@pytest.mark.slow
 def test_a_volume_recovers_from_a_full_disk(lab: Lab, namespace: str) -> None:
     VolumeFaults(lab, namespace).disk_is_full()

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from steersman import ApiError
 from steersman.types import CronJob, Job, Pod
 from tests.e2e.raised import BUSYBOX, Lab, eventually
@@ -45,6 +47,7 @@ def test_an_exit_code_that_cannot_be_helped_fails_the_job_at_once(lab: Lab, name
     assert "failed with exit code 42 matching FailJob rule at index 0" in message
 
 
+@pytest.mark.slow
 def test_restarts_in_place_count_against_the_limit(lab: Lab, namespace: str) -> None:
     lab.apply(
         job("again", "echo reason-$((6 * 7)); exit 3", backoffLimit=1, pod={"restartPolicy": "OnFailure"}),
@@ -57,6 +60,7 @@ def test_restarts_in_place_count_against_the_limit(lab: Lab, namespace: str) -> 
     assert "reason-42" in lab.run("why", "-n", namespace, "job/again").stdout
 
 
+@pytest.mark.slow
 def test_a_deleted_pod_is_replaced_when_it_has_ended(lab: Lab, namespace: str) -> None:
     lab.apply(job("kept", "sleep 3600", podReplacementPolicy="Failed"), namespace=namespace)
     (first,) = lab.wait_count(namespace, "job-name=kept", 1)
@@ -73,6 +77,7 @@ def test_a_deleted_pod_is_replaced_when_it_has_ended(lab: Lab, namespace: str) -
     eventually(lambda: not lab.pods(namespace, "job-name=kept"), "its pods go")
 
 
+@pytest.mark.slow
 def test_a_cron_job_makes_jobs_and_goes_with_them(lab: Lab, namespace: str) -> None:
     template = {"spec": {**job("", "echo tick")["spec"], "ttlSecondsAfterFinished": 600}}
     spec = {"schedule": "@every 1s", "jobTemplate": template, "successfulJobsHistoryLimit": 1}

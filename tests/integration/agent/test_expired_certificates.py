@@ -58,6 +58,7 @@ async def test_a_node_that_was_off_runs_pods_again_without_a_token(plane: Any, s
     await until(lambda: plane.ready("web"))
 
 
+@pytest.mark.slow
 async def test_a_running_agent_renews_once_the_control_plane_is_back(
     plane: Any, stopped: Any, until: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -140,6 +141,7 @@ async def renew_with_a_wrong_clock(plane: Any, host: Any, until: Any, days_ahead
     return clock
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("days_ahead", [1000, -30])
 @pytest.mark.parametrize("reboots", [False, True])
 async def test_a_node_replaces_a_certificate_from_a_wrong_clock(plane, host, until, days_ahead, reboots) -> None:

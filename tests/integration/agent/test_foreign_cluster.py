@@ -35,6 +35,7 @@ async def found_second_cluster(plane: Any) -> Any:
     return first
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("case", ["running", "restarted", "joined again", "revoked", "old agent", "old follower"])
 async def test_pods_keep_running_until_the_nodes_own_cluster_is_back(
     plane: Any, host: Any, container: Any, case: str, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
@@ -80,6 +81,7 @@ async def test_pods_keep_running_until_the_nodes_own_cluster_is_back(
     assert container in await host.running()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_new_ca", [False, True])
 async def test_an_administrator_can_move_the_node(
     plane: Any, host: Any, container: Any, tmp_path: Path, has_new_ca: bool

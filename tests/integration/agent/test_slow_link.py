@@ -10,6 +10,8 @@ from bench.slowlink import slow_link
 from node.controlplane.session import ControlPlane
 from steersman.v1 import streams_pb2
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(params=["advertised", "unadvertised"])
 async def slow_plane(plane: Any, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Any:

@@ -105,6 +105,7 @@ async def test_creations_under_way_when_the_leader_dies_happen_once(three):
         assert len(await own(three, client)) == len(made)
 
 
+@pytest.mark.slow
 async def test_leadership_is_handed_over_on_request(three):
     async with three.client() as client:
         leader = await leader_of(three, client)
@@ -117,6 +118,7 @@ async def test_leadership_is_handed_over_on_request(three):
         await client.create(CONFIG_MAP)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stops_leader", [True, False], ids=["leader", "follower"])
 async def test_a_stopping_member_fails_no_write(three, stops_leader):
     """Creates and updates cannot be repeated blindly, so each must be finished or refused before it has any effect."""

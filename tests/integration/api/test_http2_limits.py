@@ -19,6 +19,8 @@ from control.api.rest.http2 import limits
 from control.api.rest.ui import FOLDER
 from tests.support.http2 import WIDE_WINDOW, connected, frame
 
+pytestmark = pytest.mark.slow
+
 MAPS = "/api/v1/namespaces/default/configmaps"
 NO_EVENTS = f"{MAPS}?watch=1&labelSelector=none"
 ADDRESS_SPACE_GROWTH = 2 << 30  # most of it is reserved for threads, and never used

@@ -27,7 +27,10 @@ from steersman_common.images.reference import parse
 from tests.e2e import dockerengine
 from tests.integration.registries import docker_registry
 
-pytestmark = pytest.mark.skipif(Platform.local().architecture != "amd64", reason="arm64 stands for the foreign CPU")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(Platform.local().architecture != "amd64", reason="arm64 stands for the foreign CPU"),
+]
 
 APP = parse("app:v1")
 COPY_ONLY = "FROM base:v1\nCOPY page /\n"
@@ -168,14 +171,12 @@ async def test_a_cross_compiled_image_has_the_base_of_each_nodes_cpu(cluster, no
     assert stored(cluster, "page") == {"amd64": "for amd64", "arm64": "for arm64"}
 
 
-@pytest.mark.slow
 async def test_an_image_is_built_for_the_nodes_instead_of_this_machine(cluster, nodes, build):
     await nodes("arm64")
     assert build(COPY_ONLY) == ""
     assert stored(cluster) == {"arm64": "arm64"}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("architectures", [["arm64"], ["amd64", "arm64"]])
 @pytest.mark.parametrize(
     ("dockerfile", "reason"),
@@ -198,27 +199,23 @@ async def test_a_build_that_is_impossible_for_a_node_succeeds_with_a_warning(
     assert stored(cluster) == {"amd64": "amd64"}
 
 
-@pytest.mark.slow
 async def test_a_stated_platform_that_no_node_has_gets_a_warning(cluster, nodes, build):
     await nodes("amd64")
     assert "the cluster's nodes are linux/amd64" in build(COPY_ONLY, "arm64")
     assert stored(cluster) == {"arm64": "arm64"}
 
 
-@pytest.mark.slow
 def test_a_stated_platform_fails_without_its_emulator(build):
     with pytest.raises(BuildError, match="RUN in line 2 needs an emulator"):
         build("FROM base:v1\nRUN /missing\n", "arm64")
 
 
-@pytest.mark.slow
 def test_the_cache_does_not_return_the_image_of_another_platform(cluster, build):
     for platforms, expected in (((), "amd64"), (("arm64",), "arm64"), ((), "amd64"), (("s390x",), "s390x")):
         build("FROM scratch\nCOPY page /\n", *platforms)
         assert list(stored(cluster, "page")) == [expected]
 
 
-@pytest.mark.slow
 def test_a_stage_keeps_its_platform_after_a_stage_for_this_machine(cluster, build):
     dockerfile = """\
 FROM base:v1 AS runtime
@@ -231,7 +228,6 @@ COPY --from=base:v1 /base /copied
     assert [stored(cluster, file)["arm64"] for file in ("base", "builder", "copied")] == ["arm64", "amd64", "arm64"]
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(os.environ["STEERSMAN_BUILDER"] == "docker", reason="Docker's engine cannot reach the registry")
 async def test_a_public_base_for_another_cpu_is_not_relabelled(cluster, nodes, build, tmp_path, monkeypatch):
     await nodes("arm64")
@@ -247,7 +243,6 @@ async def test_a_public_base_for_another_cpu_is_not_relabelled(cluster, nodes, b
     assert stored(cluster) == {"amd64": "amd64"}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("dockerfile", "message"),
     [
@@ -273,7 +268,6 @@ def test_a_builders_wrong_result_is_not_stored(cluster, build, context, monkeypa
     assert stored(cluster) == {"amd64": "amd64"}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("platform", ["linux/arm64", "linux/arm64/v8", "linux/aarch64", "arm64"])
 async def test_compose_replaces_an_image_that_lacks_the_services_platform(cluster, nodes, compose, platform):
     compose(COPY_ONLY)
@@ -282,14 +276,12 @@ async def test_compose_replaces_an_image_that_lacks_the_services_platform(cluste
     assert stored(cluster) == {"arm64": "arm64"}
 
 
-@pytest.mark.slow
 async def test_compose_adds_build_platforms_to_those_of_the_nodes(cluster, nodes, compose):
     await nodes("amd64")
     assert compose(COPY_ONLY, platforms=["linux/arm64"]) == ""
     assert stored(cluster) == {"amd64": "amd64", "arm64": "arm64"}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("keys", [{"platform": "linux/arm64"}, {"platforms": ["linux/amd64", "linux/arm64"]}])
 async def test_compose_warns_instead_of_needing_an_emulator(cluster, nodes, compose, keys):
     await nodes("amd64", "arm64")

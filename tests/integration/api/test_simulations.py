@@ -20,6 +20,7 @@ WEB = {
 }
 
 
+@pytest.mark.slow
 async def test_a_simulation_shows_what_would_be_and_changes_nothing(control: ControlPlane) -> None:
     async with control.client() as client:
         async with simulate(client) as copy:

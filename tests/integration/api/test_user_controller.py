@@ -8,9 +8,13 @@ import sys
 import urllib.request
 from pathlib import Path
 
+import pytest
+
 from tests.integration.api.conftest import ControlPlane
 from tests.support.patience import PATIENCE_S, until
 from tests.support.ports import free_ports
+
+pytestmark = pytest.mark.slow
 
 PROGRAM = """
 import sys

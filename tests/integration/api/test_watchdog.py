@@ -16,6 +16,8 @@ from tests.integration import processes
 from tests.integration.api.conftest import ControlPlane
 from tests.support.patience import PATIENCE_S
 
+pytestmark = pytest.mark.slow
+
 
 def _run_with_faults(*arguments: Any) -> None:
     """Be a member that misbehaves on objects and selectors with certain names."""
@@ -84,7 +86,6 @@ async def test_a_read_that_stalls_fails_alone(plane: ControlPlane) -> None:
         assert (await client.list("namespaces", timeout=PATIENCE_S)).items
 
 
-@pytest.mark.slow
 async def test_objects_that_kill_or_stall_each_leader_in_turn_are_set_aside(plane: ControlPlane) -> None:
     names = ("stalls-subscriber", "kills-subscriber", "kills-controller")
     deaths = 0

@@ -57,6 +57,7 @@ def prune(restic: Restic, days: float = 0) -> tuple[list[str], str]:
     )
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("max_tags", [catalog.MAX_LIVE_TAGS, -1], ids=["with tags", "as 0.6.0 made them"])
 def test_a_live_copy_is_listed_and_counts_but_never_displaces_the_consistent_one(
     restic: Restic, monkeypatch: pytest.MonkeyPatch, max_tags: int
@@ -71,6 +72,7 @@ def test_a_live_copy_is_listed_and_counts_but_never_displaces_the_consistent_one
     assert choose(history.copies, Holder("shop/data", "data")).copy.backup == good
 
 
+@pytest.mark.slow
 async def test_a_restore_uses_a_live_copy_only_if_its_backup_is_named(restic: Restic) -> None:
     good, torn = save(restic, 1), save(restic, 2, live=True)
 
@@ -89,6 +91,7 @@ async def test_a_restore_uses_a_live_copy_only_if_its_backup_is_named(restic: Re
         await source("latest", overwrite=True)
 
 
+@pytest.mark.slow
 def test_the_period_of_deleted_data_starts_after_the_trash_and_outlasts_a_clock_jump(restic: Restic) -> None:
     old, second = save(restic, 1), save(restic, 2, "empty", trash="data")
     assert "in the trash" in prune(restic, 100)[1]
@@ -101,6 +104,7 @@ def test_the_period_of_deleted_data_starts_after_the_trash_and_outlasts_a_clock_
     assert (deleted, "last copy of deleted data of claim shop/data" in warnings) == ([old], True)
 
 
+@pytest.mark.slow
 def test_the_backup_before_an_overwrite_outlasts_the_count(restic: Restic) -> None:
     first, safety = save(restic, 1, lineage="a"), save(restic, 2, lineage="a b")
     save(restic, 3, lineage="a c")
@@ -129,6 +133,7 @@ async def test_a_restore_passes_over_a_damaged_copy_unless_its_backup_is_named(r
         await restore(damaged)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("problem", [local.DATA_MISSING, ""], ids=["first run", "repeated"])
 async def test_a_lost_volume_is_not_restored_from_the_latest_backup_of_a_rehearsal(
     restic: Restic, problem: str

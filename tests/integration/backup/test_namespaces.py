@@ -18,6 +18,8 @@ from tests.integration.backup.cluster import APPLICATION, DATABASE, DEFINITION, 
 from tests.interruptions import Scenario, interrupt_each_step
 from tests.support.patience import wait_until
 
+pytestmark = pytest.mark.slow
+
 CHART = """
 apiVersion: v1
 kind: ConfigMap
@@ -56,7 +58,6 @@ def cluster(control: ControlPlane) -> Iterator[BackupCluster]:  # noqa: F811
         yield cluster
 
 
-@pytest.mark.slow
 def test_helm_upgrades_a_restored_release_and_a_later_restore_leaves_its_history_alone(cluster: BackupCluster) -> None:
     cluster.program(f"helm upgrade app {cluster.directory}/chart -n release")
     assert cluster.client.get("configmaps", "chart", "release")["data"] == {"revision": "2", "only-in-2": "yes"}

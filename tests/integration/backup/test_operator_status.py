@@ -14,6 +14,8 @@ from tests.integration.backup import primary_operator
 from tests.integration.backup.cluster import DATABASE, DEFINITION, BackupCluster
 from tests.support.patience import wait_until
 
+pytestmark = pytest.mark.slow
+
 
 def primary(cluster: BackupCluster, namespace: str) -> str:
     """The primary, once the operator has handled a new generation, and so every earlier event."""
@@ -48,7 +50,6 @@ def cluster(control: ControlPlane) -> Iterator[BackupCluster]:  # noqa: F811
                 operator.kill()
 
 
-@pytest.mark.slow
 def test_an_undo_keeps_the_primary(cluster: BackupCluster) -> None:
     cluster.client.delete(DATABASE, "main", "shop")
     cluster.steer("undo -n shop databases.example.com/main")

@@ -29,6 +29,8 @@ from tests.integration.backup.twovolumes import (
 )
 from tests.support.restic import served
 
+pytestmark = pytest.mark.slow
+
 
 def verify(restic: Restic, backup_id: str, day: int) -> Verification:
     return rotation.verify(restic, backup_id, NOW + day * DAY, NOW + (day + 1) * DAY, PROGRESS)
@@ -92,7 +94,6 @@ def test_corrupt_new_data_is_found_at_once_and_until_it_is_repaired(restic: Rest
     assert listed_times(restic)[-1] is None
 
 
-@pytest.mark.slow
 def test_corrupt_data_of_an_old_backup_is_found_in_its_turn_although_that_day_was_missed(restic: Restic) -> None:
     verify(restic, save(restic, 1), 0)
     corrupt(pack := pack_of_orders(restic))
@@ -115,7 +116,6 @@ def test_reused_data_that_is_lost_is_found_before_its_turn(restic: Restic, size:
     assert "missing or truncated" in verification.describe(verify(restic, save(restic, 2), 0))
 
 
-@pytest.mark.slow
 def test_damage_that_a_user_has_found_makes_the_schedule_read_everything(restic: Restic) -> None:
     first = save(restic, 1)
     verify(restic, first, 0)
@@ -124,7 +124,6 @@ def test_damage_that_a_user_has_found_makes_the_schedule_read_everything(restic:
     assert "orders.tar is damaged" in verification.describe(verify(restic, save(restic, 2), 0))
 
 
-@pytest.mark.slow
 def test_a_broken_leftover_of_an_upload_is_neither_damage_nor_recorded_as_read(restic: Restic) -> None:
     backup_id = save(restic, 1)
     name = hashlib.sha256(b"the whole file").hexdigest()
@@ -136,7 +135,6 @@ def test_a_broken_leftover_of_an_upload_is_neither_damage_nor_recorded_as_read(r
     assert name[: rotation.ID_LENGTH] not in ledger.load(restic).packs
 
 
-@pytest.mark.slow
 def test_a_stopped_run_keeps_the_turns_that_it_has_read(restic: Restic, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(rotation, "MAX_SINGLE_CHECK", 0)
 
@@ -150,7 +148,6 @@ def test_a_stopped_run_keeps_the_turns_that_it_has_read(restic: Restic, monkeypa
     assert (set(record.turns), record.backups) == ({1, 2}, {})
 
 
-@pytest.mark.slow
 def test_the_list_shows_since_when_all_of_a_backups_data_was_read(restic: Restic) -> None:
     first = save(restic, 1)
     assert listed_times(restic) == [None]
@@ -163,7 +160,6 @@ def test_the_list_shows_since_when_all_of_a_backups_data_was_read(restic: Restic
     assert steer_backup(restic, "list").stdout.split()[-1] == by_schedule
 
 
-@pytest.mark.slow
 def test_a_lost_ledger_names_its_repair_and_everything_is_read_again(restic: Restic) -> None:
     backup_id = save(restic, 1)
     before = set(Path(restic.repository).glob("data/*/*"))

@@ -171,6 +171,7 @@ async def test_a_retention_is_applied_hidden_from_older_members_and_named_by_a_r
     assert {snapshot["time"][-6:] for snapshot in snapshots} == {"+05:30"}
 
 
+@pytest.mark.slow
 async def test_a_backup_that_hangs_is_stopped_and_reported(scheduled: Scheduled) -> None:
     scheduled.replace_restic_command("backup", "sleep 3600")
     await scheduled.set(timeout_s=3)

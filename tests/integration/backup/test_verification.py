@@ -41,6 +41,7 @@ def test_a_damaged_archive_is_remembered_until_it_passes_again(restic: Restic) -
     assert state(restic) == ("Complete", {"orders": "Consistent", "users": "Consistent"})
 
 
+@pytest.mark.slow
 def test_recorded_damage_adds_up(restic: Restic) -> None:
     backup_id = save(restic, 1)
     verification.record_damage(restic, backup_id, ["orders.tar"])
@@ -48,6 +49,7 @@ def test_recorded_damage_adds_up(restic: Restic) -> None:
     assert state(restic) == ("Damaged", {"orders": "Damaged", "users": "Damaged"})
 
 
+@pytest.mark.slow
 def test_an_earlier_versions_record_stands_for_all_archives_until_a_verification(restic: Restic) -> None:
     backup_id = save(restic, 1)
     restic.run("tag", "--tag=status=Complete", "--remove=status=Complete", "--add=status=Damaged")
@@ -57,6 +59,7 @@ def test_an_earlier_versions_record_stands_for_all_archives_until_a_verification
     assert state(restic)[0] == "Complete"
 
 
+@pytest.mark.slow
 def test_a_damaged_manifest_makes_every_copy_damaged(restic: Restic) -> None:
     save(restic, 1)
     packs = sorted(Path(restic.repository).glob("data/*/*"), key=lambda path: path.stat().st_mtime_ns)
@@ -65,6 +68,7 @@ def test_a_damaged_manifest_makes_every_copy_damaged(restic: Restic) -> None:
     assert state(restic) == ("Damaged", {"orders": "Damaged", "users": "Damaged"})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("was_damaged", [False, True])
 def test_a_network_failure_changes_no_record(
     restic: Restic, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, was_damaged: bool
@@ -84,6 +88,7 @@ def test_a_network_failure_changes_no_record(
     assert state(restic) == before
 
 
+@pytest.mark.slow
 def test_damage_that_cannot_be_recorded_is_reported(restic: Restic, monkeypatch: pytest.MonkeyPatch) -> None:
     backup_id = save(restic, 1)
     monkeypatch.setattr("steersman_cli.backup.restic.LOCK_WAIT_S", 0)
@@ -93,6 +98,7 @@ def test_damage_that_cannot_be_recorded_is_reported(restic: Restic, monkeypatch:
     assert "could not be marked as damaged" in restic.warn.call_args.args[0]
 
 
+@pytest.mark.slow
 def test_a_new_backup_that_inherits_a_deleted_pack_fails_until_the_index_is_repaired(restic: Restic) -> None:
     first = save(restic, 1)
     pack_of_orders(restic).unlink()
@@ -106,6 +112,7 @@ def test_a_new_backup_that_inherits_a_deleted_pack_fails_until_the_index_is_repa
     assert read(restic, third, "orders") == read(restic, first, "orders") == rows("orders")
 
 
+@pytest.mark.slow
 def test_pruning_works_again_after_the_archives_with_lost_data_are_deleted(restic: Restic) -> None:
     first = save(restic, 1)
     pack_of_orders(restic).unlink()
@@ -121,6 +128,7 @@ def test_pruning_works_again_after_the_archives_with_lost_data_are_deleted(resti
     assert read(restic, second, "orders") == rows("orders", 1)
 
 
+@pytest.mark.slow
 def test_a_corrupt_index_names_its_repair_and_marks_no_backup(restic: Restic) -> None:
     backup_id = save(restic, 1)
     index = next(Path(restic.repository).glob("index/*"))
@@ -132,6 +140,7 @@ def test_a_corrupt_index_names_its_repair_and_marks_no_backup(restic: Restic) ->
     assert state(restic) == ("Complete", {"orders": "Consistent", "users": "Consistent"})
 
 
+@pytest.mark.slow
 def test_a_new_backup_that_inherits_known_corrupt_data_fails(restic: Restic) -> None:
     first = save(restic, 1)
     corrupt(pack_of_orders(restic))

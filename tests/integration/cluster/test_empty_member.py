@@ -6,12 +6,15 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from click.testing import CliRunner
 
 from control.member.pki import pki as pki_command
 from tests.support.imports import UNWANTED
 from tests.support.patience import PATIENCE_S
 from tests.support.ports import free_ports
+
+pytestmark = pytest.mark.slow
 
 MEMBER = """
 import atexit, sys, steersman_servers

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import signal
 
+import pytest
+
 from bench.crowd import count_lost_nodes, scaled
 from bench.hollow import HollowNode, Record, _Session
 from control.ca.files import PkiFolder
@@ -12,6 +14,8 @@ from node.controlplane.credentials import new_key
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.v1 import node_pb2, node_pb2_grpc
 from tests.support.patience import PATIENCE_S
+
+pytestmark = pytest.mark.slow
 
 NAMES = ("control-1", "control-2", "control-3")
 FLAGS = ("--follower-sessions-from", "0", "--node-lease", "60s")

@@ -111,6 +111,7 @@ async def test_replacing_all_three_members_under_load_loses_nothing(world):
             assert (members.voters, members.well) == (3, 3)
 
 
+@pytest.mark.slow
 async def test_a_change_that_would_cost_the_majority_is_refused_with_numbers(world):
     await world.begin("a1", "a2", "a3")
     leader = await world.led("a1", "a2", "a3")
@@ -137,6 +138,7 @@ async def test_a_change_that_would_cost_the_majority_is_refused_with_numbers(wor
         await client.create(config_map("after"))
 
 
+@pytest.mark.slow
 async def test_a_member_joins_when_it_was_added_and_needs_nobody_to_come_back(world):
     await world.begin("a1")
     world.config("a1")
@@ -155,6 +157,7 @@ async def test_a_member_joins_when_it_was_added_and_needs_nobody_to_come_back(wo
     await world.led("a1", "a2")
 
 
+@pytest.mark.slow
 async def test_a_voter_with_an_empty_folder_is_turned_away(world):
     await world.begin("a1", "a2", "a3")
     leader = await world.led("a1", "a2", "a3")

@@ -39,6 +39,7 @@ async def test_no_stored_kind_is_left_out(api: Api) -> None:
     assert set(await resources(api)) == set(EXAMPLES) | APART
 
 
+@pytest.mark.sample(10)
 @pytest.mark.parametrize(("version", "plural"), EXAMPLES, ids=lambda value: value.replace("/", "-"))
 async def test_a_kind_goes_through_its_life(api: Api, namespace: str, version: str, plural: str) -> None:
     resource = (await resources(api))[version, plural]

@@ -57,6 +57,7 @@ WITHOUT_GENERATION = {  # of those with a status
 HELD = "example.com/held"
 
 
+@pytest.mark.sample(10)
 @pytest.mark.parametrize(("version", "plural"), EXAMPLES, ids=lambda value: value.replace("/", "-"))
 async def test_a_kind_has_the_habits_of_all(api: Api, namespace: str, version: str, plural: str) -> None:
     resource = (await resources(api))[version, plural]

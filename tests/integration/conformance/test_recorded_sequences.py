@@ -33,6 +33,7 @@ def steersman(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Clusters]:
         yield Clusters(webhooks, member)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("area", recording.SEQUENCES_BY_AREA)
 def test_responses_equal_those_recorded_from_kubernetes(steersman: Clusters, area: str) -> None:
     recordings = [recorded for recorded in recording.load() if recorded.area == area]

@@ -68,6 +68,7 @@ class Shop(grpc.GenericRpcHandler):
         return grpc.stream_stream_rpc_method_handler(each)
 
 
+@pytest.mark.slow
 async def test_calls_of_grpc_go_by_service_method_and_header(node: Node) -> None:
     async with AsyncExitStack() as stack:
         for name in ("web", "other"):

@@ -11,6 +11,8 @@ from control.ingress.nginx.values import Annotations
 from tests.integration.envoy.conftest import Node, echo
 from tests.unit.control.ingress.asking import ingress, rule
 
+pytestmark = pytest.mark.slow
+
 LINE_BREAKS = ("a\r\nX-Extra: 1", "/a\nX-Extra: 1", "http://a.test/\r\nX-Extra: 1", "a,b\rX-Extra: 1", "a\x00X-Extra")
 NUMBERS = (
     "0",

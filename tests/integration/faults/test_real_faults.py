@@ -6,6 +6,10 @@ import json
 import subprocess
 import sys
 
+import pytest
+
+pytestmark = pytest.mark.slow
+
 SECONDS = 12  # a few faults; `python -m tests.integration.faults.run --minutes N` goes on for longer
 
 

@@ -334,6 +334,7 @@ def run(scenario: Any) -> None:
         runner.run(whole())
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("mode", ["STRICT", "WARN", "IGNORE"])
 @bounded
 @given(data=st.data())

@@ -86,6 +86,7 @@ REFUSALS = {
 }
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("case", REFUSALS)
 def test_input_over_a_limit_gets_a_short_refusal(member: RestMember, case: str) -> None:
     path, body, media, code, words = REFUSALS[case]
@@ -170,6 +171,7 @@ def _run_with_faults(*arguments: Any) -> None:
     processes._run(*arguments)
 
 
+@pytest.mark.slow
 def test_objects_that_kill_or_stall_the_member_are_set_aside_and_can_be_deleted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -44,6 +44,7 @@ def texts(name: str) -> st.SearchStrategy[str]:
     return st.lists(repeated, max_size=8).map("".join)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("name", sorted(parsers.OF_TEXT.keys() - {"annotations"}))
 @seeded
 @given(data=st.data())
@@ -51,6 +52,7 @@ def test_text(name: str, data: st.DataObject) -> None:
     within_budget(parsers.OF_TEXT[name], data.draw(texts(name)))
 
 
+@pytest.mark.slow
 @seeded
 @given(
     start=st.sampled_from(["[[1]]", "[1.0]", "['ab']", "[self]", "lists.range(50)", "[{'a': 'b'}]"]),

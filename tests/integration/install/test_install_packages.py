@@ -103,6 +103,7 @@ def needs_upgrade(machine: Machine, package: str) -> None:
     machine.offer("uidmap", Depends=f"{package} (= 2)")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("package", ["login", "linux-libc-dev"])
 def test_only_required_upgrades_are_listed_and_made(machine: Machine, package: str) -> None:
     needs_upgrade(machine, package)
@@ -116,6 +117,7 @@ def test_only_required_upgrades_are_listed_and_made(machine: Machine, package: s
     )
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("package", ["containerd.io", "docker-ce", "ufw", "openssh-server", "linux-image-amd64"])
 def test_a_protected_package_is_not_upgraded(machine: Machine, package: str) -> None:
     needs_upgrade(machine, package)
@@ -125,6 +127,7 @@ def test_a_protected_package_is_not_upgraded(machine: Machine, package: str) -> 
     assert (result.returncode, machine.packages) == (1, {f"{package} 1 installed"})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("flags", "typed", "upgraded"),
     [((), b"n\n", False), ((), b"\x04", False), ((), b"\n", True), (("--yes",), b"n\n", True)],
@@ -142,6 +145,7 @@ def test_a_terminal_is_asked_before_an_upgrade(machine: Machine, flags, typed, u
     assert (result.returncode, machine.packages) == expected
 
 
+@pytest.mark.slow
 def test_declining_an_upgrade_skips_only_the_optional_package(machine: Machine) -> None:
     needs_upgrade(machine, "login")
     machine.offer("runc")
@@ -150,6 +154,7 @@ def test_declining_an_upgrade_skips_only_the_optional_package(machine: Machine) 
     assert (result.returncode, machine.packages) == (0, {"login 1 installed", "runc 1 installed"})
 
 
+@pytest.mark.slow
 def test_outdated_package_lists_are_refreshed_after_a_declined_upgrade(machine: Machine) -> None:
     needs_upgrade(machine, "login")
     withdrawn = machine.offer("runc")
@@ -162,6 +167,7 @@ def test_outdated_package_lists_are_refreshed_after_a_declined_upgrade(machine: 
     assert (result.returncode, machine.packages) == (0, {"login 1 installed", "runc 2 installed"}), result.stderr
 
 
+@pytest.mark.slow
 def test_a_plan_that_changes_during_the_question_is_checked_again(machine: Machine) -> None:
     needs_upgrade(machine, "login")
     machine.has("docker-ce")
@@ -176,6 +182,7 @@ def test_a_plan_that_changes_during_the_question_is_checked_again(machine: Machi
     assert machine.packages == {"login 1 installed", "docker-ce 1 installed"}
 
 
+@pytest.mark.slow
 def test_locked_package_lists_are_waited_for(machine: Machine) -> None:
     machine.offer("runc")
     (machine.root / "var/lib/apt/lists").mkdir()
@@ -187,6 +194,7 @@ def test_locked_package_lists_are_waited_for(machine: Machine) -> None:
     assert machine.packages == {"runc 1 installed"}
 
 
+@pytest.mark.slow
 def test_an_upgrade_keeps_an_edited_configuration_file(machine: Machine) -> None:
     for version in "12":
         source = machine.root.parent / f"login_{version}"
@@ -199,6 +207,7 @@ def test_an_upgrade_keeps_an_edited_configuration_file(machine: Machine) -> None
     assert (machine.root / "login.defs").read_text() == "edited"
 
 
+@pytest.mark.slow
 def test_optional_packages_that_conflict_or_do_not_exist_are_skipped(machine: Machine) -> None:
     machine.has("podman-crun")
     machine.offer("crun", Conflicts="podman-crun")

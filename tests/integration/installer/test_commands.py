@@ -91,6 +91,7 @@ def state(machine: Machine) -> object:
     return machine.read(), {str(path.relative_to(machine.root)): describe(path) for path in paths}
 
 
+@pytest.mark.sample(2)
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(
     ("before", "line"),
@@ -204,6 +205,7 @@ def with_k3s_objects(command: Callable[[], int]) -> int:
         return command()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("command", [ROLLBACK, "upgrade v1.tgz"])
 def test_the_checks_stop_a_return_to_an_older_release(machine: Machine, command: str, monkeypatch) -> None:
     upgraded(machine)
@@ -224,6 +226,7 @@ def test_a_second_rollback_changes_nothing(machine: Machine) -> None:
     assert releases(machine) == ("v1", "v1")  # so the installer of an earlier release also stays there
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("interrupted", "point", "then", "expected"),
     [
@@ -279,6 +282,7 @@ def configuration(machine: Machine) -> dict[str, str]:
     return {path.name: path.read_text() for path in paths}
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("point", ["", FIRST_RESTART])
 def test_a_rollback_restores_the_flags_and_files_of_the_earlier_release(machine: Machine, point: str) -> None:
     first_of_three(machine)

@@ -17,7 +17,10 @@ from steersman_common.checks.findings import Status
 STDLIB = Path(sysconfig.get_path("stdlib"))
 NATIVE = packing.Platform.native()
 
-pytestmark = pytest.mark.skipif(sys.base_prefix != "/usr", reason="a partial copy of this Python may not run")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(sys.base_prefix != "/usr", reason="a partial copy of this Python may not run"),
+]
 
 
 @pytest.fixture
@@ -94,7 +97,6 @@ def test_only_the_removed_shared_libraries_come_from_the_copy(host, usr):
     assert "saved-python" not in evaluate(directory, "__import__('subprocess').getoutput('env')")
 
 
-@pytest.mark.slow
 def test_a_failed_copy_is_reported_and_can_be_repeated(host, usr, monkeypatch):
     directory = unpack(host, "new", usr / "python3")
     with monkeypatch.context() as patch:

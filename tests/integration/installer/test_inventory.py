@@ -62,6 +62,7 @@ def derived(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
     return yaml.safe_load((directory / "derived").read_text())
 
 
+@pytest.mark.slow
 def test_ipv6_addresses_get_brackets(derived: dict[str, Any]) -> None:
     assert derived["members"] == ["192.0.2.1:7443", "[2001:db8::1]:7443", "[2001:db8::2]:7443"]
     assert derived["initial_cluster"] == "ipv4=192.0.2.1:7444,ipv6=[2001:db8::1]:7444,both=[2001:db8::2]:7444"
@@ -77,6 +78,7 @@ def test_an_ipv6_address_needs_an_ipv6_cluster(derived: dict[str, Any]) -> None:
     assert "set steersman_ip_family to ipv6" in derived["problems"]
 
 
+@pytest.mark.slow
 def test_only_the_host_at_virtualboxs_nat_address_is_told_to_use_another(tmp_path: Path) -> None:
     hosts = {"nat": {"steersman_address": "10.0.2.15"}, "private": {"steersman_address": "192.168.56.11"}}
     groups = {"control": {"hosts": {"nat": None}}, "nodes": {"hosts": hosts}}

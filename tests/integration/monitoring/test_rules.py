@@ -40,6 +40,7 @@ def test_every_alert_has_the_labels_of_the_home_dashboard(rule: dict[str, Any]) 
     assert rule["labels"]["command"].startswith("steer ")
 
 
+@pytest.mark.sample(8)
 @pytest.mark.parametrize("rule", alerts(), ids=lambda rule: rule["alert"])
 def test_an_alert_fires_when_it_should_and_only_then(tmp_path: Path, rule: dict[str, Any]) -> None:
     name = f'alertname="{rule["alert"]}"'

@@ -34,6 +34,7 @@ def minutes(states):
     return " ".join(f"{state}x5" for state in states)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("settings", [INSTALLED, EXTERNAL])
 def test_the_configuration_is_valid(tmp_path, settings):
     write_files(tmp_path, settings, "a")
@@ -41,6 +42,7 @@ def test_the_configuration_is_valid(tmp_path, settings):
 
 
 # `alerting` has one digit for each minute too: whether the alert fires in the middle of that minute.
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("settings", "primary", "node_a", "alert", "alerting"),
     [
@@ -74,6 +76,7 @@ def test_alerts(tmp_path, settings, primary, node_a, alert, alerting):
     promtool(tmp_path, "test", "rules", "test.yml")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("own", "copied", "beats"), [("00", "01", 1), ("01", "00", 1), ("11", "00", 0), ("00", "11", 0)]
 )

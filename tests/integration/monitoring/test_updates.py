@@ -19,6 +19,8 @@ from steersman_cli.commands.admin.drain import drain_node
 from steersman_common import prometheusconnection
 from steersman_common.volumes import local as localvolumes
 
+pytestmark = pytest.mark.slow
+
 NOTIFIED = Settings(
     notifications=Notifications(("https://me:hunter2@hooks.test/T0KEN-12345",), "https://beat.test/UUID")
 )
@@ -64,7 +66,6 @@ def alertmanagers(cluster):
     return config.get("alerting", {}).get("alertmanagers", [])
 
 
-@pytest.mark.slow
 async def test_a_repeat_keeps_the_receivers_and_restarts_nothing(cluster):
     await install(cluster, NOTIFIED)
     pods = names(cluster, "pods")
@@ -79,7 +80,6 @@ def running_images(cluster):
     return {container.image for spec in specs for container in (*spec.init_containers, *spec.containers)}
 
 
-@pytest.mark.slow
 async def test_a_repeat_keeps_a_users_images_and_updates_the_default_ones(cluster, monkeypatch):
     with monkeypatch.context() as earlier_release:
         earlier_release.setitem(images.DEFAULTS, "grafana_image", "grafana:old")
@@ -88,7 +88,6 @@ async def test_a_repeat_keeps_a_users_images_and_updates_the_default_ones(cluste
     assert running_images(cluster) == {images.GRAFANA_IMAGE, images.PROMETHEUS_IMAGE, "mirror.test/am:1"}
 
 
-@pytest.mark.slow
 async def test_the_images_of_a_release_that_recorded_none_are_told_apart_too(cluster):
     await install(
         cluster, Settings(grafana_image="mirror.test/g:1", prometheus_image="docker.io/prom/prometheus:v3.13.1")
@@ -100,7 +99,6 @@ async def test_the_images_of_a_release_that_recorded_none_are_told_apart_too(clu
     assert running_images(cluster) == {"mirror.test/g:1", images.PROMETHEUS_IMAGE}
 
 
-@pytest.mark.slow
 async def test_values_in_a_users_section_alerting_stay(cluster):
     await install(cluster, Settings())
     edit_config(cluster, lambda text: f"{text}{OWN_ALERTING}    basic_auth: {{username: no, password: 04711234}}\n")
@@ -109,7 +107,6 @@ async def test_values_in_a_users_section_alerting_stay(cluster):
     assert "username: no password: 04711234" in " ".join(text.split())
 
 
-@pytest.mark.slow
 async def test_the_documented_drain_evicts_every_pod(cluster):
     await install(cluster, NOTIFIED)
     for node in ("node-1", "node-2"):
@@ -125,7 +122,6 @@ async def test_credentials_are_only_in_secrets(cluster):
     assert [secret for secret in ("hunter2", "T0KEN", "UUID") if secret in text] == []
 
 
-@pytest.mark.slow
 async def test_without_receivers_no_alertmanager_is_left(cluster):
     await install(cluster, NOTIFIED)
     await install(cluster, Settings())
@@ -135,7 +131,6 @@ async def test_without_receivers_no_alertmanager_is_left(cluster):
     assert alertmanagers(cluster) == []
 
 
-@pytest.mark.slow
 async def test_a_users_section_alerting_outlives_every_change_of_the_receivers(cluster):
     await install(cluster, Settings())
     edit_config(cluster, lambda text: text + OWN_ALERTING)
@@ -147,7 +142,6 @@ async def test_a_users_section_alerting_outlives_every_change_of_the_receivers(c
     assert (await installation.status(cluster.async_client)).receivers == ("your Alertmanager at 127.0.0.1:9093",)
 
 
-@pytest.mark.slow
 async def test_other_edits_that_are_overwritten_get_a_warning(cluster):
     await install(cluster, Settings())
     edit_config(cluster, lambda text: f"{text}{OWN_ALERTING}remote_write: [{{url: 'http://store.test'}}]\n")
@@ -159,7 +153,6 @@ async def test_other_edits_that_are_overwritten_get_a_warning(cluster):
     assert "args" in deployment
 
 
-@pytest.mark.slow
 async def test_the_standby_waits_for_its_drained_node_instead_of_joining_prometheus(cluster):
     await install(cluster, NOTIFIED)
     prometheus, standby, _ = (await installation.status(cluster.async_client)).parts
@@ -177,7 +170,6 @@ async def test_the_standby_waits_for_its_drained_node_instead_of_joining_prometh
     assert status.warnings == ()
 
 
-@pytest.mark.slow
 async def test_one_node_gets_no_standby_and_a_warning():
     with simulated_cluster(nodes=1) as cluster:
         await install(cluster, NOTIFIED)
@@ -188,7 +180,6 @@ async def test_one_node_gets_no_standby_and_a_warning():
 
 
 @pytest.mark.parametrize(("host", "other"), [("node-1", "node-2"), ("node-2", "node-1")])
-@pytest.mark.slow
 async def test_the_standby_avoids_the_host_of_an_external_prometheus(cluster, host, other):
     settings = Settings(prometheus_url=f"http://u:p@{host}:9091", notifications=NOTIFIED.notifications, grafana=False)
     await install(cluster, settings)
@@ -198,7 +189,6 @@ async def test_the_standby_avoids_the_host_of_an_external_prometheus(cluster, ho
     assert status.autoscaler.url == f"http://{host}:9091"
 
 
-@pytest.mark.slow
 async def test_the_url_of_an_installation_without_a_record_is_kept(cluster):
     url = "https://me:pa%24s%2F@metrics.test/prometheus"
     await install(cluster, Settings(prometheus_url=url))
@@ -206,7 +196,6 @@ async def test_the_url_of_an_installation_without_a_record_is_kept(cluster):
     assert (await installation.installed_settings(cluster.async_client))["prometheus_url"] == url
 
 
-@pytest.mark.slow
 async def test_a_configuration_that_names_files_is_refused(cluster):
     config = "{route: {receiver: a}, receivers: [{name: a, slack_configs: [{api_url_file: /url}]}], templates: [/t]}"
     with pytest.raises(NotificationError, match="api_url_file, templates"):
@@ -214,7 +203,6 @@ async def test_a_configuration_that_names_files_is_refused(cluster):
     assert NAMESPACE not in names(cluster, "namespaces", "")
 
 
-@pytest.mark.slow
 async def test_uninstall_keeps_the_data_and_the_password_for_the_next_installation(cluster):
     await install(cluster, NOTIFIED)
     before = await installation.status(cluster.async_client)
@@ -229,7 +217,6 @@ async def test_uninstall_keeps_the_data_and_the_password_for_the_next_installati
     assert (await installation.status(cluster.async_client)).password == before.password
 
 
-@pytest.mark.slow
 async def test_delete_data_removes_the_namespace(cluster):
     await install(cluster, NOTIFIED)
     for name in names(cluster, "persistentvolumes", ""):  # simulated nodes report no data
@@ -241,7 +228,6 @@ async def test_delete_data_removes_the_namespace(cluster):
     assert (await uninstall(cluster, delete_data=True)).lines() == ["Monitoring is not installed."]
 
 
-@pytest.mark.slow
 async def test_delete_data_leaves_what_a_user_added(cluster):
     await install(cluster, Settings())
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "standby"}, "stringData": {"a": "b"}}
@@ -252,7 +238,6 @@ async def test_delete_data_leaves_what_a_user_added(cluster):
     assert (names(cluster, "secrets"), names(cluster, "persistentvolumeclaims")) == ({"standby"}, set())
 
 
-@pytest.mark.slow
 async def test_uninstall_names_the_autoscalers_that_lose_their_metric(cluster):
     await install(cluster, Settings())
     metric = {
@@ -273,7 +258,6 @@ async def test_uninstall_names_the_autoscalers_that_lose_their_metric(cluster):
     assert (await uninstall(cluster)).warnings[0].endswith(": default/custom")
 
 
-@pytest.mark.slow
 async def test_deleting_the_namespace_disconnects_the_autoscaler(cluster):
     await install(cluster, Settings())
     assert prometheusconnection.NAME in names(cluster, "secrets", "kube-system")
@@ -282,7 +266,6 @@ async def test_deleting_the_namespace_disconnects_the_autoscaler(cluster):
     assert prometheusconnection.NAME not in names(cluster, "secrets", "kube-system")
 
 
-@pytest.mark.slow
 async def test_a_connection_that_a_user_changed_is_neither_reset_nor_deleted(cluster):
     await install(cluster, Settings())
     patch = {"data": {"url": base64.b64encode(b"http://mine.test:9090").decode()}}

@@ -32,6 +32,7 @@ def cluster(world):
     return cluster
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("ip_family", ["ipv4", "dual"])
 async def test_an_internal_pod_cannot_connect_to_its_node(cluster, world, ip_family):
     host = world.hosts[0]
@@ -46,6 +47,7 @@ async def test_an_internal_pod_cannot_connect_to_its_node(cluster, world, ip_fam
         assert await cluster.reaches(db, host.addresses[-1])
 
 
+@pytest.mark.slow
 async def test_an_internal_pod_reaches_the_meshs_proxy_only_through_its_redirects(cluster, world):
     """The proxy connects from the client's namespace, so policies still decide what the pod reaches."""
 
@@ -78,6 +80,7 @@ def dead_nameserver(bare_world, tmp_path):
     host.network = host.make_network(resolv_conf=str(tmp_path / "resolv.conf"))
 
 
+@pytest.mark.slow
 @pytest.mark.dns(1)
 async def test_an_internal_pod_resolves_only_the_clusters_names(dead_nameserver, cluster, world):
     host = world.hosts[0]

@@ -37,6 +37,7 @@ async def cluster(world: Any) -> AsyncIterator[PolicedPods]:
 FROM_FAR = {"podSelector": {"matchLabels": {"app": "far"}}}
 
 
+@pytest.mark.sample(1)
 async def test_only_whom_a_rule_names_comes_in_at_its_port_also_through_a_service(cluster, world):
     web, near, far = cluster.web, cluster.near, cluster.far
     world.service("web", cluster.service_ip, 80, [web], 8080)
@@ -58,6 +59,7 @@ async def test_only_whom_a_rule_names_comes_in_at_its_port_also_through_a_servic
     assert await cluster.reaches(near, web.address, 9090)
 
 
+@pytest.mark.sample(1)
 async def test_egress_is_kept_to_blocks_and_pods(cluster, world):
     web, near, far = cluster.web, cluster.near, cluster.far
     async with answering(world, far.netns, 53, "dns", socket.SOCK_DGRAM):
@@ -73,6 +75,7 @@ async def test_egress_is_kept_to_blocks_and_pods(cluster, world):
         assert await cluster.reaches(near, far.address, 53, udp)
 
 
+@pytest.mark.sample(1)
 async def test_a_pod_is_protected_from_its_first_moment(cluster, world):
     await cluster.policy("deny")
     fresh = await cluster.pod("fresh", world.hosts[0])
@@ -84,6 +87,7 @@ async def test_a_pod_is_protected_from_its_first_moment(cluster, world):
         assert await cluster.reaches(cluster.far, fresh.address)
 
 
+@pytest.mark.slow
 async def test_a_policy_ends_the_open_connections_that_it_forbids_and_no_others(cluster, world):
     world.service("web", cluster.service_ip, 80, [cluster.web], 7070)
     await cluster.sync()
@@ -121,6 +125,7 @@ async def test_a_policy_ends_the_open_connections_that_it_forbids_and_no_others(
         channel.close()
 
 
+@pytest.mark.slow
 async def test_an_agent_that_starts_again_finds_its_rules_right(cluster, world):
     await cluster.policy("p", podSelector={"matchLabels": {"app": "web"}}, ingress=[{"from": [FROM_FAR]}])
     host = world.hosts[0]
@@ -138,6 +143,7 @@ async def test_an_agent_that_starts_again_finds_its_rules_right(cluster, world):
     assert await host.network.repair() == 0, "what is there is what should be"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ip_family", ["dual"])
 @pytest.mark.parametrize(("family", "is_ready"), [(IPV4, True), (IPV6, False)], ids=["IPv4", "IPv6-unready"])
 async def test_the_strict_mesh_closes_every_address_of_a_pod(cluster, world, family, is_ready):
@@ -155,6 +161,7 @@ async def test_the_strict_mesh_closes_every_address_of_a_pod(cluster, world, fam
             assert await cluster.reaches(client, address, 9090), "a port that the Service does not have"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ip_family", ["dual"])
 async def test_a_strict_pod_is_closed_before_an_endpointslice_lists_it(cluster, world):
     world.service("late", cluster.service_ip, 8080, [], 8080, selector={"app": "late"})
@@ -169,6 +176,7 @@ async def test_a_strict_pod_is_closed_before_an_endpointslice_lists_it(cluster, 
         assert await cluster.reaches(cluster.far, late.address)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ip_family", ["ipv4"])
 async def test_a_node_without_a_proxy_closes_only_its_strict_pods(cluster, world):
     def as_another_proxy(port: int) -> bytes:

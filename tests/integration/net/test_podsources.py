@@ -39,6 +39,7 @@ def senders(receiver: socket.socket) -> list[str]:
     return [payload.decode() for payload in (receiver.recv(100), *drain(receiver))]
 
 
+@pytest.mark.sample(1)
 async def test_other_source_addresses_need_an_administrators_permission(world):
     host, cluster = world.hosts[0], PolicedPods(world)
     router, near, server = [
@@ -77,6 +78,7 @@ async def test_other_source_addresses_need_an_administrators_permission(world):
     assert await accepted() == sources
 
 
+@pytest.mark.slow
 async def test_a_new_pod_cannot_take_a_neighbours_mac_address_and_leaves_no_rules(world):
     host, cluster = world.hosts[0], PolicedPods(world)
     await annotate(cluster, "kube-system", CHECKED, "true")
@@ -91,6 +93,7 @@ async def test_a_new_pod_cannot_take_a_neighbours_mac_address_and_leaves_no_rule
     assert mac not in world.ip("netns", "exec", host.netns, "nft", "list table bridge steersman")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ip_family", ["ipv4"])
 async def test_in_a_lab_pods_reach_load_balancers_but_exchange_no_loopback_packets(world):
     host, cluster = world.hosts[0], PolicedPods(world)
@@ -116,6 +119,7 @@ async def test_in_a_lab_pods_reach_load_balancers_but_exchange_no_loopback_packe
             assert (await world.in_netns(client.netns, tcp, "127.77.0.9", 80))[0] == "server"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ip_family", ["ipv4"])
 async def test_a_kernel_that_refuses_the_table_runs_pods_and_is_reported(unowned_tables, world, monkeypatch):
     refused = Table(guards.BRIDGE_TABLE, {}, {"set": "no_such_type"}, optional=True)

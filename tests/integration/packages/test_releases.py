@@ -54,6 +54,7 @@ def test_helm_gives_the_json_that_the_library_gives(client, helm, library):
         assert output(helm, "with-helm", command) == output(library, "with-library", command), command
 
 
+@pytest.mark.slow
 def test_helm_inherits_files_and_signals_but_no_other_name(client, helm, helm_path, tmp_path, monkeypatch):
     (tmp_path / "helm4").symlink_to(helm_path)
     (tmp_path / "tmp").mkdir()

@@ -19,6 +19,7 @@ def chart(tmp_path):
     return shutil.copytree(SAMPLE, tmp_path / "sample")
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "command",
     [
@@ -53,6 +54,7 @@ def test_lint_sees_integers_as_helm_does_and_names_a_missing_chart(package, char
     assert "[ERROR]" in package("lint", chart / "absent").stdout
 
 
+@pytest.mark.slow
 def test_library_charts_and_missing_dependencies_are_refused(package, chart):
     shutil.move(chart / "charts/cache", chart.parent)
     metadata = (chart / "Chart.yaml").read_text().replace("condition:", "repository: 'file://../cache', condition:")
@@ -75,6 +77,7 @@ class PrivateRepository(SimpleHTTPRequestHandler):
             self.send_error(401)
 
 
+@pytest.mark.slow
 def test_a_private_repository_gets_the_stored_credentials(package, tmp_path, monkeypatch):
     _library.load().package(SAMPLE, destination=tmp_path)
     _library.load().repo_index_generate(tmp_path)

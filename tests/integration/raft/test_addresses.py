@@ -13,6 +13,7 @@ from tests.integration.raft.conftest import THREE, Lab, start_all, write
 from tests.support.patience import until
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("count", [1, 2, 3])
 async def test_moved_members_find_each_other_and_are_recorded(raft_lab: Lab, count: int) -> None:
     """If all move, one of them gets hints, which do not say who is where."""

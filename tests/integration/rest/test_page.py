@@ -90,6 +90,7 @@ async def test_a_pods_status_and_requests_include_its_sidecars(rest: Rest, place
             assert await page.evaluate(read_pod, f"{place.rpartition('/')[2]}/{name}") == [2, 2, True]
 
 
+@pytest.mark.slow
 async def test_a_user_sees_what_they_may_and_why_not_the_rest(rest: Rest, place: str, opened: Open) -> None:
     namespace = place.rpartition("/")[2]
     group = f"/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}/rolebindings"
@@ -129,6 +130,7 @@ async def test_a_member_serves_the_page_to_who_has_a_token(rest: Rest, place: st
         assert await page.get_by_role("button", name="Delete").count() == 0  # actions need `steer ui`
 
 
+@pytest.mark.slow
 async def test_objects_are_shown_as_yaml_that_says_the_same(opened: Open) -> None:
     document = {
         "text": [
@@ -222,6 +224,7 @@ async def test_an_edit_keeps_others_changes_and_refuses_to_overwrite_them(rest: 
         assert (await rest.get(path)).json["data"] == {"mine": "new", "theirs": "b"}
 
 
+@pytest.mark.slow
 async def test_search_finds_a_secret_whose_values_show_only_on_request(rest: Rest, place: str, opened: Open) -> None:
     password = "pässwörd🚀"
     encoded = base64.b64encode(password.encode()).decode()
@@ -338,6 +341,7 @@ async def test_a_measured_problem_marks_its_service(rest: Rest, place: str, open
         await page.get_by_role("listitem").filter(has_text="no listener").get_by_role("img", name="failing").wait_for()
 
 
+@pytest.mark.slow
 async def test_commands_run_with_the_users_own_permissions(opened: Open) -> None:
     async def add_user(page: Page) -> None:
         await page.evaluate(GO, "users")
@@ -442,6 +446,7 @@ async def test_no_second_request_of_a_connection_gets_past_the_proxy(cluster: In
     assert b"NamespaceList" not in received
 
 
+@pytest.mark.slow
 async def test_steer_ui_prints_an_address_until_it_is_interrupted(
     cluster: InProcessCluster, rest: Rest, tmp_path: Path
 ) -> None:

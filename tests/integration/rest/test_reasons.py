@@ -1,6 +1,10 @@
 """Why, changes and undo over REST; all that one kubectl command wrote is one change."""
 
+import pytest
+
 from tests.integration.served import InProcessCluster, config_map
+
+pytestmark = pytest.mark.slow
 
 SESSION = {"Kubectl_Session": "5f0c", "Kubectl_Command": "kubectl apply"}
 

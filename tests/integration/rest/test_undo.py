@@ -9,6 +9,8 @@ from contextlib import contextmanager
 from functools import partial
 from unittest.mock import AsyncMock
 
+import pytest
+
 from control.api.reads.history import HistoryReader
 from control.api.simulations import Simulations, UndoForecast
 from steersman.v1 import objects_pb2 as pb
@@ -23,6 +25,7 @@ def agree_at_a_terminal(*arguments):
     main()
 
 
+@pytest.mark.slow
 async def test_a_claim_is_deleted_only_after_confirmation(rest, place, env):
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     await rest.made(f"{place}/persistentvolumeclaims", {"metadata": {"name": "rows"}, "spec": spec})

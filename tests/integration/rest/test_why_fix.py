@@ -2,7 +2,10 @@
 
 import json
 
+import pytest
 
+
+@pytest.mark.slow
 async def test_a_fix_needs_permission_and_confirmation(steer):
     await steer("create deployment web --image nginx --replicas 0")
     await steer("rollout pause deployment/web")
@@ -16,6 +19,7 @@ async def test_a_fix_needs_permission_and_confirmation(steer):
     assert "Cause:   it is scaled to 0" in await steer("why deployment/web")
 
 
+@pytest.mark.slow
 async def test_a_fix_that_leaves_a_problem_is_an_error(steer):
     await steer("run api --image nginx --labels app=frontend")  # no node runs it
     await steer("create service clusterip frontnd --tcp 80")

@@ -13,6 +13,7 @@ from tests.support.patience import until
 PODS = 6
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("word", "count"), [("starting", 3), ("starting", 6), ("started", 1), ("started", 3)])
 async def test_a_killed_agents_starts_are_finished_or_undone(bench, containerd, word, count, monkeypatch):
     monkeypatch.setattr("node.runtime.containers.garbage.SWEEP_S", 1.0)

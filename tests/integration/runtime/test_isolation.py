@@ -16,6 +16,7 @@ from steersman_common.kubelet.capabilities import DEFAULT_CAPABILITIES
 ROOT = Path("/sys/fs/cgroup")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("users", ["the host's", "its own"])
 async def test_containers_of_a_pod_may_share_their_processes_and_outlive_each_other(bench, containerd, users):
     bench.directory.chmod(0o700)

@@ -30,6 +30,7 @@ async def read(bench, container, *paths):
         return b"".join([data async for _, data in process.output()]).decode()
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("nested", "path"),
     [

@@ -70,6 +70,7 @@ def test_completion_of_commands_and_flags_imports_no_command(typed: str, tmp_pat
     check_counts(modules, own_limit=18, total_limit=125)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("line", "own_limit"), [("get pods", 75), ("describe pod web", 89), ("logs web", 76)])
 def test_reading_commands_import_only_the_reading_part_of_the_client(
     line: str, own_limit: int, kubeconfig: Path, tmp_path: Path

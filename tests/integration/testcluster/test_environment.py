@@ -53,6 +53,7 @@ def leading_elsewhere(other, monkeypatch, tmp_path):
     return variables
 
 
+@pytest.mark.sample(1)
 @MERGED_OR_NOT
 def test_no_variable_keeps_its_value(cluster, leading_elsewhere, merged):
     environment = {**os.environ, **cluster.env} if merged else cluster.env

@@ -2,7 +2,11 @@
 
 from pathlib import Path
 
+import pytest
+
 from steersman.testing import local_cluster, simulated_cluster
+
+pytestmark = pytest.mark.slow
 
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "one"}, "data": {"key": "value"}}
 

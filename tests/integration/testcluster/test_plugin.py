@@ -144,6 +144,7 @@ def test_the_client_alone_says_what_to_install(tmp_path: Path):
     assert "only the client is installed: run `pip install .`" in run_pytest(tmp_path, tests)
 
 
+@pytest.mark.slow
 def test_a_tilde_in_the_kubeconfigs_path_is_the_home_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
     output = run_pytest(tmp_path, TESTS, "--steersman-kubeconfig=~/missing", "-x")

@@ -34,6 +34,7 @@ def is_listening(server: str) -> bool:
         return probe.connect_ex(("127.0.0.1", urlsplit(server).port)) == 0
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "parent", [(sys.executable, "-c", PARENT), (*SHELL, *STEER, "test-cluster")], ids=["fork", "steer"]
 )
@@ -47,6 +48,7 @@ def test_a_cluster_and_its_directory_go_when_the_parent_is_killed(parent: tuple[
         wait_until(lambda: not kubeconfig.parent.exists() and not is_listening(server), "the end of the cluster")
 
 
+@pytest.mark.slow
 def test_a_command_gets_the_cluster_and_an_interrupt_and_leaves_no_file(tmp_path: Path):
     script = 'trap "exit 7" INT; "$@" get namespace default -o name; while sleep 0.1; do :; done'
     environment = os.environ | {"HOME": str(tmp_path), "TMPDIR": str(tmp_path), "KUBECONFIG": str(tmp_path / "mine")}

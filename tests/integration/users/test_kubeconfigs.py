@@ -81,6 +81,7 @@ async def sdk_user(client: AsyncClient) -> str:
     return review["status"]["userInfo"]["username"]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("user", "name"),
     [

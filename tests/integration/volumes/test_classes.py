@@ -73,6 +73,7 @@ def clone_of(disk: Disk, original: VolumeUse, class_name: str, size: str) -> Vol
     return clone
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("target", FILE_CLASSES)
 @pytest.mark.parametrize("source", FILE_CLASSES)
 def test_a_clone_has_the_data_in_the_layout_of_its_class(disk: Disk, source: str, target: str) -> None:
@@ -109,6 +110,7 @@ def test_a_disk_image_on_shared_storage_gives_no_pod_an_empty_directory_and_can_
     assert rows_of(disk, clone_of(disk, broken, "shared", "16Mi")).read_text() == "rows"
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("class_name", "size"), [*((name, "100Ti") for name in SIZES), ("reserved", "150Mi"), ("block", "150Mi")]
 )

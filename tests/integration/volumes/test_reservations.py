@@ -138,6 +138,7 @@ def test_a_backup_of_an_unmounted_volume_keeps_its_reservation(disk: Disk) -> No
     assert diskimage.unallocated(provisioned.image_of(volume)) == 0
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("kind", ["ext4", "xfs"])
 def test_a_backup_is_consistent_if_the_data_fits_although_deleted_data_does_not(disk: Disk, kind: str) -> None:
     host = host_on(disk, kind)
@@ -155,6 +156,7 @@ def test_a_backup_is_consistent_if_the_data_fits_although_deleted_data_does_not(
                 assert copy.execute("select count(*) from t").fetchone() == (2,)
 
 
+@pytest.mark.slow
 def test_a_backup_of_a_reserved_block_volume_needs_only_what_was_written(disk: Disk) -> None:
     host = host_on(disk, "ext4")
     volume = with_rows(host, "block", "128Mi")
@@ -171,6 +173,7 @@ def test_a_reserved_volume_whose_data_does_not_fit_is_read_live(disk: Disk) -> N
         assert sources.paths == [provisioned.path_of(volume)]
 
 
+@pytest.mark.slow
 def test_a_clone_without_the_deleted_data_passes_e2fsck(disk: Disk) -> None:
     """The volume has several block groups, fragmented free space, and a deleted file that is still open."""
     host = host_on(disk, "ext4")
@@ -194,6 +197,7 @@ def test_a_clone_without_the_deleted_data_passes_e2fsck(disk: Disk) -> None:
     run("e2fsck", "-fn", str(image))
 
 
+@pytest.mark.slow
 def test_all_blocks_are_copied_if_a_bitmap_is_damaged(tmp_path: Path) -> None:
     (files := tmp_path / "files").mkdir()
     (files / "rows").write_bytes(ROWS)

@@ -110,6 +110,7 @@ async def assert_trash_stays(host: Host) -> None:
     assert (host.parent / "pvc-1" / "rows").stat().st_size == 20 * MIB
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("layout", ["directory", "sparse", "image", "block", "shared"])
 async def test_a_restore_that_needs_the_space_of_the_trash_fails(host: Host, layout: str) -> None:
     volume = sparse_image(host, NAME, "1Gi") if layout == "sparse" else host.volume(NAME, layout, "56Mi")
@@ -185,6 +186,7 @@ async def test_holes_and_hard_links_take_no_room(host: Host, tmp_path: Path) -> 
     assert await Transfer(host, host.volume(NAME, "directory"), "IMPORT").upload(archive).refusal() == ""
 
 
+@pytest.mark.slow
 async def test_an_overwrite_leaves_room_for_the_data_that_it_replaces(host: Host) -> None:
     host.trashed.clear()
     volume = host.volume(NAME, "directory")
@@ -194,6 +196,7 @@ async def test_an_overwrite_leaves_room_for_the_data_that_it_replaces(host: Host
     assert host.file_in(volume).read_text() == "newer"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ends", [0, 1], ids=["unpacking", "waiting to swap"])
 async def test_a_stalled_restore_gives_way_to_a_pod_before_the_trash_does(host: Host, ends: int) -> None:
     transfer = Transfer(host, host.volume(NAME, "directory"), "IMPORT", hold=True)

@@ -53,6 +53,7 @@ def test_names_resolve_as_behind_systemd_resolved(world: World) -> None:
     assert "NXDOMAIN" in world.run("busybox", "nslookup", names.VPN_HOST, names.ROUTER_ADDRESS, check=False).stdout
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("image", "blob_host"),
     [
@@ -69,6 +70,7 @@ def test_public_images_are_pulled_through_redirects(world: World, tmp_path: Path
     }
 
 
+@pytest.mark.slow
 def test_an_unknown_repository_looks_like_a_private_one(world: World, tmp_path: Path) -> None:
     assert "denied" in pull(world, tmp_path, "docker.io/acme/unknown")
     assert "denied" in pull(world, tmp_path, "docker.io/acme/private")

@@ -98,6 +98,7 @@ def stored(cluster, namespace):
     return read
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("kind", ["deployments", "dbs"])
 @pytest.mark.parametrize(
     ("line", "mine"),

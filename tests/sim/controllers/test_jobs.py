@@ -50,6 +50,7 @@ async def node(world: Any) -> Any:
     return world
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", [1, 2, 3])
 @pytest.mark.parametrize("mode", ["NonIndexed", "Indexed"])
 async def test_every_end_is_counted_once_though_pods_are_deleted_at_any_moment(
@@ -156,6 +157,7 @@ async def test_a_finished_job_goes_with_its_pods_when_its_time_is_over(node: Any
         await node.client.get(Job, "work")
 
 
+@pytest.mark.slow
 async def test_a_cron_job_makes_a_job_each_minute_and_keeps_a_short_history(node: Any) -> None:
     spec = {"schedule": "* * * * *", "jobTemplate": {"spec": {"template": TEMPLATE}}, "successfulJobsHistoryLimit": 2}
     made = {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "tick"}, "spec": spec}

@@ -54,6 +54,7 @@ async def silence(world, *documents):
     return original
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("name", MAY_RUN_TWICE)
 async def test_the_original_is_deleted_only_when_its_replacement_is_ready(world, name):
     original = await silence(world, MAY_RUN_TWICE[name])
@@ -69,6 +70,7 @@ async def test_the_original_is_deleted_only_when_its_replacement_is_ready(world,
     assert undeleted(world) == {replacement.uid}
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("name", [*MAY_RUN_TWICE, *MAY_NOT_RUN_TWICE])
 async def test_a_node_that_returns_first_keeps_its_pod(world, name):
     original = await silence(world, (MAY_RUN_TWICE | MAY_NOT_RUN_TWICE)[name], service())
@@ -87,6 +89,7 @@ async def test_the_original_is_deleted_after_five_minutes_without_a_ready_replac
     assert original.uid not in undeleted(world)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", MAY_NOT_RUN_TWICE)
 async def test_other_pods_wait_for_five_minutes(world, name):
     original = await silence(world, MAY_NOT_RUN_TWICE[name])
@@ -173,6 +176,7 @@ async def test_scaling_to_zero_deletes_the_original_too(world):
     assert not undeleted(world)
 
 
+@pytest.mark.slow
 async def test_a_disruption_budget_does_not_block_draining_a_lost_node(world):
     budget = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "web"}}
     original = await silence(world, web(), budget | {"spec": {"selector": SELECTOR, "minAvailable": 1}})
@@ -184,6 +188,7 @@ async def test_a_disruption_budget_does_not_block_draining_a_lost_node(world):
     assert original.uid not in undeleted(world)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", range(8))
 async def test_no_sequence_of_short_silences_leaves_fewer_running_pods_than_desired(simulation, seed):
     """Nodes fall silent and return, also together, while new pods start only now and then. No node really dies."""

@@ -89,6 +89,7 @@ async def driver_step(world, removed):
             return
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("kind", ["StatefulSet", "Deployment"])
 @pytest.mark.parametrize("grace_s", [0, 30])
 async def test_time_makes_the_pod_terminating_and_only_the_driver_moves_its_volume(world, kind, grace_s):
@@ -134,6 +135,7 @@ STAYING = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", STAYING)
 async def test_other_pods_stay(world, name):
     original = await silence(world, *STAYING[name])
@@ -173,6 +175,7 @@ async def test_the_out_of_service_taint_moves_the_volume_of_a_terminating_pod(wo
     assert attached_nodes(world) == [world.ready()[0].spec.node_name] != [lost]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", seeds("STEERSMAN_FAILOVER_HISTORIES", 6))
 async def test_a_volume_never_has_two_writers(simulation, seed):
     """Nodes fall silent and return, for seconds or for many minutes, while the driver acts now and then."""

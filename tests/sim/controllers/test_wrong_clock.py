@@ -35,6 +35,7 @@ async def ahead(world: Any) -> Any:
     return world
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("schedule", ["*/2 * * * *", "@every 2m"])
 @pytest.mark.parametrize("wrong_for_s", [0, 130])
 async def test_a_cronjob_continues(ahead: Any, schedule: str, wrong_for_s: int) -> None:

@@ -208,6 +208,7 @@ class History:
             assert not leftovers
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", SEEDS)
 async def test_no_volume_leaks_stays_attached_or_loses_data(
     seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -91,6 +91,7 @@ async def play(seed, clock):
             assert {problem.object.name for problem in problems} - broken - {"kubernetes"} == {"node-2"}
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + CLUSTERS))
 def test_all_judges_agree(seed):
     clock = ManualClock()

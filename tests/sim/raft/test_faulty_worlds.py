@@ -14,7 +14,7 @@ from tests.sim.raft.simulator import RaftSimulation, ViolationError, run
 from tests.sim.raft.stalls import SCENARIOS, StallWorld
 
 SEEDS = 60  # a sample: ./check simulations runs more
-BLOCK = 30
+BLOCK = 15
 
 
 @pytest.fixture(autouse=True)
@@ -24,12 +24,14 @@ def quiet() -> Iterator[None]:
     logging.disable(logging.NOTSET)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("first", range(0, SEEDS, BLOCK))
 def test_no_promise_is_broken(first: int) -> None:
     acknowledged = sum(run(seed).acknowledged for seed in range(first, first + BLOCK))
     assert acknowledged > 20 * BLOCK  # the worlds are faulty, not dead
 
 
+@pytest.mark.slow
 def test_no_promise_is_broken_when_the_cluster_shrinks_to_one_voter() -> None:
     worlds = [run(seed, churn=20, size=3) for seed in range(SEEDS)]
     cores = [member.core for world in worlds for member in world.members.values() if member.core is not None]
@@ -63,6 +65,7 @@ PLANTED: list[tuple[Bug, dict[str, float], str]] = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("bug", "severity", "symptom"), PLANTED, ids=[bug.value for bug, _, _ in PLANTED])
 def test_planted_bug_is_found(bug: Bug, severity: dict[str, float], symptom: str) -> None:
     """Within a hundred worlds; the same worlds are survived without the bug. (An older term's commit: see the unit tests.)"""

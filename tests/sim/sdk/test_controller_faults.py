@@ -36,6 +36,7 @@ class Application:
         context.event("Reconciled", "done")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("kill", [True, False], ids=["killed", "error"])
 @pytest.mark.parametrize("sent", [True, False], ids=["after", "before"])
 def test_a_controller_that_fails_at_any_write_converges(kill: bool, sent: bool) -> None:
@@ -171,6 +172,7 @@ async def test_shutdown_finishes_running_calls_and_keeps_the_lease_if_one_hangs(
         assert [(await world.client.get(Widget, "w")).status.note] == await world.events("Done") == ["18"]
 
 
+@pytest.mark.slow
 def test_each_generated_permission_is_needed_and_its_absence_is_reported() -> None:
     app = Application()
     documents = manifests(app.controller, image="", namespace="default")[:-1]

@@ -213,6 +213,7 @@ def comparable(obj: Any) -> Any:
     return {key: value for key, value in obj.spec.to_dict().items() if not key.startswith("clusterIP")}
 
 
+@pytest.mark.slow
 @simulated
 async def test_every_single_edit_is_reverted(world: WidgetCluster) -> None:
     scenario = await Scenario.start(world)
@@ -224,6 +225,7 @@ async def test_every_single_edit_is_reverted(world: WidgetCluster) -> None:
     await scenario.check_quiet()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_sequence_of_faults_converges(seed: int) -> None:
     rng = random.Random(seed)

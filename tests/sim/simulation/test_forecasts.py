@@ -134,6 +134,7 @@ def normalized(found: pb.Forecast) -> dict[str, Counter[Any]]:
     return lists
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_what_is_foretold_is_what_happens(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     # A pod's UID decides between equally good nodes, and no forecast can know it.
@@ -214,6 +215,7 @@ async def test_a_webhook_is_assumed_to_allow_and_the_assumption_is_reported() ->
     await cluster.stop()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("replicas", "min_available", "moved"), [(2, 1, 2), (5, 4, 5), (5, 3, 5), (5, 5, 0)])
 def test_a_drain_waits_for_a_budget_that_several_pods_share(replicas: int, min_available: int, moved: int) -> None:
     clock, dice = ManualClock(), random.Random(0)

@@ -116,6 +116,7 @@ def test_a_controller_makes_what_its_user_may(cluster: SimulatedCluster) -> None
     assert cluster.client.get("configmaps", "settings", "default")["data"]["a"] == "b"
 
 
+@pytest.mark.slow
 def test_a_bad_policy_is_named_and_switched_off(cluster: SimulatedCluster) -> None:
     for number in range(4):
         metadata = {"name": f"s{number}"}
@@ -132,6 +133,7 @@ def test_a_bad_policy_is_named_and_switched_off(cluster: SimulatedCluster) -> No
         cluster.client.create(pod("nobodys"))
 
 
+@pytest.mark.slow
 def test_a_disabled_policy_gets_an_event_if_its_status_cannot_be_written(tmp_path: Path) -> None:
     (tmp_path / "bad.py").write_text(BAD.replace("while True:\n        pass", "raise ValueError"))
     with simulated_cluster(nodes=0, policies=[tmp_path / "bad.py"]) as cluster:
@@ -146,6 +148,7 @@ def test_a_disabled_policy_gets_an_event_if_its_status_cannot_be_written(tmp_pat
         assert "is disabled" in event["message"]
 
 
+@pytest.mark.slow
 def test_a_controller_sees_changes_that_happen_during_its_first_pass() -> None:
     source = """
 from steersman.policies import controller
@@ -205,6 +208,7 @@ def test_a_member_that_missed_the_deletion_of_a_policy_loads_its_successor() -> 
         assert policies._policies["key"].functions == spec["functions"]
 
 
+@pytest.mark.slow
 def test_a_controller_runs_once_for_a_burst_of_changes() -> None:
     source = """
 from steersman.policies import controller

@@ -49,6 +49,7 @@ def test_slow_disks_do_not_keep_members_from_electing() -> None:
         assert len(world.leaders) < 12
 
 
+@pytest.mark.slow
 def test_on_full_disks_removals_go_on_and_members_recover_by_themselves() -> None:
     """Every disk is full from the second second on; the world's end shows that all is well again when there is room."""
     refused = removed = 0
@@ -70,6 +71,7 @@ PLANTED: list[tuple[StoreBug, dict[str, float], str]] = [
 ]  # fmt: skip
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("bug", "severity", "symptom"), PLANTED, ids=[bug.value for bug, _, _ in PLANTED])
 def test_planted_bug_is_found(bug: StoreBug, severity: dict[str, float], symptom: str) -> None:
     """Within sixty worlds; the same world is survived without the bug. (A forgotten vote and the like: see `tests/sim/raft`.)"""

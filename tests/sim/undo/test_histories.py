@@ -124,6 +124,7 @@ def random_creation(dice: random.Random, user: str, objects: list[Document], num
     return Command(text, run, owner[1], dependents) if owner else Command(text, run)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_change_is_undone_exactly_or_not_at_all(seed: int) -> None:
     dice = random.Random(seed)
@@ -174,6 +175,7 @@ def test_a_change_is_undone_exactly_or_not_at_all(seed: int) -> None:
         assert undone == simulate(replay)
 
 
+@pytest.mark.slow
 @simulated
 async def test_every_kind_is_deleted_and_recreated(world: UndoCluster) -> None:
     empty = world.contents()

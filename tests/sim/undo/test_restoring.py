@@ -64,6 +64,7 @@ async def add_shop(world: UndoCluster) -> None:
     await add_database(world, "shop/db")
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("resource", "name", "propagation"),
     [
@@ -192,6 +193,7 @@ async def test_an_expanded_claim_does_not_leave_its_apply_half_undone(world: Und
     assert (result.done, result.undone_by) == (False, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("manager", ["", "flux"], ids=["client-side", "server-side"])
 @simulated
 async def test_the_next_apply_works_as_if_the_change_had_not_happened(world: UndoCluster, manager: str) -> None:
@@ -246,6 +248,7 @@ async def interrupted_undo(world: UndoCluster, prepare: object, fault: str = "",
     return world.contents(), next(steps)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("prepare", [deleted_namespace, second_apply])
 def test_a_repeat_finishes_an_interrupted_undo(prepare: object) -> None:
     expected, writes = simulate(partial(interrupted_undo, prepare=prepare))

@@ -17,6 +17,7 @@ def load(directory: Path, text: str) -> project.Project:
     return project.load([directory / "compose.yaml"], name="test")
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("text", "words"),
     [
@@ -64,6 +65,7 @@ def test_aliases_in_included_and_extended_files_are_refused(tmp_path: Path, text
         load(tmp_path, text)
 
 
+@pytest.mark.slow
 def test_the_ports_of_a_service_that_is_not_extended_do_not_count(tmp_path: Path) -> None:
     (tmp_path / "base.yaml").write_text("services: {web: {image: a}, other: {image: a, ports: ['1-20000']}}")
     assert list(load(tmp_path, "services: {web: {extends: {file: base.yaml, service: web}}}").services) == ["web"]
