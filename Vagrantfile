@@ -26,6 +26,7 @@ SETTINGS = {
   "playbook" => "ansible/site.yml", # empty: machines without a cluster
   "registry_mirrors" => "",      # comma-separated, such as "docker.io=http://192.168.63.1:5000"
   "ip_family" => "ipv4",         # dual: pods and Services also get IPv6; ipv6: the cluster uses only IPv6
+  "disable" => "",               # "traefik,servicelb": a new cluster leaves Ingresses and LoadBalancers to your own add-ons
   "monitoring" => false,         # Prometheus and Grafana on node-1
   # With monitoring: as the options of `steer monitoring install`. Empty keeps the current value, and "none" removes it.
   "monitoring_notify" => [],     # URLs of webhooks, Slack channels or mail servers

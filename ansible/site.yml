@@ -83,6 +83,22 @@
       changed_when: false
       when: not ansible_check_mode
 
+    - name: Read which components the cluster has disabled
+      ansible.builtin.command: "{{ steersman_steer }} cluster components -o json"
+      register: site_components
+      changed_when: false
+      when: not ansible_check_mode and steersman_disabled | length > 0
+
+    - name: Check that the cluster agrees with steersman_disable
+      ansible.builtin.assert:
+        that: item.choice == 'disabled' or item.name not in steersman_disabled
+        fail_msg: >-
+          steersman_disable applies only to a new cluster. Run `steer cluster components --disable {{ item.name }}`, which
+          first lists what would stop, or remove {{ item.name }} from the inventory
+        quiet: true
+      loop: "{{ (site_components.stdout | default('{}') | from_json).components | default([]) }}"
+      loop_control: { label: "{{ item.name }}" }
+
     - name: Print how to use the cluster
       ansible.builtin.debug:
         msg: |-

@@ -36,6 +36,7 @@ from control.store.encryption import DEFAULT_RESOURCES
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.version import KUBERNETES_VERSION, VERSION
 from steersman_common.cluster import relocation
+from steersman_common.components import switches
 from steersman_common.network.ipfamilies import MODES
 from steersman_common.pods import failover
 from steersman_common.process import logs, memory
@@ -170,6 +171,13 @@ def _only_if_given(context: click.Context, option: click.Parameter, value: int) 
     metavar="FIRST-LAST,…",
     help="Address pool for LoadBalancer Services: ranges or CIDRs in the nodes' network. Without a pool, a new "
     "cluster serves them at the nodes' own addresses.",
+)
+@click.option(
+    "--disable",
+    multiple=True,
+    metavar="traefik,servicelb",
+    help="Built-in components that serve only objects of their own class, in a new cluster. Can be repeated. "
+    "`steer cluster components` changes this later.",
 )
 @click.option(
     "--api-address",
@@ -410,7 +418,12 @@ def member_config(initial_cluster: str, join: str, node_lease: str, history_age:
         flags |= networkflags.resolve(flags.pop("ip_family") or "", flags)
     except ValueError as error:
         raise ConfigError(str(error)) from None
+    try:
+        disabled = switches.parse_components(flags.pop("disable"))
+    except ValueError as error:
+        raise ConfigError(f"--disable: {error}") from None
     config = MemberConfig(
+        disabled_components=disabled,
         initial_cluster=parse_cluster(initial_cluster),
         join=tuple(filter(None, (address.strip() for address in join.split(",")))),
         node_lease_s=parse_seconds("--node-lease", node_lease),

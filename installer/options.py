@@ -47,6 +47,13 @@ CLUSTER_OPTIONS: Final = (
         member=True,
     ),
     ServerOption(
+        "--disable",
+        "traefik,servicelb",
+        "Built-in components that leave Ingresses or LoadBalancer Services to your own add-on. Repeatable.",
+        member=True,
+        multiple=True,
+    ),
+    ServerOption(
         "--api-address", "IP", "Unused address for the API, which moves between the control hosts.", member=True
     ),
     ServerOption("--encrypt-pod-traffic", "", "Encrypt pod traffic between nodes with WireGuard.", member=True),

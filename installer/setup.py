@@ -38,6 +38,7 @@ from node.controlplane import credentials
 from steersman import Client
 from steersman.clock import SystemClock
 from steersman_cli.machine.jointokens import JoinToken
+from steersman_common.components import switches
 from steersman_common.network.ipfamilies import canonical, family_of, host_of
 
 DEFAULT_CLUSTER: Final = "steersman"
@@ -144,11 +145,20 @@ def make_plan(
     )
 
 
+def _disabled(flags: Flags) -> set[str]:
+    try:
+        return set(switches.parse_components(flags.values("--disable")))
+    except ValueError as error:
+        raise InstallError(f"--disable: {error}") from None
+
+
 def _check_unchanged(before: Flags, after: Flags) -> None:
     if before.get("--ip-family", "ipv4") != after.get("--ip-family", "ipv4"):
         raise InstallError(
             "--ip-family cannot be changed: `steer cluster enable-ipv6` makes an IPv4 cluster dual stack"
         )
+    if _disabled(after) - _disabled(before):
+        raise InstallError(f"--disable: {switches.ONLY_NEW_CLUSTERS}")
     # --dns-ip comes last, because it is derived from --service-cidr.
     for flag in sorted(FIXED, key=lambda flag: (flag == "--dns-ip", flag)):
         if before.get(flag) != after.get(flag):

@@ -146,6 +146,8 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
             argv += ["--profile", topology.profile]
         if topology.ip_family != "ipv4":
             argv += ["--ip-family", topology.ip_family]
+        if topology.disable:
+            argv += ["--disable", ",".join(topology.disable)]
         if topology.encrypt_pod_traffic:
             argv.append("--encrypt-pod-traffic")
         if topology.monitoring and (topology.host_directory(host) / "etc" / Path(monitoring.METRICS).name).exists():

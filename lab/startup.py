@@ -41,6 +41,7 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman_cli.machine.invoker import Invoker
 from steersman_cli.machine.progress import Progress
+from steersman_common.components import switches
 from steersman_common.process.cancellation import cancel_all
 
 Settings = Mapping[str, Any]  # the fields of a Topology that the user has given
@@ -171,6 +172,8 @@ def _reopen(name: str, settings: Settings, progress: Progress) -> Topology:
 
 def updated(lab: Topology, settings: Settings) -> Topology:
     """An existing lab with new settings. Raises LabError for settings that would need other hosts."""
+    if settings.get("disable", lab.disable) != lab.disable:
+        raise LabError(f"--disable: {switches.ONLY_NEW_CLUSTERS}")
     # For a resized lab, accept both its original size and its current size.
     accepted = {
         "control": (lab.control, len(lab.controls)),

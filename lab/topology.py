@@ -101,6 +101,7 @@ class Topology:
     profile: str = PROFILES[0]  # the members' --profile
     encrypt_pod_traffic: bool = False
     ip_family: str = MODES[0]
+    disable: tuple[str, ...] = ()  # the members' --disable
 
     def __post_init__(self) -> None:
         check_name(self.name)
@@ -313,6 +314,7 @@ class Topology:
             "profile": self.profile,
             "encrypt_pod_traffic": self.encrypt_pod_traffic,
             **({} if self.ip_family == MODES[0] else {"ip_family": self.ip_family}),  # unknown to earlier releases
+            **({"disable": list(self.disable)} if self.disable else {}),
         }
 
     @classmethod
@@ -322,6 +324,7 @@ class Topology:
                 **document,
                 "control_flags": tuple(document["control_flags"]),
                 "node_flags": tuple(document["node_flags"]),
+                "disable": tuple(document.get("disable", ())),
                 "added": tuple(document.get("added", ())),
                 "removed": tuple(document.get("removed", ())),
             }

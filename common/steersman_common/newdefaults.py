@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from steersman_common import foreign
 from steersman_common.cluster import versions
 from steersman_common.cluster.identity import CREATED_BY_VERSION
+from steersman_common.components import switches
 from steersman_common.images.namespaces import DEFAULT_QUOTA
 from steersman_common.network import externaladdresses, mesh, nodebalancer, podsources, proxyhealth
 from steersman_common.pods import failover, podfeatures, surges
@@ -175,6 +176,13 @@ DEFAULTS: Final = {
         "true",
         "Pods reach nodes' external addresses without hairpin NAT, and a status with public addresses has no private ones",
         loss="pods need hairpin NAT to reach nodes' external addresses, and external-dns can publish private addresses",
+    ),
+    "detect-add-ons": Default(
+        switches.SINCE,
+        switches.DETECT,
+        "true",
+        "Once Traefik, MetalLB or kube-vip is seen, the built-in component takes only new objects of its own class",
+        "your own Traefik's logins can be bypassed, and kube-vip's Service mode can take nodes off the network",
     ),
     "volume-trash": Default(
         "0.4.0",

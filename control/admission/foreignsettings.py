@@ -8,16 +8,23 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Final
 
+import msgspec
+
 from control.admission.chain import DELETE, Request, View
-from control.ingress.ingressclass import class_controllers, served
 from steersman.errors import ApiError
+from steersman.types.ingress import Ingress
 from steersman_common import foreign
+from steersman_common.components import switches
+from steersman_common.components.ingressclass import Rule, class_controllers
 from steersman_common.foreign.fields import Manifest, mapping, text
+from steersman_common.foreign.findings import METALLB, TRAEFIK
 from steersman_common.foreign.table import MARKERS
 from steersman_common.foreign.values import LOCAL_PATH_CLASS, TRAEFIK_CLASS
 from steersman_common.volumes.local import PROVISIONER
+from steersman_common.wellknown import APP_NAME_LABEL
 
 CLASSES: Final = {"Ingress": ("IngressClass", TRAEFIK_CLASS), "Gateway": ("GatewayClass", TRAEFIK_CLASS)}
+OWN_OBJECTS: Final = {"traefik": TRAEFIK, "metallb": METALLB}  # by the name label that their charts set
 MAX_FINDINGS: Final = 20  # for each object
 
 
@@ -38,21 +45,36 @@ def validate(request: Request, view: View) -> ApiError | None:
     return None
 
 
+def cluster_settings(view: View) -> dict[str, str]:
+    return mapping(view.find("Namespace", "", "kube-system"), "metadata.annotations")
+
+
 def is_enabled(view: View) -> bool:
-    return foreign.is_enabled(mapping(view.find("Namespace", "", "kube-system"), "metadata.annotations"))
+    return foreign.is_enabled(cluster_settings(view))
+
+
+def ingress_rule(view: View) -> Rule:
+    return Rule.of(class_controllers(view.objects("IngressClass", "")), cluster_settings(view))
+
+
+def _installed(document: Manifest, view: View) -> set[str]:
+    """Return the projects that the cluster runs, and the one that this object helps to install."""
+    markers = filter(None, (view.find(kind, "", name) for kind, name in MARKERS))
+    projects = foreign.installed([*view.objects("IngressClass", ""), *markers])
+    settings = cluster_settings(view)
+    projects.update(switches.read(component, settings).installed for component in switches.COMPONENTS)
+    if project := OWN_OBJECTS.get(mapping(document, "metadata.labels").get(APP_NAME_LABEL, "")):
+        projects.add(project)
+    return projects
 
 
 def findings(document: Manifest, view: View) -> list[foreign.Finding]:
     """Return the settings of an object that do not work in this cluster, the most severe first."""
     if not foreign.review(document):
         return []
-    classes = view.objects("IngressClass", "")
-    controllers = class_controllers(classes)
     if document["kind"] != "Ingress":
-        installed = foreign.installed([*classes, *filter(None, (view.find(kind, "", name) for kind, name in MARKERS))])
-    elif served(
-        text(document, "spec.ingressClassName"), mapping(document, "metadata.annotations"), controllers, k3s=True
-    ):
+        installed = _installed(document, view)
+    elif ingress_rule(view)._replace(k3s=True).serves(msgspec.convert(document, Ingress)):
         installed = set()
     else:
         return []

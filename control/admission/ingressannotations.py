@@ -8,27 +8,27 @@ from __future__ import annotations
 import msgspec
 
 from control.admission.chain import DELETE, Request, View
-from control.admission.foreignsettings import is_enabled
-from control.ingress.ingressclass import class_controllers, served
+from control.admission.foreignsettings import ingress_rule
 from control.ingress.ingresses import size_problem, translate
 from control.ingress.nginx.annotations import SNIPPETS, settings_of, snippet_problem
 from control.ingress.nginx.values import PREFIX
 from steersman.errors import ApiError
 from steersman.types.ingress import Ingress
+from steersman_common.components import conflicts
 
 
 def validate(request: Request, view: View) -> ApiError | None:
     if request.operation == DELETE or request.subresource or not request.concerns("ingresses", "networking.k8s.io"):
         return None
-    ingress = request.subject
-    annotations = ingress["metadata"].get("annotations") or {}
-    controllers = class_controllers(view.objects("IngressClass", ""))
-    if not served(ingress["spec"].get("ingressClassName"), annotations, controllers, k3s=is_enabled(view)):
+    typed = msgspec.convert(request.subject, Ingress)
+    rule = ingress_rule(view)
+    if not rule.serves(typed):
+        if rule.is_switched_off(typed) and not rule.switch.installed:
+            request.warnings.append(f"Ingress {request.name}: {conflicts.of_unserved_ingress(rule.switch).message}")
         return None
     for name in sorted(SNIPPETS):
-        if PREFIX + name in annotations:
+        if PREFIX + name in typed.metadata.annotations:
             return request.forbidden(snippet_problem(name))
-    typed = msgspec.convert(ingress, Ingress)
     settings = settings_of(typed)
     if (problem := size_problem(typed, settings)) and not _was_too_large(request):
         return request.forbidden(problem)

@@ -92,6 +92,7 @@ class MemberConfig:
     cluster_domain: str = "cluster.local"
     node_cidr_mask: int = 24
     load_balancer_addresses: str = ""  # for Services of type LoadBalancer; empty: they use the nodes' addresses
+    disabled_components: tuple[str, ...] = ()  # only a new cluster stores these switches
     api_address: str = ""  # virtual IP that a node announces for all members; empty: none
     pod_network_allowed_sources: tuple[str, ...] = ()
     encrypt_pod_traffic: bool = False

@@ -43,6 +43,7 @@ log = logging.getLogger(__name__)
 SCHEDULER: Final = "scheduler"
 # Every controller: its module in this package, and its class. Controllers are described in `framework/controller.py`.
 CONTROLLERS: Final = (
+    "network.addondetection:AddOnDetector",
     "network.announcer:Announcer",
     "storage.attachdetach:AttachDetachController",
     "auth.certificates:CertificateController",

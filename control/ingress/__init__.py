@@ -1,6 +1,5 @@
 """Translates Ingresses and Gateway API objects into the ports, hosts and routes of every node's proxy.
 
-    ingressclass   decides which Ingresses this controller serves
     ingresses      translates each Ingress into rules, and joins them into route tables
     translations   caches the translation of each Ingress
     nginx          ingress-nginx's annotations and settings
@@ -14,5 +13,6 @@
     acme           obtains certificates
     differences    the checks behind `steer ingress check`
 
+`steersman_common.components.ingressclass` decides which Ingresses are served.
 Translation is pure. `control.ingress.controller` watches the objects, updates the nodes and writes the objects' status.
 """

@@ -28,7 +28,6 @@ from control.ingress.gateway.statuses import Status
 from control.ingress.gateway.translation import GatewayInputs, Outcome, Refusal, Translator
 from control.ingress.gatewayobjects import GatewayObjects, Lookup
 from control.ingress.gatewayservices import GatewayServices
-from control.ingress.ingressclass import served
 from control.ingress.ledger import Ledger, LedgerStore
 from control.ingress.metrics import CertificateMetrics
 from control.ingress.nginx import globalsettings
@@ -36,7 +35,7 @@ from control.ingress.nginx.values import SETTINGS_KEY
 from control.ingress.ownership import Ownership, reservations
 from control.ingress.reach import Network, Reach
 from control.ingress.statuswriter import IngressAddresses, StatusWrite, StatusWriter
-from control.ingress.translations import ACTOR, TranslatedIngresses, Translations
+from control.ingress.translations import TranslatedIngresses, Translations
 from control.sessions.documents import NetworkPolicyDocument, NodeDocument, PodDocument
 from control.sessions.earliest_timer import EarliestTimer
 from control.sessions.feed import Feeds
@@ -55,6 +54,8 @@ from steersman.types.ingress import Ingress, IngressClass
 from steersman.types.networking import PodPeer
 from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts, Route
 from steersman_common import foreign
+from steersman_common.components import switches
+from steersman_common.components.ingressclass import ACTOR, Rule
 from steersman_common.foreign.values import ENABLE_LB, disabled_nodes
 from steersman_common.network import externaladdresses, mesh
 from steersman_common.network.ipfamilies import FAMILIES, family_of
@@ -185,8 +186,9 @@ class IngressController:
         self._lookup.begin_round()
         addresses, previous_ledger = self._addresses(), self._ledger
         settings = globalsettings.parse(self._config_map_data(SETTINGS_KEY) or {}, self._config_map_data)
-        settings = dataclasses.replace(settings, k3s=self._is_k3s_compatible())
-        translated = self._translations.update(self._served(k3s=settings.k3s), settings)
+        rule = self._class_rule()
+        settings = dataclasses.replace(settings, k3s=rule.k3s)
+        translated = self._translations.update(filter(rule.serves, self._ingresses.list()), settings)
         gateways = self._translate_gateways(addresses, translated)
         # Decide which namespace gets each contested host, path and certificate.
         claims = [*(claim for _, ingress in translated for claim in ingress.claims), *gateways.claims]
@@ -248,14 +250,15 @@ class IngressController:
         await self._keep_services(gateways)
         await self._write([*self._address_writes(translated, addresses), *map(self._status_write, statuses)])
 
-    def _is_k3s_compatible(self) -> bool:
+    def _cluster_settings(self) -> Mapping[str, str]:
         system = self._feeds.get("Namespace", "kube-system")
-        return system is not None and foreign.is_enabled(system.metadata.annotations)
+        return system.metadata.annotations if system is not None else {}
 
     def _excluded_nodes(self) -> set[str]:
         """Return the nodes that must not serve Ingresses. On k3s, ServiceLB's label also limits Traefik."""
         labels = {node.name: node.metadata.labels for node in self._feeds.nodes.list()}
-        disabled = disabled_nodes(labels) if self._is_k3s_compatible() and not self._has_pool else set()
+        is_k3s_compatible = foreign.is_enabled(self._cluster_settings())
+        disabled = disabled_nodes(labels) if is_k3s_compatible and not self._has_pool else set()
         return disabled | {name for name in labels if EXCLUDED in labels[name]}
 
     def _serving_nodes(self) -> list[NodeDocument]:
@@ -295,8 +298,7 @@ class IngressController:
 
         If all such nodes are lost, their addresses stay, so that an outage does not put private addresses into DNS.
         """
-        system = self._feeds.get("Namespace", "kube-system")
-        if system is None or system.metadata.annotations.get(externaladdresses.ENABLED) != "true":
+        if self._cluster_settings().get(externaladdresses.ENABLED) != "true":
             return ()
         excluded = self._excluded_nodes()
         nodes = [node for node in self._feeds.nodes.list() if node.name not in excluded]
@@ -323,13 +325,9 @@ class IngressController:
 
     # --- proxy configuration ---
 
-    def _served(self, *, k3s: bool) -> list[Ingress]:
+    def _class_rule(self) -> Rule:
         controllers = {ingress_class.name: ingress_class.spec.controller for ingress_class in self._classes.list()}
-        return [
-            ingress
-            for ingress in self._ingresses.list()
-            if served(ingress.spec.ingress_class_name, ingress.metadata.annotations, controllers, k3s=k3s)
-        ]
+        return Rule.of(controllers, self._cluster_settings())
 
     def _translate_gateways(self, addresses: tuple[str, ...], translated: TranslatedIngresses) -> Outcome:
         objects = self._gateways.all()
@@ -389,7 +387,10 @@ class IngressController:
 
     def _address_writes(self, translated: TranslatedIngresses, addresses: Sequence[str]) -> Iterator[StatusWrite]:
         """Yield patches for the Ingresses' status addresses. An Ingress whose claims were all refused gets no address."""
+        switch = switches.read(switches.INGRESS, self._cluster_settings())
         for ingress, _ in translated:
+            if switch.keeps(ingress.uid) and self._ingress_addresses.has_foreign_address(ingress):
+                continue  # the add-on detector needs to see it, and then gives the Ingress up
             refusal = self._refusals.get((ingress.KIND, ingress.key))
             desired = () if refusal is not None and refusal.whole else addresses
             if write := self._ingress_addresses.write_for(ingress, desired):

@@ -10,7 +10,6 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
 from control.ingress import ingresses
-from control.ingress.ingressclass import ADOPTED, class_of
 from control.ingress.nginx import globalsettings
 from control.ingress.nginx.annotations import IDLE_S, SNIPPETS, Settings, settings_of
 from control.ingress.nginx.globalsettings import GlobalSettings
@@ -19,6 +18,7 @@ from control.ingress.ownership import Ownership
 from steersman.types import ConfigMap, KubeObject
 from steersman.types.ingress import Ingress
 from steersman_common.checks.ingress import BROKEN, DIFFERENT, IGNORED, Difference, from_finding
+from steersman_common.components.ingressclass import ADOPTED, class_of
 from steersman_common.foreign.values import TRAEFIK_CLASS
 
 SUBJECT: Final = re.compile(rf"({re.escape(PREFIX)}[-\w]+)|, key ([-.\w]+)|path '([^']*)' is ignored")

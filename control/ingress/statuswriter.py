@@ -48,6 +48,10 @@ class IngressAddresses:
         request = self._client.patch_request(Ingress, ingress.name, patch, ingress.namespace, subresource="status")
         return StatusWrite(ingress, request)
 
+    def has_foreign_address(self, ingress: Ingress) -> bool:
+        """Whether another controller has replaced the addresses since the last write."""
+        return bool(ingress.status.load_balancer.ingress) and self._conflicts.overwritten(ingress) is not None
+
     def reports(self, ingresses: Iterable[Ingress]) -> Iterator[Report]:
         message = (
             f"{statusconflicts.CAUSE}, so the status of this Ingress is left to that controller. Steersman's proxies "

@@ -15,7 +15,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from control.ingress.ingressclass import class_of
 from control.ingress.nginx.annotations import Settings
 from control.ingress.nginx.globalsettings import GlobalSettings
 from control.ingress.nginx.values import PREFIX, REFUSED
@@ -24,6 +23,7 @@ from steersman.types import KubeObject, Service
 from steersman.types.ingress import Ingress
 from steersman.types.proxy import BackendTLS, Port, Route
 from steersman_common import foreign
+from steersman_common.components.ingressclass import class_of
 from steersman_common.foreign.values import TRAEFIK_CLASS, entry_points, is_tls_port, traefik_options
 
 TLS_PORT: Final = 443

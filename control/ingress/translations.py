@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from control.ingress import ingresses
 from control.ingress.ingresses import TranslatedIngress
@@ -12,10 +12,9 @@ from control.ingress.nginx.globalsettings import DEFAULT_SETTINGS, GlobalSetting
 from control.watchdog import SET_ASIDE, WATCHDOG, Attempt, SetAsideError, StalledError
 from steersman._reconciliation.events import EventRecorder, reference
 from steersman.types.ingress import Ingress
+from steersman_common.components.ingressclass import ACTOR
 
 log = logging.getLogger(__name__)
-
-ACTOR: Final = "ingress-controller"
 
 TranslatedIngresses = list[tuple[Ingress, TranslatedIngress]]
 

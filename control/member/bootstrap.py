@@ -17,14 +17,12 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
-from control.admission.defaultingressclass import DEFAULT as DEFAULT_INGRESS_CLASS
 from control.api.authorization import reconcile as roles
 from control.api.cluster.members import Members
 from control.api.flowcontrol import upkeep
 from control.api.pythonpolicies import definition as policies
 from control.api.writes import builtin_definitions
 from control.ingress.gateway.definitions import GROUP, definitions, gateway_class
-from control.ingress.ingressclass import CLASS
 from control.raft.interface import RaftStatus
 from control.ranges import dualstack
 from control.registry import REGISTRY, Registry
@@ -40,6 +38,9 @@ from steersman.errors import ApiError
 from steersman.version import VERSION
 from steersman_common import foreign
 from steersman_common.cluster.identity import CREATED_BY_VERSION
+from steersman_common.components import switches
+from steersman_common.components.ingressclass import CLASS
+from steersman_common.components.ingressclass import DEFAULT as DEFAULT_INGRESS_CLASS
 from steersman_common.foreign.values import local_path_class
 from steersman_common.network import nodebalancer
 from steersman_common.network.ingressproxy import BUILT_IN_CONTROLLER
@@ -167,11 +168,13 @@ def api_endpoints(rest_addresses: Sequence[str]) -> list[Document]:
     ]
 
 
-async def ensure(client: AsyncClient, service_cidr: str, dns_ip: str, *, balance_on_nodes: bool = False) -> None:
+async def ensure(
+    client: AsyncClient, service_cidr: str, dns_ip: str, *, balance_on_nodes: bool = False, disabled: Sequence[str] = ()
+) -> None:
     """Create the missing initial objects. Raises ApiError if the store is unavailable, and only logs conflicts.
 
     `balance_on_nodes` takes effect only in a new cluster, so that an upgrade exposes no Service that was pending.
-    The same goes for the other `DEFAULTS`.
+    The same goes for the other `DEFAULTS`, and for the `disabled` components.
     """
     client = client.acting_as(ACTOR)
     # A cluster that already has a default class keeps it.
@@ -183,8 +186,14 @@ async def ensure(client: AsyncClient, service_cidr: str, dns_ip: str, *, balance
         annotations.get(DEFAULT_INGRESS_CLASS) == "true" for annotations in class_annotations
     )
     builtin_classes = [storage_class(default=needs_storage_default), ingress_class(default=needs_ingress_default)]
-    await _create_initial(client, [*objects(service_cidr, dns_ip), *builtin_classes], balance_on_nodes=balance_on_nodes)
-    if foreign.is_enabled((await client.get("namespaces", "kube-system"))["metadata"].get("annotations", {})):
+    await _create_initial(
+        client, [*objects(service_cidr, dns_ip), *builtin_classes], balance_on_nodes=balance_on_nodes, disabled=disabled
+    )
+    settings = (await client.get("namespaces", "kube-system"))["metadata"].get("annotations", {})
+    for component in disabled:
+        if switches.read(component, settings).choice != switches.DISABLED:
+            log.warning("ignoring --disable=%s: %s", component, switches.ONLY_NEW_CLUSTERS)
+    if foreign.is_enabled(settings):
         for object_name, error in (await _create_missing(client, [local_path_class()])).items():
             log.warning("cannot create %s: %s", object_name, error)
     await _publish_service_cidrs(client)
@@ -209,11 +218,14 @@ async def ensure_for_api(client: AsyncClient, service_cidr: str, rest_address: s
     await upkeep.ensure(client)
 
 
-async def _create_initial(client: AsyncClient, desired: list[Document], *, balance_on_nodes: bool) -> None:
+async def _create_initial(
+    client: AsyncClient, desired: list[Document], *, balance_on_nodes: bool, disabled: Sequence[str] = ()
+) -> None:
     """Create the missing objects of a list that starts with `objects`. Raises ApiError."""
     settings = {default.annotation: default.value for default in DEFAULTS.values()}
     if not balance_on_nodes:
         del settings[nodebalancer.ENABLED]
+    settings |= {switches.CHOICES[component]: switches.DISABLED for component in disabled}
     desired[NAMESPACES.index("kube-system")]["metadata"]["annotations"] = settings | {CREATED_BY_VERSION: VERSION}
     # Namespaces are created first, because other objects are in them.
     for group in (desired[: len(NAMESPACES)], desired[len(NAMESPACES) :]):

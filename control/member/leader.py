@@ -65,7 +65,11 @@ class LeaderTasks(ApiTasks):
         config = self.config
         await self._prepare()
         await bootstrap.ensure(
-            self.client, config.service_cidr, config.dns_ip, balance_on_nodes=not config.load_balancer_addresses
+            self.client,
+            config.service_cidr,
+            config.dns_ip,
+            balance_on_nodes=not config.load_balancer_addresses,
+            disabled=config.disabled_components,
         )
         await volumecopies.hold_claims(self.client, self.store)
         await self.sessions.lease.load()

@@ -26,6 +26,8 @@ from steersman_common.backups import results as backups
 from steersman_common.backups.retention import Retention
 from steersman_common.checks.findings import Status
 from steersman_common.cluster import versions
+from steersman_common.components import switches
+from steersman_common.components.effects import of_settings, read_state
 from steersman_common.foreign.values import TRAEFIK_CLASS
 from steersman_common.network import ingressproxy, nodebalancer
 from steersman_common.network.ipfamilies import IPV6
@@ -65,6 +67,13 @@ async def _load_balancers(client: AsyncClient, _settings: Namespace) -> AsyncIte
     for service in await client.list(Service):
         if nodebalancer.condition_of(service) and service.key != nodebalancer.PROXY_SERVICE:
             yield f"{label('service', service)} would no longer be served at the nodes' addresses"
+
+
+async def _components(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+    state = await read_state(client)
+    unknown = (*switches.CHOICES.values(), *switches.DETECTIONS.values())
+    for effect in of_settings(state, {key: value for key, value in state.settings.items() if key not in unknown}):
+        yield effect
 
 
 async def _trash(client: AsyncClient, settings: Namespace) -> AsyncIterator[str]:
@@ -179,6 +188,13 @@ async def _reopened(default: Default, _client: AsyncClient, settings: Namespace)
 CHECKS: Final[dict[str, tuple[Find, str]]] = {
     foreign.DEFAULT_NAME: (_k3s, "replace these settings as docs/reference/k3s.md describes, or delete the objects"),
     "load-balancer-on-nodes": (_load_balancers, "use node ports, or give the members --load-balancer-addresses"),
+    "components": (
+        _components,
+        (
+            "give these Ingresses the IngressClass of your own controller. For Services, run `steer annotate namespace "
+            f"kube-system {nodebalancer.ENABLED}=false --overwrite`, or give them your load balancer's class"
+        ),
+    ),
     "volume-trash": (_trash, "restore or erase the trashed volumes, and run `steer volume trash --period 0`"),
     "ipv6": (_ipv6, "IPv6 cannot be turned off, so keep this release or restore a backup from before IPv6"),
     "container-options": (
@@ -244,6 +260,7 @@ SINCE: Final = {
     "held-claims": "0.7.0",
     "volume-groups": "0.7.0",
     "exited-services": "0.7.0",
+    "components": switches.SINCE,
     "autoscaler-metrics": "0.8.0",
     "stopped-targets": "0.8.0",
     "nodes-behind-nat": "0.8.0",

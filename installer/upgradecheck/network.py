@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 from control.controllers.network import loadbalancer
 from control.controllers.network.addresspool import parse_pool
-from control.ingress import ingressclass, ingresses
+from control.ingress import ingresses
 from control.ingress.gateway import definitions, portassignment
 from control.ingress.nginx import globalsettings, paths
 from control.ingress.nginx.annotations import Settings, settings_of
@@ -23,6 +23,7 @@ from steersman.types import ConfigMap, KubeObject, ObjectMeta, Service
 from steersman.types.ingress import Ingress
 from steersman.types.networking import NetworkPolicy
 from steersman_common import corefile
+from steersman_common.components import ingressclass
 from steersman_common.network import destinations, mesh, tracing
 from steersman_common.network.ipfamilies import Network
 from steersman_common.network.networkpolicies import Block
@@ -55,7 +56,7 @@ def _ingresses(cluster: Cluster) -> list[tuple[Ingress, Settings]]:
     return [
         (ingress, settings_of(ingress, defaults))
         for ingress in cluster.views("ingresses", Ingress)
-        if ingressclass.served(ingress.spec.ingress_class_name, ingress.metadata.annotations, controllers)
+        if ingressclass.Rule(controllers).serves(ingress)
     ]
 
 

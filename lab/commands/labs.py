@@ -18,6 +18,7 @@ from steersman_cli.framework.confirmation import ask, has_terminal, yes_option
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_outcome
 from steersman_cli.framework.units import FLOAT_SECONDS
 from steersman_cli.machine.progress import timed
+from steersman_common.components.switches import parse_components
 from steersman_common.network.ipfamilies import MODES
 
 if TYPE_CHECKING:
@@ -104,6 +105,12 @@ MONITORING_OPTIONS = (
     help="IP families of hosts, pods and Services. ipv6 requires --offline.",
 )
 @click.option(
+    "--disable",
+    multiple=True,
+    metavar="traefik,servicelb",
+    help="Built-in components that leave Ingresses or LoadBalancer Services to your own add-on. Can be repeated.",
+)
+@click.option(
     "--no-images", is_flag=True, help="Do not load busybox and the example images into the cluster's registry."
 )
 @click.option(
@@ -137,6 +144,11 @@ def up(
     settings = {
         key: value for key, value in options.items() if context.get_parameter_source(key) is not ParameterSource.DEFAULT
     }
+    if "disable" in settings:
+        try:
+            settings["disable"] = parse_components(settings["disable"])
+        except ValueError as error:
+            raise LabError(f"--disable: {error}") from None
     if settings.pop("no_images", False):
         settings["images"] = False
     if settings.pop("online", False):

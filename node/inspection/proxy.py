@@ -17,8 +17,9 @@ from node.envoy.manager import EnvoyManager
 from node.envoy.matches import request_match
 from node.envoy.secrets import pair_of
 from node.state.assignments import Assignments
-from steersman.types import Secret
+from steersman.types import Pod, Secret
 from steersman.types.proxy import Chain, Port, ProxyHost, Route
+from steersman_common.kubelet.admission import ports_of
 from steersman_common.nodes.inspections import Certificate, FindRoute, Routing, Url
 
 
@@ -43,6 +44,8 @@ async def routing(question: FindRoute, assignments: Assignments, envoy: EnvoyMan
 
     port, route, _ = max(candidates, key=fit)
     problem, taken = await _port_problem(port.number, envoy, name_programs=question.name_programs)
+    if hiding := _hidden_by_host_port(port.number, assignments, name_pod=question.name_programs):
+        problem, taken = hiding, True
     chain = _chain(port, url.host)
     if chain is None:
         return Routing(has_port=True, port_problem=problem, port_taken=taken, tls=True)
@@ -100,6 +103,15 @@ def obstacle(port: Port, url: Url) -> str:
     if chain is not None and chain.client_validation is not None and not chain.client_validation.optional:
         return "the listener requires a client certificate"
     return "the proxy accepts only load balancers that use the PROXY protocol" if port.clients.proxy_protocol else ""
+
+
+def _hidden_by_host_port(number: int, assignments: Assignments, *, name_pod: bool) -> str:
+    """Describe a pod whose hostPort gets the port's connections, although Envoy listens on it."""
+    for pod in assignments.objects[Pod.KIND].values():
+        if not pod.finished and not pod.spec.host_network and ("TCP", number, "") in ports_of(pod):
+            holder = f"pod {pod.key}" if name_pod else "a pod"
+            return f"the hostPort of {holder} takes port {number}, so requests do not reach the built-in proxy"
+    return ""
 
 
 async def _port_problem(number: int, envoy: EnvoyManager, *, name_programs: bool) -> tuple[str, bool]:

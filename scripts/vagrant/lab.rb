@@ -48,6 +48,7 @@ module Steersman
     def machines = controls.merge(nodes)
     def netmask = IPAddr.new("255.255.255.255").mask(@network.prefix).to_s
     def credentials = Credentials.new(self["cluster"])
+    def disabled = self["disable"].scan(/[\w-]+/) # also reads a YAML list
     def ipv6_only? = self["ip_family"] == "ipv6"
 
     # In an IPv6-only cluster, the machine 192.168.63.11 also has fd00:192:168:63::11.
@@ -97,6 +98,7 @@ module Steersman
         "mitogen_ssh_compression" => false, # for the box of scripts/build-box; the release is already compressed
         "steersman_cluster" => self["cluster"],
         "steersman_ip_family" => self["ip_family"],
+        "steersman_disable" => disabled,
         "steersman_registry_mirrors" => @mirrors,
         **notification_variables,
       }
@@ -173,6 +175,7 @@ module Steersman
 
     def validate
       invalid("ip_family must be ipv4, dual or ipv6") unless %w[ipv4 dual ipv6].include?(self["ip_family"])
+      invalid("disable can name only traefik and servicelb") unless (disabled - %w[traefik servicelb]).empty?
       invalid("control must be 1, 3 or 5: an even number adds no fault tolerance") unless [1, 3, 5].include?(self["control"])
       invalid("nodes must be between 1 and 99") unless (1..99).cover?(self["nodes"])
       { "provider" => %w[libvirt virtualbox], "accelerator" => %w[kvm qemu] }.each do |name, choices|

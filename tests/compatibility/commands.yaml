@@ -309,13 +309,23 @@ steer cluster ca: {does: command}
 steer cluster ca --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster ca --wait: {takes: duration}
 steer cluster ca -o: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster components: {does: command}
+steer cluster components --disable: {takes: text, repeatable: true}
+steer cluster components --dry-run: {takes: nothing}
+steer cluster components --enable: {takes: text, repeatable: true}
+steer cluster components --hand-over: {takes: nothing}
+steer cluster components --no-hand-over: {takes: nothing}
+steer cluster components --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster components --yes: {takes: nothing}
+steer cluster components -o: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster components -y: {takes: nothing}
 steer cluster create: {does: command}
 steer cluster create --control: {takes: choice, choices: ['1', '3', '5'], default: '1'}
 steer cluster create --num-nodes: {takes: integer, default: 3}
 steer cluster create --provider: {takes: text, default: netns}
 steer cluster create <1>: {takes: text, required: true}
 steer cluster defaults: {does: command}
-steer cluster defaults --adopt: {takes: choice, choices: [k3s-compatibility, load-balancer-on-nodes, fast-scale-up, image-quota, source-address-check, apparmor-profile, open-files-limit, api-over-ipv6, wait-for-unsupported-features, proxy-health-check, strict-compose, strict-mesh-fails-closed, kubelet-rules, kube-scheduler-rules, health-check-roles, mountable-secrets, internal-networks, wait-for-lost-nodes, external-addresses, volume-trash], repeatable: true}
+steer cluster defaults --adopt: {takes: choice, choices: [k3s-compatibility, load-balancer-on-nodes, fast-scale-up, image-quota, source-address-check, apparmor-profile, open-files-limit, api-over-ipv6, wait-for-unsupported-features, proxy-health-check, strict-compose, strict-mesh-fails-closed, kubelet-rules, kube-scheduler-rules, health-check-roles, mountable-secrets, internal-networks, wait-for-lost-nodes, external-addresses, detect-add-ons, volume-trash], repeatable: true}
 steer cluster defaults --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster defaults -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster delete: {does: command}
@@ -350,6 +360,7 @@ steer cluster init --cluster-cidr: {takes: text}
 steer cluster init --cluster-domain: {takes: text}
 steer cluster init --cluster-name: {takes: text}
 steer cluster init --control-flag: {takes: text, repeatable: true}
+steer cluster init --disable: {takes: text, repeatable: true}
 steer cluster init --encrypt-pod-traffic: {takes: nothing}
 steer cluster init --ip-family: {takes: text}
 steer cluster init --load-balancer-addresses: {takes: text}
@@ -450,6 +461,7 @@ steer cluster restore --cluster-cidr: {takes: text}
 steer cluster restore --cluster-domain: {takes: text}
 steer cluster restore --control-flag: {takes: text, repeatable: true}
 steer cluster restore --delete-missing-nodes: {takes: nothing}
+steer cluster restore --disable: {takes: text, repeatable: true}
 steer cluster restore --encrypt-pod-traffic: {takes: nothing}
 steer cluster restore --ip-family: {takes: text}
 steer cluster restore --load-balancer-addresses: {takes: text}
@@ -1680,6 +1692,7 @@ steer lab up --alertmanager-config: {takes: filename}
 steer lab up --alertmanager-image: {takes: text, default: 'docker.io/prom/alertmanager:v0.34.1'}
 steer lab up --control: {takes: integer, default: 3}
 steer lab up --control-flag: {takes: text, repeatable: true}
+steer lab up --disable: {takes: text, repeatable: true}
 steer lab up --encrypt-pod-traffic: {takes: nothing}
 steer lab up --grafana-image: {takes: text, default: 'docker.io/grafana/grafana:13.2.3'}
 steer lab up --grpc-port: {takes: integer}
@@ -4069,6 +4082,7 @@ steer-control run --cluster-domain: {takes: text, default: cluster.local}
 steer-control run --data-dir: {takes: path, required: true}
 steer-control run --default-not-ready-toleration: {takes: integer, default: 300}
 steer-control run --default-unreachable-toleration: {takes: integer, default: 5}
+steer-control run --disable: {takes: text, repeatable: true}
 steer-control run --dns-ip: {takes: text, default: 10.96.0.10}
 steer-control run --encrypt: {takes: text, default: 'secrets,jointokens'}
 steer-control run --encrypt-pod-traffic: {takes: nothing}

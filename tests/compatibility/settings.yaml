@@ -17,6 +17,7 @@ inventory steersman_cluster: lab
 inventory steersman_cluster_cidr: 10.244.0.0/16
 inventory steersman_cluster_domain: cluster.local
 inventory steersman_data: /var/lib/steersman
+inventory steersman_disable: []
 inventory steersman_dns_ip: 10.96.0.10
 inventory steersman_etc: /etc/steersman
 inventory steersman_grpc_port: 7443
@@ -38,6 +39,7 @@ lab.yaml cluster: vagrant
 lab.yaml control: 3
 lab.yaml control_cpus: 1
 lab.yaml control_memory: 1024
+lab.yaml disable: ''
 lab.yaml image_directory: 'https://cloud.debian.org/images/cloud/bookworm/latest'
 lab.yaml ip_family: ipv4
 lab.yaml monitoring: false

@@ -173,8 +173,9 @@ def global_middlewares(chart: Manifest) -> Iterator[Finding]:
 
 def _ingress_class(ingress_class: Manifest) -> Iterator[Finding]:
     if (controller := text(ingress_class, "spec.controller")) == values.TRAEFIK_CONTROLLER:
-        problem = "the built-in proxies leave the class traefik to Traefik while this IngressClass exists"
-        yield Finding(TRAEFIK, DIFFERENT, controller, problem, "delete it unless you run Traefik")
+        problem = "this IngressClass makes the built-in proxies leave the class traefik to Traefik"
+        remedy = "if you will not run Traefik, delete it, and see `steer cluster components`"
+        yield Finding(TRAEFIK, DIFFERENT, controller, problem, remedy)
 
 
 def _config_map(config_map: Manifest) -> Iterator[Finding]:

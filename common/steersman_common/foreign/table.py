@@ -153,7 +153,6 @@ OBJECTS: Final = {
     ("DaemonSet", "kube-system", "coredns"): (COREDNS, USE_DNS),
     ("ConfigMap", "kube-system", "traefik"): (TRAEFIK, USE_SETTINGS),
     ("ConfigMap", "metallb-system", "config"): (METALLB, USE_POOL),
-    ("ConfigMap", "metallb-system", "metallb-excludel2"): (METALLB, USE_POOL),
     ("ConfigMap", "kube-system", "local-path-config"): (LOCAL_PATH, USE_CLASS),
     ("ConfigMap", "local-path-storage", "local-path-config"): (LOCAL_PATH, USE_CLASS),
     ("ConfigMap", "kube-system", "kube-flannel-cfg"): (FLANNEL, USE_NETWORK),

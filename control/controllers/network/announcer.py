@@ -196,7 +196,7 @@ class Announcer(Controller[str, View]):
 
     async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
         first_address, _, services = self._group(key)
-        services = tuple(service for service in services if not self._metallb.has_allocated(service))
+        services = tuple(service for service in services if not self._metallb.has_given_up(service))
         if not services or key != first_address:
             return None
         now, nodes = self._clock.monotonic(), self._nodes.list()

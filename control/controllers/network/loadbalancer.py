@@ -11,6 +11,7 @@ An address outside the pool is not announced. If `metadata.managedFields` shows 
 replaced. Addresses that another controller or a user wrote are never changed. A Service whose status was cleared gets
 its address back, unless that keeps happening (`yielding`). Nodes stop announcing a Service that another controller has taken.
 
+A Service that the switch `servicelb` leaves to an add-on loses the address that this controller assigned.
 Services with another `loadBalancerClass` are ignored. Without a pool, no address is assigned, but `nodebalancer` may
 serve the Services.
 
@@ -41,14 +42,14 @@ from steersman.document import Document
 from steersman.types import Namespace, Service
 from steersman.types.core import LoadBalancerIngress
 from steersman_common.annotations import ANNOUNCED_BY
+from steersman_common.components.services import CLASS, POOL_CONTROLLER, address_writers, is_switched_off
 from steersman_common.foreign.values import sharing_key
 from steersman_common.network import nodebalancer
 from steersman_common.network.ipfamilies import IPV4, IPV6, Family, canonical, families_of
 from steersman_common.newdefaults import is_on
 from steersman_common.notfound import or_none
 
-NAME: Final = "service-lb-controller"
-CLASS: Final = "steersman.io/load-balancer"  # the spec.loadBalancerClass that selects this controller
+NAME: Final = POOL_CONTROLLER
 ALL: Final = "all Services"  # the only key in the work queue
 
 
@@ -68,6 +69,7 @@ class View:
         sharing: whether MetalLB's sharing keys apply.
         external: the Services with `externalIPs`.
         taken: keys of the Services that a node still announces, although another controller has taken them.
+        released: keys of the Services that have an address from this controller, although they are switched off.
     """
 
     services: tuple[Service, ...]
@@ -79,6 +81,7 @@ class View:
     external: tuple[Service, ...] = ()
     conflicts: Conflicts = field(default_factory=Conflicts)
     taken: frozenset[str] = frozenset()
+    released: frozenset[str] = frozenset()
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
@@ -92,6 +95,9 @@ def reconcile(view: View, now: dt.datetime) -> Result:
             plan.add(_status_patch(service, ()), f"{service.key} is no longer of type LoadBalancer")
             if ANNOUNCED_BY in service.metadata.annotations:
                 plan.add(_clear_announcer(service))
+        elif service.key in view.released:
+            patch = replace(_status_patch(service, ()), revision=service.metadata.resource_version)
+            plan.add(patch, f"{service.key} is left to the owner's load balancer")
     managed = [
         service for service in load_balancers if is_managed(service) and service.key not in view.conflicts.yielded
     ]
@@ -396,6 +402,7 @@ class LoadBalancerController(Controller[str, View]):
         changed = frozenset(self._changed)
         outdated = frozenset([service.key for service in services if await self._is_outdated(service)])
         taken = frozenset([service.key for service in stored if await self._is_taken(service)])
+        released = frozenset([service.key for service in stored if await self._is_released(service)])
         self._changed -= changed
         external = tuple(self._services.by_index("external", key))
         return View(
@@ -408,13 +415,22 @@ class LoadBalancerController(Controller[str, View]):
             external,
             conflicts,
             taken,
+            released,
         )
+
+    async def _is_released(self, service: Service) -> bool:
+        if not addresses(service) or not is_switched_off(service, self._metallb.switch):
+            return False
+        if self._metallb.has_allocated(service):
+            return False
+        document = await or_none(self._client.get("services", service.name, service.namespace))
+        return document is not None and has_assigned(document)
 
     async def _is_taken(self, service: Service) -> bool:
         """Whether a node announces a Service that belongs to another controller. `announcer` ignores such Services."""
         if ANNOUNCED_BY not in service.metadata.annotations:
             return False
-        if is_left_to_others(service) or self._metallb.has_allocated(service):
+        if is_left_to_others(service) or self._metallb.has_given_up(service):
             return True
         assigned = addresses(service)
         is_outside = assigned and not any(address in self._pool for address in assigned)
@@ -422,7 +438,7 @@ class LoadBalancerController(Controller[str, View]):
             return False
         # The address may be from a former leader's pool, so wait for evidence that somebody else wrote it.
         document = await or_none(self._client.get("services", service.name, service.namespace))
-        return document is not None and bool(_address_writers(document) - {NAME})
+        return document is not None and bool(address_writers(document) - {NAME})
 
     async def _is_outdated(self, service: Service) -> bool:
         """Whether the Service has an address that this controller assigned and the pool no longer contains."""
@@ -437,15 +453,7 @@ class LoadBalancerController(Controller[str, View]):
 
 def has_assigned(document: Document) -> bool:
     """Whether this controller wrote the addresses in a Service's status."""
-    return NAME in _address_writers(document)
-
-
-def _address_writers(document: Document) -> set[str]:
-    return {
-        entry.get("manager", "")
-        for entry in document["metadata"].get("managedFields", ())
-        if "f:ingress" in entry.get("fieldsV1", {}).get("f:status", {}).get("f:loadBalancer", {})
-    }
+    return NAME in address_writers(document)
 
 
 def _external(service: Service) -> tuple[str, ...]:

@@ -1,4 +1,4 @@
-"""Presents MetalLB's annotations to both built-in load balancers as ordinary fields of a Service."""
+"""Presents MetalLB's annotations and the switch servicelb to both load balancers as ordinary fields of a Service."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from control.controllers.framework.controller import ControllerContext
 from control.views.kinds import ValidatingWebhookConfiguration
 from steersman.types import KubeObject, Namespace, Service
 from steersman_common import foreign
+from steersman_common.components import services, switches
 from steersman_common.foreign import values
 
 CLASS: Final = "metallb.io/metallb"  # never stored: any class but ours makes the built-in load balancers skip a Service
@@ -39,20 +40,35 @@ class Requests:
         system = self._namespaces.get("", "kube-system")
         return system is not None and foreign.is_enabled(system.metadata.annotations)
 
+    @property
+    def switch(self) -> switches.Switch:
+        system = self._namespaces.get("", "kube-system")
+        return switches.read(switches.BALANCER, system.metadata.annotations if system is not None else {})
+
     def has_allocated(self, service: Service) -> bool:
         """Whether the real MetalLB has given a Service its address, or has adopted the address that it had."""
         is_marked = bool(values.metallb_key(service.metadata.annotations, "ip-allocated-from-pool"))
         return is_marked and self._webhooks.get("", values.METALLB_WEBHOOK) is not None
 
+    def has_given_up(self, service: Service) -> bool:
+        """Whether the nodes must not announce a Service's address, even if that is in the pool."""
+        return self.has_allocated(service) or services.is_switched_off(service, self.switch)
+
     def resolve(self, service: Service) -> Service:
-        """Copy `loadBalancerIPs` to spec.loadBalancerIP, or leave an annotated Service to the real MetalLB."""
+        """Copy `loadBalancerIPs` to spec.loadBalancerIP, or leave the Service to the owner's load balancer."""
         annotations, spec = service.metadata.annotations, service.spec
+        if services.is_switched_off(service, self.switch):
+            return left_to_others(service)
         if not any(key.startswith(values.METALLB_PREFIXES) for key in annotations) or not self.enabled:
             return service
         if self._webhooks.get("", values.METALLB_WEBHOOK) is not None:
             spec = replace(spec, load_balancer_class=spec.load_balancer_class or CLASS)
         requested = next(iter(values.requested_addresses(annotations)), "")
         return replace(service, spec=replace(spec, load_balancer_ip=spec.load_balancer_ip or requested))
+
+
+def left_to_others(service: Service) -> Service:
+    return replace(service, spec=replace(service.spec, load_balancer_class=CLASS))
 
 
 def describe_request(service: Service) -> str:

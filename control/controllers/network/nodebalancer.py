@@ -26,12 +26,13 @@ from control.controllers.framework import conditions
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
 from control.controllers.network import metallb
 from control.controllers.network.endpointslice import service_of
-from control.controllers.network.loadbalancer import ALL, CLASS, Options, balanced, is_on_nodes
+from control.controllers.network.loadbalancer import ALL, Options, balanced, is_on_nodes
 from control.controllers.network.yielding import YIELDED, Conflicts, ServiceConflicts, yield_condition
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from steersman.types import EndpointSlice, Namespace, Node, Service
 from steersman.types.core import LoadBalancerIngress, PortStatus, ServicePort
+from steersman_common.components.services import CLASS, is_claimed_by_kube_vip
 from steersman_common.foreign.values import ENABLE_LB, LB_POOL, disabled_nodes
 from steersman_common.network import externaladdresses
 from steersman_common.network.holders import holders_first
@@ -386,7 +387,7 @@ class NodeBalancerController(Controller[str, View]):
         self._conflicts.note_writes(result)
 
     async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
-        services = tuple(map(self._metallb.resolve, self._services.by_index("on_nodes", key)))
+        services = tuple(map(self._resolve, self._services.by_index("on_nodes", key)))
         nodes = self._nodes.list() if services and self._is_enabled() else []
         if not nodes:
             return View(services, (), enabled=False)
@@ -404,6 +405,13 @@ class NodeBalancerController(Controller[str, View]):
         return View(
             services, hosts, serving=serving, taken=taken, k3s=k3s, prefers_public=prefers_public, conflicts=conflicts
         )
+
+    def _resolve(self, service: Service) -> Service:
+        if service.key == PROXY_SERVICE:
+            return service  # it gets no address, and keeps its ports whatever the switch says
+        if is_claimed_by_kube_vip(service, self._metallb.switch):
+            return metallb.left_to_others(service)
+        return self._metallb.resolve(service)
 
     def _serving(self, service: Service) -> frozenset[str]:
         """Return the nodes with serving endpoints.

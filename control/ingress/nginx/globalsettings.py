@@ -7,10 +7,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from control.ingress.ingressclass import class_of
 from control.ingress.nginx.values import CONTROL_CHARACTER, MAX_LENGTH, SETTINGS_KEY, TOKEN, Annotations, Syntax
 from steersman.types.ingress import Ingress
 from steersman.types.proxy import ClientSettings, HeaderChanges
+from steersman_common.components.ingressclass import class_of
 
 CHALLENGES: Final = "/.well-known/acme-challenge"  # an ACME CA requests this path before the certificate exists
 HSTS_MAX_AGE_S: Final = 31_536_000

@@ -42,6 +42,11 @@ def is_enabled(cluster: Cluster) -> bool:
     return foreignsettings.is_enabled(_admission_view(cluster))
 
 
+def settings(cluster: Cluster) -> dict[str, str]:
+    """Return the annotations of kube-system."""
+    return foreignsettings.cluster_settings(_admission_view(cluster))
+
+
 def is_assumed(cluster: Cluster) -> bool:
     """Whether the reader may not see the namespace kube-system, so that a new cluster's defaults are assumed."""
     objects = cluster.objects

@@ -7,7 +7,6 @@ from enum import Enum, auto
 from typing import Final
 
 from control.ingress import traefik
-from control.ingress.ingressclass import class_of, served
 from control.ingress.nginx.values import PREFIX
 from control.insight.health import certificates, foreignsettings, policies
 from control.insight.health.cluster import Cluster
@@ -17,7 +16,7 @@ from control.insight.ref import Ref
 from steersman.types import Secret, Service
 from steersman.types.ingress import Ingress, IngressClass, IngressServiceBackend
 from steersman.types.meta import Condition
-from steersman_common.foreign.values import TRAEFIK_CLASS
+from steersman_common.components.ingressclass import Rule, class_of
 from steersman_common.network import nodebalancer
 
 PROXIES: Final = Ref(Service.KIND, *nodebalancer.PROXY_SERVICE.split("/"))
@@ -30,6 +29,7 @@ class Server(Enum):
     OTHER = auto()  # another controller has given it an address
     UNCONFIRMED = auto()  # not every controller writes an address, or has an IngressClass
     HIDDEN = auto()  # it has no address, and the reader may not list the classes
+    SWITCHED_OFF = auto()  # the built-in proxies leave it to an add-on, which does not serve it
     NOBODY = auto()
 
 
@@ -66,18 +66,28 @@ def controllers(cluster: Cluster) -> dict[str, str]:
     return {entry.name: entry.spec.controller for entry in cluster.objects.list(IngressClass)}
 
 
+def rule_for(ingress: Ingress, cluster: Cluster) -> Rule:
+    """An Ingress of a built-in class does not depend on kube-system, so a change there need not judge it again."""
+    rule = Rule(cluster.shared(controllers))
+    return rule if rule.names_our_class(ingress) else Rule.of(rule.controllers, foreignsettings.settings(cluster))
+
+
 def server_of(ingress: Ingress, cluster: Cluster) -> Server:
     known = cluster.shared(controllers)
     name = class_of(ingress)
-    k3s = name == TRAEFIK_CLASS and foreignsettings.is_enabled(cluster)
-    if served(ingress.spec.ingress_class_name, ingress.metadata.annotations, known, k3s=k3s):
+    rule = rule_for(ingress, cluster)
+    if rule.serves(ingress):
         return Server.BUILT_IN
+    if rule.is_switched_off(ingress) and not rule.switch.installed and rule.switch.detection is not None:
+        return Server.SWITCHED_OFF  # an address in its status is left over
     has_address = _has_foreign_address(ingress, cluster)
     if not cluster.objects.may_list(IngressClass, ""):
         return Server.OTHER if has_address else Server.HIDDEN
     if name in known:
         return Server.OTHER if has_address else Server.UNCONFIRMED
-    return Server.UNCONFIRMED if has_address and not ingress.spec.ingress_class_name else Server.NOBODY
+    if not ingress.spec.ingress_class_name and (has_address or rule.switch.installed):
+        return Server.UNCONFIRMED
+    return Server.SWITCHED_OFF if rule.is_switched_off(ingress) else Server.NOBODY
 
 
 def _has_foreign_address(ingress: Ingress, cluster: Cluster) -> bool:
@@ -94,6 +104,8 @@ def _of_server(ingress: Ingress, server: Server) -> Health:
             return unknown(Reason.NO_STATUS, "nothing shows whether another controller serves it")
         case Server.HIDDEN:
             return unknown(Reason.FORBIDDEN, "it has no address, and you may not list IngressClasses")
+        case Server.SWITCHED_OFF:
+            return wrong(Reason.NOT_SERVED, "the built-in proxies leave it to an add-on, which does not serve it")
         case Server.NOBODY:
             return wrong(Reason.NOT_SERVED, f"its class {name} does not exist" if name else "it has no class")
     return HEALTHY

@@ -20,9 +20,13 @@ FAILURES: Final = ("AllocationFailed", "NoLoadBalancerAddresses")  # reasons of 
 class Case(Enum):
     PORT_CONFLICT = auto()
     NOT_SERVED = auto()
+    YIELDED = auto()  # another controller kept undoing the status, or added its finalizer
     FOREIGN_CLASS = auto()
     ALLOCATION_FAILED = auto()
     NO_ADDRESS = auto()
+
+
+CASES: Final = {nodebalancer.PORT_CONFLICT: Case.PORT_CONFLICT, nodebalancer.OTHER_CONTROLLER: Case.YIELDED}
 
 
 class Fault(NamedTuple):
@@ -35,7 +39,7 @@ def fault_of(service: Service, cluster: Cluster) -> Fault | None:
         return None  # the proxies' address matters only if there is an Ingress, whose rule reports it
     on_nodes = nodebalancer.condition_of(service)
     if on_nodes is not None and on_nodes.reason != nodebalancer.SERVED:
-        case = Case.PORT_CONFLICT if on_nodes.reason == nodebalancer.PORT_CONFLICT else Case.NOT_SERVED
+        case = CASES.get(on_nodes.reason, Case.NOT_SERVED)
         return Fault(case, wrong(Reason.NOT_SERVED, on_nodes.message))
     if not service.status.load_balancer.ingress:
         return None if service.spec.external_ips else _without_address(service, cluster)
@@ -51,7 +55,7 @@ def fault_of(service: Service, cluster: Cluster) -> Fault | None:
 
 def _without_address(service: Service, cluster: Cluster) -> Fault:
     if condition := yield_condition(service, SERVED_BY_POOL):
-        return Fault(Case.NOT_SERVED, wrong(Reason.NOT_SERVED, condition.message))
+        return Fault(Case.YIELDED, wrong(Reason.NOT_SERVED, condition.message))
     if is_managed(service) and (event := cluster.last_event(service, FAILURES)):
         return Fault(Case.ALLOCATION_FAILED, wrong(Reason.NOT_SERVED, event.message))
     case = Case.NO_ADDRESS if is_managed(service) else Case.FOREIGN_CLASS

@@ -21,6 +21,7 @@ control_all_flags: >-
   {{ ['--cluster-cidr=' ~ steersman_cluster_cidr, '--service-cidr=' ~ steersman_service_cidr, '--dns-ip=' ~ steersman_dns_ip,
   '--cluster-domain=' ~ steersman_cluster_domain]
   + (['--load-balancer-addresses=' ~ steersman_load_balancer_addresses | replace(' ', '')] if steersman_load_balancer_addresses else [])
+  + (['--disable=' ~ steersman_disabled | join(',')] if steersman_disabled else [])
   + (['--ip-family=' ~ steersman_ip_family] if steersman_ip_family != 'ipv4' else [])
   + (['--profile=' ~ steersman_profile] if steersman_profile != 'default' else [])
   + (['--autoscaler-metrics=' ~ steersman_etc ~ '/autoscaler.yaml'] if control_has_queries | bool else [])

@@ -36,6 +36,10 @@ steersman_cluster_domain: cluster.local
 # For clusters without a pool, see docs/operating/load-balancers.md.
 steersman_load_balancer_addresses: ""
 
+# The built-in components that leave Ingresses or LoadBalancer Services to your own add-on, in a new cluster: a list of
+# traefik and servicelb. `steer cluster components` changes this later.
+steersman_disable: []
+
 # ipv4, dual or ipv6. With ipv6, every steersman_address is IPv6. See docs/operating/ipv6.md.
 steersman_ip_family: ipv4
 

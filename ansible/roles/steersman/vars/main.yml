@@ -18,3 +18,6 @@ steersman_node_flags: >-
   '--shutdown-grace-period-critical-pods=' ~ node_shutdown_grace_period_critical_pods | default(0)]
   if node_shutdown_grace_period | default(0) | string not in ('0', '0s') else [])
   + node_flags | default([]) }}
+
+# steersman_disable as a list. k3s's spelling, with commas, works too.
+steersman_disabled: "{{ [steersman_disable] | flatten | join(',') | regex_findall('[^, ]+') }}"

@@ -15,6 +15,7 @@ from steersman.v1 import cluster_pb2 as pb
 from steersman.version import VERSION
 from steersman_cli.commands.admin import members, snapshots
 from steersman_cli.commands.admin.ca import ca
+from steersman_cli.commands.admin.components import components
 from steersman_cli.commands.admin.defaults import defaults
 from steersman_cli.commands.admin.encryption import encryption, rotate_encryption
 from steersman_cli.commands.admin.ipv6 import enable_ipv6
@@ -31,6 +32,7 @@ SECTIONS = {
     "Cluster lifecycle commands": ("create", "list", "describe", "resize", "stop", "start", "delete"),
     "Control plane commands": ("status", "members", "add", "promote", "remove", "transfer-leader", "defaults"),
     "Network commands": (
+        "components",
         "pod-range",
         "enable-ipv6",
     ),
@@ -49,6 +51,7 @@ SECTIONS = {
         members.remove,
         members.transfer_leader,
         defaults,
+        components,
         pod_range,
         enable_ipv6,
         snapshots.snapshot,

@@ -21,6 +21,8 @@ from steersman_common import foreign
 from steersman_common.annotations import fenced_by_lease
 from steersman_common.cluster import versions
 from steersman_common.cluster.identity import CREATED_BY_VERSION
+from steersman_common.components import detection, evidence, switches
+from steersman_common.components.effects import of_settings, read_state
 from steersman_common.foreign.values import ENABLE_LB, LB_POOL, local_path_class, requested_addresses
 from steersman_common.images.namespaces import QUOTA
 from steersman_common.network import externaladdresses, mesh, networkpolicies, nodebalancer, proxyhealth
@@ -347,6 +349,21 @@ async def _forecast_external_addresses(client: AsyncClient) -> list[str]:
     return effects
 
 
+async def _forecast_add_ons(client: AsyncClient) -> list[str]:
+    state = await read_state(client)
+    objects = [{**item, "kind": kind} for kind in evidence.KINDS for item in await client.list(kind, "")]
+    found = evidence.find(objects)
+    served = {"IngressClass": state.classes, "Ingress": state.ingresses, "Service": state.services}
+    records = detection.update(state.settings, found, served)
+    annotations = {switches.DETECTIONS[component]: record.encode() for component, record in records.items()}
+    effects = [
+        f"{item.description} shows {item.project}, so {component} would take only new objects of its own class"
+        for component, item in found.items()
+        if not switches.read(component, state.settings).choice
+    ]
+    return effects + of_settings(state, {**state.settings, **annotations})
+
+
 # For each default, the function that lists its effects on existing objects.
 FORECASTS: Final = {
     foreign.DEFAULT_NAME: _forecast_k3s,
@@ -368,6 +385,7 @@ FORECASTS: Final = {
     "internal-networks": _forecast_internal_networks,
     "wait-for-lost-nodes": _forecast_lost_nodes,
     "external-addresses": _forecast_external_addresses,
+    "detect-add-ons": _forecast_add_ons,
     "volume-trash": _forecast_trash,
 }
 

@@ -2,8 +2,9 @@ from __future__ import annotations
 
 import pytest
 
-from control.ingress.ingressclass import served
 from control.ingress.ingresses import join, translate
+from steersman.types.ingress import Ingress
+from steersman_common.components.ingressclass import Rule
 from steersman_common.network.ingressproxy import BUILT_IN_CONTROLLER
 from tests.unit.control.ingress.asking import Proxies, ingress, rule, service_of
 
@@ -115,7 +116,8 @@ def test_nothing_listens_without_an_ingress():
 )
 def test_which_classes_are_served(name, annotation, controllers, expected):
     annotations = {"kubernetes.io/ingress.class": annotation} if annotation else {}
-    assert served(name, annotations, controllers) is expected
+    document = {"metadata": {"annotations": annotations}, "spec": {"ingressClassName": name}}
+    assert Rule(controllers).serves(Ingress.from_dict(document)) is expected
 
 
 def test_a_listed_host_gets_its_own_certificate_and_the_others_get_all():

@@ -7,11 +7,11 @@ import yaml
 
 from control.admission import View, foreignsettings
 from control.ingress import ingresses
-from control.ingress.ingressclass import served
 from control.ingress.nginx.globalsettings import GlobalSettings
 from control.ingress.traefik import Backends
 from steersman.types import Service
 from steersman.types.ingress import Ingress
+from steersman_common.components.ingressclass import Rule
 from steersman_common.foreign import ENABLED
 from steersman_common.foreign.values import TRAEFIK_CONTROLLER, TRAEFIK_PREFIX
 from tests.unit.control.ingress.asking import Proxies, rule, service_of
@@ -87,8 +87,9 @@ def test_why_names_the_service_that_closes_an_ingress():
 
 
 def test_the_real_traefik_keeps_its_ingresses():
-    assert served("traefik", {}, {}, k3s=True)
-    assert not served("traefik", {}, {"other": TRAEFIK_CONTROLLER}, k3s=True)
+    ingress = Ingress.from_dict(site())
+    assert Rule({}, k3s=True).serves(ingress)
+    assert not Rule({"other": TRAEFIK_CONTROLLER}, k3s=True).serves(ingress)
     real = {"metadata": {"name": "traefik"}, "spec": {"controller": TRAEFIK_CONTROLLER}}
     view = View(objects=lambda _kind, _namespace: [real])
     assert not foreignsettings.findings(site(middlewares="a"), view)

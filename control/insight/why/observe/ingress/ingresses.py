@@ -9,7 +9,6 @@ from typing import Final
 
 import msgspec
 
-from control.ingress.ingressclass import ADOPTED, class_of
 from control.ingress.reports import HOST_CONFLICT, NOT_SERVED, PORT_CONFLICT
 from control.insight.health import ingresses
 from control.insight.health.ingresses import Server
@@ -21,18 +20,21 @@ from control.insight.why.explanation import Explanation, Grade, label, listed, n
 from control.insight.why.fixes import Fix, Remedy, advise
 from control.insight.why.observe.ingress import certificates, requests
 from control.insight.why.observe.network import connections, services
-from control.insight.why.observe.objects import foreignsettings, missing
+from control.insight.why.observe.objects import addons, foreignsettings, missing
 from control.registry.kinds.networking import ingress_backends
 from steersman._mergepatch import without_null_fields
 from steersman.answers import Finding
 from steersman.document import Document
 from steersman.types import Service
 from steersman.types.ingress import Ingress
+from steersman_common.components import conflicts
+from steersman_common.components.ingressclass import ADOPTED, class_of
 from steersman_common.foreign.values import entry_points
 from steersman_common.network.ingressproxy import BUILT_IN_CONTROLLER
 from steersman_common.nodes.inspections import Url
 
 UNREACHABLE: Final = "is unreachable"
+INGRESS: Final = "networking.k8s.io/v1/Ingress"
 INGRESS_CLASS: Final = "networking.k8s.io/v1/IngressClass"
 
 
@@ -64,6 +66,7 @@ def examine(view: View, obj: Ingress) -> Iterator[Explanation]:
             faults += connections.blocks_proxies(view, target, port_name)
     faults += _basic_auth(view, obj) if is_builtin else ()
     yield from faults
+    yield from _beside_traefik(view, obj) if is_builtin else ()
     of_secrets = ingresses.tls_faults(obj, cluster_of(view))
     yield from (certificates.explain(view, namespace, fault) for fault in of_secrets)
     if is_builtin and (on_nodes := ingresses.port_conflict(cluster_of(view))):
@@ -91,6 +94,13 @@ def examine(view: View, obj: Ingress) -> Iterator[Explanation]:
         *warnings(view, obj),
     )
     yield requests.summary(tried, f"is served at {listed(map(str, addresses))}", findings)
+
+
+def _beside_traefik(view: View, ingress: Ingress) -> Iterator[Explanation]:
+    """Note an Ingress that bypasses Traefik, although its author did not choose the built-in proxies."""
+    document = view.get(INGRESS, ingress.namespace, ingress.name)  # a view lacks managedFields
+    if document is not None and (conflict := conflicts.of_served_ingress(document, addons.ingress_rule(view))):
+        yield note("bypasses Traefik", quoted("add-on-conflict", conflict.problem), conflict.remedy)
 
 
 def _backend_correction(view: View, ingress: Document, backend: Document, cause: Cause) -> Fix | None:
@@ -156,7 +166,15 @@ def class_faults(view: View, ingress: Document) -> Iterator[Explanation]:
         )
         yield replace(note("has no address", cause), undecided=True)
         return
-    if server is not Server.NOBODY:
+    if server is Server.SWITCHED_OFF:
+        conflict = conflicts.of_unserved_ingress(addons.ingress_rule(view).switch)
+        yield wrong("is not served", quoted("left-to-add-on", conflict.problem), conflict.remedy)
+        return
+    if server is not Server.NOBODY and not chosen:
+        cause = Cause(
+            "ingress-class-foreign", "it has no class, and the built-in proxies leave it to another controller"
+        )
+    elif server is not Server.NOBODY:
         cause = Cause(
             "ingress-class-foreign",
             "its class {name} belongs to {controller}, not to the built-in one",

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from control.controllers.network.loadbalancer import CLASS
 from control.controllers.network.nodebalancer import CLOUD_FINALIZER, Host, taken_ports
 from steersman.types import Node, Service
+from steersman_common.components.services import CLASS
 from steersman_common.network.nodebalancer import condition_of
 from tests.unit.control.controllers.network.balancers import A, B, patched, served, settled
 

@@ -1,0 +1,181 @@
+"""The switches and the detection of add-ons, with the real API and controllers."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from control.api.simulations import Settings
+from control.controllers.manager import ControllerManager
+from control.controllers.network import announcer, loadbalancer
+from control.controllers.network.addresspool import parse_pool
+from control.member import bootstrap
+from control.simulation.cluster import SimulatedCluster
+from control.simulation.loop import SimulatedLoop
+from installer.upgradecheck import downgrade
+from steersman.clock import ManualClock
+from steersman.types import Namespace, Service
+from steersman_cli.commands.admin.defaults import FORECASTS
+from steersman_cli.doctor import addons as doctor
+from steersman_common.annotations import ANNOUNCED_BY
+from steersman_common.components import services, switches
+from steersman_common.process.cancellation import cancel_all
+from tests.support import addons
+
+POOL = "192.0.2.1-192.0.2.9"
+BALANCERS = pytest.mark.parametrize("pool", [POOL, ""], ids=["pool", "nodes"])
+SERVICELB = switches.CHOICES["servicelb"]
+
+
+class Cluster:
+    def __init__(self, clock: ManualClock, pool: str) -> None:
+        self.plane = SimulatedCluster(clock=clock, settings=Settings())
+        self.client = self.plane.client
+        self.pool = parse_pool(pool)
+        self.leader: list[asyncio.Task[None]] = []
+
+    async def change_leader(self, disabled=()) -> None:
+        await cancel_all(*self.leader)
+        await bootstrap.ensure(self.client, "10.96.0.0/16", "", balance_on_nodes=not self.pool, disabled=disabled)
+        options = [loadbalancer.Options(self.pool), announcer.Options(self.plane.nodes, self.pool)]
+        controllers = ControllerManager(self.client, self.plane.clock, self.plane.entropy, options)
+        self.leader = [asyncio.create_task(controllers.run()), asyncio.create_task(self.plane.nodes.keep_beating())]
+        await asyncio.sleep(5)
+
+    async def create(self, *documents) -> None:
+        for document in documents:
+            await self.client.create(document)
+        await asyncio.sleep(3)
+
+    async def delete(self, document) -> None:
+        await self.client.delete(document["kind"], document["metadata"]["name"], document["metadata"].get("namespace"))
+        await asyncio.sleep(60)
+
+    async def annotate(self, annotations) -> None:
+        await self.client.patch(Namespace, "kube-system", {"metadata": {"annotations": annotations}})
+        await asyncio.sleep(3)
+
+    async def served(self) -> set[str]:
+        return {
+            service.name
+            for service in await self.client.list(Service, "default")
+            if loadbalancer.addresses(service) or ANNOUNCED_BY in service.metadata.annotations
+        }
+
+    async def doctor(self) -> str:
+        return "\n".join(f"{finding.message} {finding.fix}" for finding in await doctor.check(self.client))
+
+    async def rollback(self) -> list[str]:
+        report = await downgrade.examine(self.client, ["components"], [])
+        return [line for finding in report.findings for line in finding.objects]
+
+
+def simulate(test, pool="", disabled=()) -> None:
+    clock = ManualClock()
+    loop = SimulatedLoop(clock)
+
+    async def run() -> None:
+        cluster = Cluster(clock, pool)
+        try:
+            await cluster.change_leader(disabled)
+            await cluster.plane.nodes.add("node-1")
+            status = {"addresses": [{"type": "InternalIP", "address": "198.51.100.1"}]}
+            await cluster.client.patch("nodes", "node-1", {"status": status}, subresource="status")
+            await test(cluster)
+        finally:
+            await cancel_all(*cluster.leader)
+
+    try:
+        loop.run_until_complete(run())
+    finally:
+        loop.close()
+
+
+def own_class(name="own"):
+    return addons.load_balancer(name, 99, loadBalancerClass=services.CLASS)
+
+
+@BALANCERS
+def test_disabled_balancer_serves_only_its_class_even_under_a_leader_without_the_flag(pool):
+    async def test(cluster):
+        await cluster.change_leader()
+        await cluster.create(addons.load_balancer("plain", 80), own_class(), addons.ingress("site"))
+        assert await cluster.served() == {"own"}
+        assert (await cluster.client.get("Ingress", "site", "default"))["spec"]["ingressClassName"] == "steersman"
+
+    simulate(test, pool, disabled=["servicelb"])
+
+
+@BALANCERS
+def test_switch_withdraws_and_returns_addresses_but_a_later_flag_does_not(pool):
+    async def test(cluster):
+        await cluster.create(addons.load_balancer("plain", 80), own_class())
+        await cluster.change_leader(disabled=["servicelb"])
+        assert await cluster.served() == {"plain", "own"}
+        await cluster.annotate({SERVICELB: "disabled"})
+        assert await cluster.served() == {"own"}
+        await cluster.annotate({SERVICELB: "enabled"})
+        assert await cluster.served() == {"plain", "own"}
+
+    simulate(test, pool)
+
+
+@BALANCERS
+def test_metallb_stops_only_new_services_also_after_its_removal_and_a_restart(pool):
+    async def test(cluster):
+        await cluster.create(addons.load_balancer("old", 80))
+        await cluster.create(addons.metallb_webhook(), addons.load_balancer("new", 81), own_class())
+        assert await cluster.served() == {"old", "own"}
+        assert "service/old -n default: the built-in load balancer still serves it" in await cluster.doctor()
+        await cluster.delete(addons.metallb_webhook())
+        await cluster.change_leader()
+        await cluster.create(addons.load_balancer("later", 82))
+        assert await cluster.served() == {"old", "own"}
+        assert "steer cluster components --enable servicelb" in await cluster.doctor()
+
+    simulate(test, pool)
+
+
+@pytest.mark.parametrize("choice", [None, "enabled"])
+def test_node_addresses_are_withdrawn_before_kube_vip_has_a_pod_on_a_node(choice):
+    async def test(cluster):
+        await cluster.annotate({SERVICELB: choice})
+        ignored = addons.load_balancer("ignored", 81)
+        ignored["metadata"]["annotations"] = {services.KUBE_VIP_IGNORE: "true"}
+        await cluster.create(addons.load_balancer("plain", 80), ignored, own_class())
+        await cluster.client.create(addons.kube_vip())
+        await asyncio.sleep(0.05)
+        assert await cluster.served() == {"ignored", "own"}
+        assert "kube-vip would claim those" in "".join(await cluster.rollback())
+        await cluster.delete(addons.kube_vip())
+        assert ("plain" in await cluster.served()) == (choice == "enabled")
+
+    simulate(test)
+
+
+def test_older_cluster_yields_only_after_it_adopts_the_detection():
+    async def test(cluster):
+        await cluster.annotate({switches.DETECT: None})
+        await cluster.create(addons.kube_vip(), addons.cluster_role(), addons.load_balancer("plain", 80))
+        await cluster.create(addons.ingress("site"))
+        assert await cluster.served() == {"plain"}
+        assert (await cluster.client.get("Ingress", "site", "default"))["spec"]["ingressClassName"] == "steersman"
+        forecast = "\n".join(await FORECASTS["detect-add-ons"](cluster.client))
+        assert "service/plain -n default would lose its address 198.51.100.1" in forecast
+        await cluster.annotate({switches.DETECT: "true"})
+        assert await cluster.served() == set()
+
+    simulate(test)
+
+
+def test_rollback_check_names_what_would_open():
+    async def test(cluster):
+        await cluster.create(addons.ingress("site", "traefik"), addons.ingress("own", "steersman"))
+        await cluster.create(addons.load_balancer("plain", 80), own_class())
+        ingress, service = await cluster.rollback()
+        assert ingress.startswith("ingress/site -n default would be OPEN")
+        assert service.startswith("service/plain -n default would get the nodes' addresses")
+
+    assert "components" in downgrade.lost_features("0.8.0", "0.7.0")
+    simulate(test, disabled=["traefik", "servicelb"])
