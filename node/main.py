@@ -55,6 +55,7 @@ from steersman_common.pods import sysctls
 from steersman_common.pods.keptlogs import KEPT_DAYS
 from steersman_common.process import logs, memory
 from steersman_common.process.logqueue import logging_in_thread
+from steersman_common.volumes.csi import KUBELET_DIR
 
 log = logging.getLogger("node")
 
@@ -179,7 +180,7 @@ def main() -> None:
 @click.option(
     "--kubelet-dir",
     type=click.Path(path_type=Path),
-    default=Path("/var/lib/kubelet"),
+    default=Path(KUBELET_DIR),
     show_default=True,
     help="Directory in which CSI drivers and device plug-ins expect the kubelet's sockets and pod volumes.",
 )

@@ -25,6 +25,7 @@ from steersman_common.foreign.table import GROUPS, MENTIONS, NGINX, USE_CLASS, U
 from steersman_common.foreign.values import LOCAL_PATH_CLASS
 from steersman_common.network.ipfamilies import canonical
 from steersman_common.text.shell import shell_command
+from steersman_common.volumes.csi import KUBELET_DIR
 from steersman_common.volumes.local import PROVISIONED_BY, PROVISIONER
 from steersman_common.wellknown import CLASS_ANNOTATION
 
@@ -38,6 +39,8 @@ K3S_NODE_LABEL: Final = re.compile(
     r"node-role\.kubernetes\.io/(control-plane|master|etcd)=true|(node|beta)\.kubernetes\.io/instance-type=k3s"
 )
 TRAEFIK_LABEL: Final = re.compile(r"(app|k8s-app|(.*[./])?(name|instance))=traefik(-kube-system|-system|-traefik)?")
+LONGHORN_VARIABLE: Final = "KUBELET_ROOT_DIR"
+LONGHORN_FLAG: Final = re.compile(r"--kubelet-root-dir[= ](\S+)")
 
 
 def select(value: Any, path: str) -> list[Any]:
@@ -227,7 +230,27 @@ def _host_paths(paths: Iterable[Any]) -> Iterator[Finding]:
         yield Finding(K3S, DIFFERENT, path, problem, "check that the nodes have the files that you need")
 
 
+def _longhorn(container: Manifest) -> Iterator[Finding]:
+    """Check the kubelet directory of Longhorn's driver deployer. By default, it asks a process named kubelet or k3s."""
+    command = " ".join(map(str, [*select(container, "command"), *select(container, "args")]))
+    if "longhorn-manager" not in command or " deploy-driver" not in command:
+        return
+    variable = {text(entry, "name"): entry for entry in select(container, "env")}.get(LONGHORN_VARIABLE)
+    flag = LONGHORN_FLAG.search(command)
+    directory = flag[1] if flag else text(variable, "value")
+    remedy = f"set the chart's value csi.kubeletRootDir={KUBELET_DIR}, or the container's variable {LONGHORN_VARIABLE}"
+    if not directory:
+        if not select(variable, "valueFrom") and not select(container, "envFrom"):
+            problem = "Longhorn cannot detect the kubelet's directory here, so it will not deploy its CSI driver"
+            yield Finding(K3S, BROKEN, LONGHORN_VARIABLE, problem, remedy)
+    elif directory.rstrip("/") != KUBELET_DIR:
+        problem = f"Longhorn's kubelet directory {directory[:200]} works only if every agent has it as --kubelet-dir"
+        yield Finding(K3S, DIFFERENT, LONGHORN_VARIABLE, problem, f"if not, {remedy}")
+
+
 def _pod(pod: Manifest) -> Iterator[Finding]:
+    for container in select(pod, "spec.containers"):
+        yield from _longhorn(container)
     yield from _host_paths(select(pod, "spec.volumes.hostPath.path"))
     yield from _mentions(
         item for path in ("command", "args", "env.value") for item in select(pod, f"spec.containers.{path}")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 from typing import Final
 
+KUBELET_DIR: Final = "/var/lib/kubelet"  # the agent's default, where drivers expect sockets and pod volumes
 DETACHING: Final = "steersman.io/detaching"  # annotates a VolumeAttachment that may be deleted: do not mount its volume
 
 

@@ -77,3 +77,47 @@ def test_middlewares_on_an_entry_point_are_reported_first():
         "spec": spec,
     }
     assert "ALL Ingresses" in review(config)[0].problem
+
+
+def longhorn_deployer(**container):
+    container = {"command": ["longhorn-manager", "-d", "deploy-driver"], **container}
+    return {"kind": "Deployment", "spec": {"template": {"spec": {"containers": [container]}}}}
+
+
+@pytest.mark.parametrize("container", [{}, {"env": [{"name": "KUBELET_ROOT_DIR", "value": ""}]}])
+def test_longhorn_without_the_kubelet_directory_is_told_the_charts_value(container):
+    (finding,) = review(longhorn_deployer(**container))
+    assert finding.effect == BROKEN
+    assert "csi.kubeletRootDir=/var/lib/kubelet" in finding.message
+
+
+@pytest.mark.parametrize(
+    "container",
+    [
+        {"env": [{"name": "KUBELET_ROOT_DIR", "value": "/var/lib/rancher/k3s/agent/kubelet"}]},
+        {"args": ["--kubelet-root-dir", "/var/lib/k0s/kubelet"]},
+        {
+            "args": ["--kubelet-root-dir=/opt/kubelet"],
+            "env": [{"name": "KUBELET_ROOT_DIR", "value": "/var/lib/kubelet"}],
+        },
+    ],
+)
+def test_longhorn_with_another_kubelet_directory_is_told_the_agents_flag(container):
+    (finding,) = review(longhorn_deployer(**container))
+    assert finding.effect == DIFFERENT
+    assert "--kubelet-dir" in finding.message
+
+
+@pytest.mark.parametrize(
+    "container",
+    [
+        {"env": [{"name": "KUBELET_ROOT_DIR", "value": "/var/lib/kubelet/"}]},
+        {"args": ["--kubelet-root-dir", "/var/lib/kubelet"]},
+        {"args": ["--kubelet-root-dir=/var/lib/kubelet"]},
+        {"env": [{"name": "KUBELET_ROOT_DIR", "valueFrom": {"configMapKeyRef": {"name": "paths", "key": "kubelet"}}}]},
+        {"envFrom": [{"configMapRef": {"name": "paths"}}]},
+        {"command": ["longhorn-manager", "-d", "daemon"]},
+    ],
+)
+def test_longhorn_gets_no_warning_if_it_may_know_the_kubelet_directory(container):
+    assert review(longhorn_deployer(**container)) == []
