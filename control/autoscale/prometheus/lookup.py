@@ -204,7 +204,7 @@ async def why_absent(
         return proxies.absent(scope.subject)
     failing = [target for target in up if not target.value]
     if scope.is_scraped_itself and not up:
-        needs = 'a pod needs the annotation prometheus.io/scrape: "true", and its series the labels namespace and pod'
+        needs = 'pods need prometheus.io/scrape: "true" or a ServiceMonitor, and the series labels namespace and pod'
         return StepError(Step.NOT_SCRAPED, f"Prometheus does not scrape {scope.subject} ({needs}){hint}")
     if scope.is_scraped_itself and len(failing) == len(up):
         return idleness.scrape_failure(failing)

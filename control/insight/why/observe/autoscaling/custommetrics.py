@@ -116,7 +116,10 @@ def _not_scraped(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condit
     are_new = bool(annotated) and all(view.seconds_since(pod.status.start_time) < FIRST_SCRAPE_S for pod in annotated)
     if failed.reason == Step.SCRAPE_FAILS:
         cause = quoted("scrape-fails", failed.message)
-        text = "set the annotations prometheus.io/port and prometheus.io/path to where the pod serves its metrics"
+        text = (
+            "set the annotations prometheus.io/port and prometheus.io/path, or a ServiceMonitor's endpoint, "
+            "to where the pod serves its metrics"
+        )
         if are_new:
             return waiting(state, cause, f"wait if the pod is still starting, or else {text}")
     elif are_new:
@@ -133,7 +136,8 @@ def _not_scraped(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condit
         return wrong(state, ignored, advise(text, "steer monitoring status"))
     else:
         text = (
-            f'add the annotations {PROMETHEUS_SCRAPE}: "true" and prometheus.io/port to the pods that export the metric'
+            f'add the annotations {PROMETHEUS_SCRAPE}: "true" and prometheus.io/port to the pods that export the '
+            "metric. The Prometheus operator needs a ServiceMonitor instead (docs/guides/autoscale.md)"
         )
     return wrong(state, cause, Fix(text, workload) if is_own_metric else text)
 

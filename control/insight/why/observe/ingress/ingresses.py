@@ -221,7 +221,7 @@ def refusal(view: View, document: Document) -> Explanation | None:
 
 def _urls(spec: Document, metadata: Document) -> list[Url]:
     """A URL for each rule."""
-    secure = {host for entry in spec.get("tls") or () if entry.get("secretName") for host in entry.get("hosts") or ()}
+    secure = {host for entry in spec.get("tls") or () for host in entry.get("hosts") or ()}
     ports = entry_points(metadata.get("annotations") or {})
     urls = (
         requests.sample_url("https", host, 443, path)

@@ -128,6 +128,8 @@ def without_metric(step):
         (Step.UNREACHABLE, "Prometheus is running", "steer monitoring status"),
         (Step.NOT_SCRAPED, "prometheus.io/scrape", "steer edit deployment/web -n default"),
         (Step.SCRAPE_FAILS, "prometheus.io/path", "steer edit deployment/web -n default"),
+        (Step.NOT_SCRAPED, "ServiceMonitor", "steer edit deployment/web -n default"),
+        (Step.SCRAPE_FAILS, "ServiceMonitor", "steer edit deployment/web -n default"),
         (Step.NO_SUCH_NAME, "the metric's name", "steer edit hpa/web -n default"),
         (Step.NO_MATCH, "the metric's selector", "steer edit hpa/web -n default"),
         (Step.EMPTY_QUERY, "or vector(0)", "steer edit hpa/web -n default"),

@@ -44,6 +44,15 @@ def test_a_fault_that_only_a_node_sees_is_the_cause_for_url_and_ingress(reply: R
         assert (answer.state, cause in answer.cause) == ("wrong", True), answer.answer
 
 
+def test_the_default_certificate_is_checked_for_a_tls_host_without_a_secret() -> None:
+    world = site()
+    backend = {"service": {"name": "web", "port": {"number": 80}}}
+    rule = {"host": "shop.example", "http": {"paths": [{"path": "/", "pathType": "Prefix", "backend": backend}]}}
+    world.change("Ingress", "shop", spec={"tls": [{"hosts": ["shop.example"]}], "rules": [rule]})
+    world.agents.replies[FindRoute] = with_certificate(secret="kube-system/wildcard", not_after=START - DAY)
+    assert world.why("Ingress", "shop").code == "certificate-expired"
+
+
 def test_a_url_without_a_route_is_compared_with_the_rules() -> None:
     world = site()
     world.agents.replies[FindRoute] = Routing(has_port=True)
