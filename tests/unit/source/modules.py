@@ -19,11 +19,16 @@ PACKAGES = (
 )
 
 
-def modules(*words: str) -> Iterator[tuple[str, ast.Module]]:
-    """Yield the name and the syntax tree of each module that contains one of the words."""
+def sources() -> Iterator[tuple[str, str]]:
+    """Yield the name and the text of each module."""
     for package in map(ROOT.joinpath, PACKAGES):
         for path in sorted(package.rglob("*.py")):
-            text = path.read_text()
-            if any(word in text for word in words):
-                name = ".".join(path.relative_to(package.parent).with_suffix("").parts)
-                yield name.removesuffix(".__init__"), ast.parse(text)
+            name = ".".join(path.relative_to(package.parent).with_suffix("").parts)
+            yield name.removesuffix(".__init__"), path.read_text()
+
+
+def modules(*words: str) -> Iterator[tuple[str, ast.Module]]:
+    """Yield the name and the syntax tree of each module that contains one of the words."""
+    for name, text in sources():
+        if any(word in text for word in words):
+            yield name, ast.parse(text)

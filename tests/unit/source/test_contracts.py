@@ -1,0 +1,38 @@
+"""The import contracts see imports by string, and the architecture page shows the same layers."""
+
+import re
+import tomllib
+
+import pytest
+
+from tests.check.contracts import named_modules
+from tests.unit.source.modules import ROOT
+
+
+@pytest.mark.parametrize(
+    ("source", "module"),
+    [
+        ('await features.load("control.insight.why")', "control.insight.why"),
+        ('import_module(f"steersman_cli.commands.{name}")', "steersman_cli.commands"),
+        ('steersman_servers.command("simulation")', "control.simulation.process"),
+        ('[sys.executable, require_servers(), "test-cluster"]', "control.testcluster.process"),
+        ('require_servers("steer migrate").ingress_differences', "control.ingress.differences"),
+        ('entry_points(group="steersman.doctor")', "lab.doctor"),
+    ],
+)
+def test_a_string_counts_as_an_import(source: str, module: str) -> None:
+    assert module in dict(named_modules(source))
+
+
+def test_the_name_of_a_logger_is_no_import() -> None:
+    assert not list(named_modules('log = logging.getLogger("control.api")'))
+
+
+@pytest.mark.parametrize(("directory", "package"), [("control", "control"), ("node", "node"), ("cli", "steersman_cli")])
+def test_the_architecture_page_has_the_layers_of_the_contract(directory: str, package: str) -> None:
+    contracts = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"]
+    (layers,) = (contract["layers"] for contract in contracts if contract.get("containers") == [package])
+    page = (ROOT / "docs/internals/architecture.md").read_text()
+    (diagram,) = re.findall(rf"^{directory} +(main.*(?:\n +─►.*)*)", page, re.MULTILINE)
+
+    assert [row.strip() for row in diagram.split("─►")] == [layer.replace(" : ", ", ") for layer in layers]
