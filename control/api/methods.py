@@ -188,7 +188,7 @@ ROWS: Final[Mapping[str, Mapping[str, Row]]] = {
 
 
 class Method(NamedTuple):
-    """One method, with the fields of its row.
+    """One method of a service, and its row.
 
     Attributes:
         path: its URI, such as /steersman.v1.Objects/Get.
@@ -198,14 +198,11 @@ class Method(NamedTuple):
     label: str
     path: str
     is_stream: bool
-    permission: Action | Check
-    audited_as: Action | None
-    credentials: Credentials
-    takes_seat: bool
+    row: Row
 
     @property
     def is_pod_stream(self) -> bool:
-        return self.permission is Check.FIRST_FRAME
+        return self.row.permission is Check.FIRST_FRAME
 
 
 def method_of(descriptor: MethodDescriptor) -> Method:
@@ -218,8 +215,5 @@ def method_of(descriptor: MethodDescriptor) -> Method:
         row.label or descriptor.name,
         f"/{service}/{descriptor.name}",
         descriptor.server_streaming,
-        row.permission,
-        row.audited_as,
-        row.credentials,
-        row.takes_seat,
+        row,
     )

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from google.protobuf.message import DecodeError
 from google.protobuf.message_factory import GetMessageClass
@@ -17,9 +17,9 @@ from google.protobuf.message_factory import GetMessageClass
 from control.api.audit.policy import Attributes
 from control.api.heads import head_of
 from control.api.messages import BATCH_LIMIT
-from control.api.methods import GROUP, Method, method_of
+from control.api.methods import GROUP, Action, Method, method_of
 from control.ca.identity import Caller
-from control.registry import Registry
+from control.registry import Registry, Resource
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 from steersman.v1 import scheduling_pb2
@@ -29,55 +29,95 @@ _OBJECTS: Final = pb.DESCRIPTOR.services_by_name["Objects"].methods_by_name
 OBJECT_METHODS: Final = {name: method_of(descriptor) for name, descriptor in _OBJECTS.items()}
 
 
+class Entry(NamedTuple):
+    """One audit entry of a call."""
+
+    attributes: Attributes
+    body: bytes = b""
+
+
+class Target(NamedTuple):
+    """The object or collection that a request is about."""
+
+    resource: Resource
+    namespace: str
+    name: str
+
+
+class _Fields:
+    """The fields that have the same name and meaning in many request messages. Those that a message lacks are empty."""
+
+    def __init__(self, request: Any) -> None:
+        self.type: pb.Type | None = getattr(request, "type", None)
+        self.object: pb.Object | None = getattr(request, "object", None)
+        self.namespace: str = getattr(request, "namespace", "")
+        self.name: str = getattr(request, "name", "")
+        self.subresource: str = getattr(request, "subresource", "")
+        self.dry_run: bool = getattr(request, "dry_run", False)
+
+
 def attributes_of(
     method: Method, request: Any, caller: Caller, registry: Registry, **client_attributes: Any
-) -> Iterator[tuple[Attributes, bytes]]:
-    """Yield the attributes and the request body of each audit entry of a call.
-
-    `client_attributes` holds `user_agent` and `sources`.
-    """
+) -> Iterator[Entry]:
+    """Yield the audit entries of a call. `client_attributes` holds `user_agent` and `sources`."""
+    action = method.row.audited_as
+    assert action is not None
+    call = Attributes(caller, action.verb, method.path, **client_attributes)
     if isinstance(request, pb.BatchRequest):
         for write in request.writes:
-            operation = write.WhichOneof("write")
-            if operation:
+            if operation := write.WhichOneof("write"):
                 single = OBJECT_METHODS[operation.capitalize()]
                 yield from attributes_of(single, getattr(write, operation), caller, registry, **client_attributes)
+    elif isinstance(request, scheduling_pb2.OffersRequest | scheduling_pb2.FitRequest | scheduling_pb2.BindRequest):
+        yield from _of_scheduling(call, request)
+    elif action.resource:
+        yield _of_cluster(call, action, request)
+    else:
+        yield _of_objects(call, request, registry)
+
+
+def _of_scheduling(
+    call: Attributes, request: scheduling_pb2.OffersRequest | scheduling_pb2.FitRequest | scheduling_pb2.BindRequest
+) -> Iterator[Entry]:
+    """Log a look at the pending pods as a list, and each placement as a binding."""
+    pods = replace(call, verb="list", group="", version="v1", resource="pods")
+    if not isinstance(request, scheduling_pb2.BindRequest):
+        yield Entry(pods)
         return
-    action, path = method.audited_as, method.path
-    assert action is not None
-    if isinstance(request, scheduling_pb2.OffersRequest | scheduling_pb2.FitRequest | scheduling_pb2.BindRequest):
-        pods = Attributes(caller, "list", path, "", "v1", "pods", **client_attributes)
-        if not isinstance(request, scheduling_pb2.BindRequest):
-            yield pods, b""
-        for pod in getattr(request, "placements", ())[:BATCH_LIMIT]:  # a longer request is refused
-            yield replace(pods, verb="create", subresource="binding", namespace=pod.namespace, name=pod.name), b""
-        return
-    is_dry_run = getattr(request, "dry_run", False)
-    if action.resource:
-        name, path = action.name_in(request), f"{path}?dryRun=All" if is_dry_run else path
-        yield Attributes(caller, action.verb, path, GROUP, "v1", action.resource, name=name, **client_attributes), b""
-        return
-    verb = "get" if isinstance(request, pb.UndoRequest) and is_dry_run else action.verb
-    target = _target_of(request, registry)
+    for pod in request.placements[:BATCH_LIMIT]:  # a longer request is refused
+        yield Entry(replace(pods, verb="create", subresource="binding", namespace=pod.namespace, name=pod.name))
+
+
+def _of_cluster(call: Attributes, action: Action, request: Any) -> Entry:
+    """Log a call about something that is no object, such as a member or a join token."""
+    path = f"{call.path}?dryRun=All" if _Fields(request).dry_run else call.path
+    name = action.name_in(request)
+    return Entry(replace(call, path=path, group=GROUP, version="v1", resource=action.resource, name=name))
+
+
+def _of_objects(call: Attributes, request: Any, registry: Registry) -> Entry:
+    """Log a call about objects. Without a known kind, only its verb and path are logged."""
+    if isinstance(request, pb.UndoRequest) and request.dry_run:
+        call = replace(call, verb="get")
+    fields = _Fields(request)
+    try:
+        target = _target_of(request, registry)
+    except ApiError:
+        target = None
     if target is None:
-        yield Attributes(caller, verb, path, **client_attributes), b""
-        return
-    resource, namespace, name = target
-    yield (
-        Attributes(
-            caller,
-            verb,
-            path,
-            resource.group,
-            resource.version,
-            resource.plural,
-            getattr(request, "subresource", ""),
-            namespace if resource.namespaced else "",
-            name,
-            **client_attributes,
-        ),
-        _body(request),
+        return Entry(call)
+    attributes = replace(
+        call,
+        group=target.resource.group,
+        version=target.resource.version,
+        resource=target.resource.plural,
+        subresource=fields.subresource,
+        namespace=target.namespace if target.resource.namespaced else "",
+        name=target.name,
     )
+    if isinstance(request, pb.PatchRequest):
+        return Entry(attributes, request.patch)
+    return Entry(attributes, b"" if fields.object is None else fields.object.json)
 
 
 def simulated_reads(method: str, data: bytes, caller: Caller, registry: Registry) -> Iterator[Attributes]:
@@ -98,31 +138,20 @@ def simulated_reads(method: str, data: bytes, caller: Caller, registry: Registry
             yield replace(attributes, verb=verb)
 
 
-def _target_of(request: Any, registry: Registry) -> tuple[Any, str, str] | None:
-    """Return the resource, namespace and name that a request targets, or None if they cannot be determined."""
-    listing = request.list if isinstance(request, pb.DeleteCollectionRequest) else request
-    kind: pb.Type | None = getattr(listing, "type", None)
-    namespace, name = getattr(listing, "namespace", ""), getattr(listing, "name", "")
-    document = head_of(request.object.json if hasattr(request, "object") else b"{}")
-    metadata = document.metadata
-    try:
-        if getattr(request, "subresource", "") in POD_SUBRESOURCES:
-            return registry.find(kind="Pod"), namespace or metadata.namespace or "default", name or metadata.name
-        if kind is not None and (kind.kind or kind.resource):
-            resource = registry.find(api_version=kind.api_version, kind=kind.kind, name=kind.resource)
-            return resource, namespace or metadata.namespace or "", name or metadata.name
-        if not hasattr(request, "object"):
-            return None
-        resource = registry.find(
-            api_version=request.object.api_version or document.api_version or "",
-            kind=request.object.kind or document.kind or "",
-        )
-        return resource, metadata.namespace or namespace or "default", metadata.name or name
-    except ApiError:
+def _target_of(request: Any, registry: Registry) -> Target | None:
+    """Return what a request is about, or None if it names no kind. Raises ApiError for an unknown kind."""
+    fields = _Fields(request.list if isinstance(request, pb.DeleteCollectionRequest) else request)
+    sent = fields.object
+    head = head_of(b"{}" if sent is None else sent.json)
+    name = fields.name or head.metadata.name
+    namespace = fields.namespace or head.metadata.namespace
+    if fields.subresource in POD_SUBRESOURCES:
+        return Target(registry.find(kind="Pod"), namespace or "default", name)
+    if (kind := fields.type) is not None and (kind.kind or kind.resource):
+        resource = registry.find(api_version=kind.api_version, kind=kind.kind, name=kind.resource)
+        return Target(resource, namespace or "", name)
+    if sent is None:
         return None
-
-
-def _body(request: Any) -> bytes:
-    if isinstance(request, pb.PatchRequest):
-        return request.patch
-    return bytes(request.object.json) if hasattr(request, "object") else b""
+    # A request with only an object is about that object, whatever its other fields say.
+    resource = registry.find(api_version=sent.api_version or head.api_version or "", kind=sent.kind or head.kind or "")
+    return Target(resource, head.metadata.namespace or fields.namespace or "default", head.metadata.name or fields.name)

@@ -98,7 +98,7 @@ class _CallExchange(Exchange[Any]):
         for key, value in self._metadata:
             if len(value) > HEADER_BYTES:
                 raise bad_request(f"the metadata {key} has {len(value)} bytes, and the limit is {HEADER_BYTES}")
-        credentials = self._method.credentials
+        credentials = self._method.row.credentials
         if credentials is Credentials.PEER:
             return self._callers.peer(self._context, self._metadata)
         if credentials is Credentials.IN_MESSAGE:
@@ -106,10 +106,10 @@ class _CallExchange(Exchange[Any]):
         return await self._callers.user(self._context, self._metadata)
 
     def is_public(self) -> bool:
-        return self._method.credentials in (Credentials.OPTIONAL, Credentials.IN_MESSAGE)
+        return self._method.row.credentials in (Credentials.OPTIONAL, Credentials.IN_MESSAGE)
 
     def needs_current_revocations(self) -> bool:
-        return self._method.credentials is not Credentials.PEER  # an agent must soon try another member
+        return self._method.row.credentials is not Credentials.PEER  # an agent must soon try another member
 
     def end(self, error: ApiError) -> None:
         assert self._task is not None
@@ -117,7 +117,7 @@ class _CallExchange(Exchange[Any]):
         self._task.cancel()
 
     def impersonation(self) -> Iterable[tuple[str, str]] | None:
-        if self._method.credentials is not Credentials.USER:
+        if self._method.row.credentials is not Credentials.USER:
             return None
         if not impersonation.is_requested([key for key, _ in self._metadata]):
             return None
@@ -135,7 +135,7 @@ class _CallExchange(Exchange[Any]):
 
     def _describe(self, caller: Caller, **client: Any) -> Iterable[Operation]:
         """Describe the call as REST requests. The message of a caller who was refused is not read."""
-        if self._is_routed and self._method.audited_as is not None:
+        if self._is_routed and self._method.row.audited_as is not None:
             operations = attributes_of(self._method, self._request, caller, self._registry, **client)
             if (first := next(operations, None)) is not None:
                 yield first
@@ -148,7 +148,7 @@ class _CallExchange(Exchange[Any]):
 
     def classify(self, flows: FlowControl, caller: Caller) -> Flow | None:
         """Classify a call by its first operation. Administrators, agents and members are never queued."""
-        if not self._method.takes_seat or caller.via or caller.is_member or caller.node or MASTERS in caller.groups:
+        if not self._method.row.takes_seat or caller.via or caller.is_member or caller.node or MASTERS in caller.groups:
             return None
         attributes, _ = next(iter(self._describe(caller)))
         if not attributes.resource:
@@ -164,7 +164,7 @@ class _CallExchange(Exchange[Any]):
         return flows.of_resource(caller, attributes.verb, info)
 
     def access(self) -> Access | None:
-        action = self._method.permission
+        action = self._method.row.permission
         if isinstance(action, Check):
             return None
         return Access(action.verb, GROUP, action.resource, name=action.name_in(self._request))

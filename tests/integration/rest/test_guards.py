@@ -200,7 +200,7 @@ def expected_without_role(method):
         return grpc.StatusCode.OK
     if method.label == "RenewExpired":
         return grpc.StatusCode.INVALID_ARGUMENT  # the message lacks the certificate that is its credential
-    is_bootstrap = method.credentials is Credentials.IN_MESSAGE
+    is_bootstrap = method.row.credentials is Credentials.IN_MESSAGE
     return grpc.StatusCode.UNAUTHENTICATED if is_bootstrap else grpc.StatusCode.PERMISSION_DENIED
 
 
