@@ -33,7 +33,7 @@ class Reconciliation(Call):
     """One call of the user's function, and the progress of its writes."""
 
     cause: int
-    # The changes that arrived during the call, as (revision, is_owned).
+    # The changes that arrived during the call, as (revision, may_be_echo).
     triggers: set[tuple[int, bool]] = field(default_factory=set)
     own_revisions: set[int] = field(default_factory=set)
     rewritten: str = ""  # the last object that this call changed, not counting status updates

@@ -103,12 +103,12 @@ class FunctionRuntime(Executor):
         while self._active:
             await asyncio.sleep(0.01)
 
-    def _changed(self, key: Key, revision: int, is_owned: bool) -> None:
+    def _changed(self, key: Key, revision: int, may_be_echo: bool) -> None:
         """Enqueue a key after a change. If the key is being reconciled, defer the change until that has finished."""
         if key in self._active:
-            self._active[key].triggers.add((revision, is_owned))
+            self._active[key].triggers.add((revision, may_be_echo))
             return
-        if not is_owned:
+        if not may_be_echo:
             del self._rewrites[key]
         if self._rewrites[key] < MAX_REWRITES:  # otherwise the key waits for its back-off
             self.enqueue(key, revision)
@@ -136,9 +136,9 @@ class FunctionRuntime(Executor):
             return [None]
         finally:
             del self._active[key]
-            for revision, is_owned in sorted(work.triggers):
+            for revision, may_be_echo in sorted(work.triggers):
                 if revision not in work.own_revisions:  # own writes would bypass the back-off
-                    self._changed(key, revision, is_owned)
+                    self._changed(key, revision, may_be_echo)
             self._wake.set()  # idle workers must see the new timer
         del self._conflicts[key]
         if self._failing.pop(key, None):

@@ -43,10 +43,10 @@ def type_name(kind: Kind) -> str:
 
 
 class Watches:
-    """Calls `changed(key, revision, is_owned)` for each object that must be reconciled because of a change.
+    """Calls `changed(key, revision, may_be_echo)` for each object that must be reconciled because of a change.
 
-    `is_owned` says that the object with this key owns the changed object, or that the change may be the effect of a
-    patch. Any thread may read and call `track`.
+    An echo is a change that follows from the controller's own writes. A controller that does not converge keeps
+    causing them, so they do not end its back-off. Any thread may read and call `track`.
     """
 
     def __init__(self, settings: Settings, client: AsyncClient, changed: Callable[[Key, int, bool], None]) -> None:
@@ -76,23 +76,40 @@ class Watches:
                     del self._readers[query]
 
     def _on_change(self, kind: Kind, old: Stored | None, new: Stored | None) -> None:
-        obj, primary = new or old, self._settings.kind
+        obj = new or old
         assert obj is not None
-        keys = {(obj.namespace, obj.name)} if kind is primary else set()
+        affected = self._readers_of(kind, obj)
+        if kind is self._settings.kind:
+            affected.add((obj.namespace, obj.name))
+        owners = self._owners_of(kind, old) | self._owners_of(kind, new)
+        # A patch of an object that is not owned has echoes too, such as the progress of a rollout.
+        may_follow_patch = kind in self._settings.permissions and _has_same_spec(old, new)
+        for key in sorted(affected | owners):
+            may_be_echo = key in owners or may_follow_patch
+            self._changed(key, self.caches[kind].change_revision, may_be_echo)
+
+    def _readers_of(self, kind: Kind, obj: Stored) -> set[Key]:
+        """Return the reconciled objects that have read this object, or have listed its kind."""
+        readers: set[Key] = set()
         with self._lock:
             for query in (kind, obj.namespace, obj.name), (kind, obj.namespace, ""), (kind, "", ""):
-                keys.update(self._readers.get(query, ()))
-        owners = {
-            (obj.namespace if primary.NAMESPACED else "", owner.name)
-            for version in (old, new)
-            if version is not None and (owner := version.metadata.controller) and owner.kind == primary.KIND
-            if kind in self._settings.owns
-        }
-        is_same_spec = old is not None and new is not None and old.metadata.generation == new.metadata.generation > 0
-        if is_same_spec and kind in self._settings.permissions:  # such as the progress of a rollout
-            owners |= keys
-        for key in sorted(keys | owners):
-            self._changed(key, self.caches[kind].change_revision, key in owners)
+                readers.update(self._readers.get(query, ()))
+        return readers
+
+    def _owners_of(self, kind: Kind, obj: Stored | None) -> set[Key]:
+        """Return the reconciled object that controls this object, if there is one."""
+        primary = self._settings.kind
+        if obj is None or kind not in self._settings.owns:
+            return set()
+        owner = obj.metadata.controller
+        if owner is None or owner.kind != primary.KIND:
+            return set()
+        return {(obj.namespace if primary.NAMESPACED else "", owner.name)}
+
+
+def _has_same_spec(old: Stored | None, new: Stored | None) -> bool:
+    """Whether a change has left the generation as it was. Some kinds have no generation."""
+    return old is not None and new is not None and old.metadata.generation == new.metadata.generation > 0
 
 
 def _owner_uid(obj: Stored) -> tuple[str, ...]:
