@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from net.firewall.keeper import Suspect
 from net.paths import Loss, Paths
@@ -33,6 +33,20 @@ HOOKS: Final = {
     Check.DNS_SERVER: "input",
     Check.TUNNEL: "input",
 }
+SYMPTOMS: Final = {
+    Check.NODE_TO_POD: "the node cannot reach its pods",
+    Check.POD_TO_NODE: "replies from pods do not reach the node",
+    Check.FORWARDING: "pods cannot reach each other",
+    Check.DNS_PORT: "pods cannot reach cluster DNS",
+    Check.DNS_SERVER: "cluster DNS does not respond to pods",
+}
+
+
+class Blame(NamedTuple):
+    """The probable cause of a symptom, and its fix."""
+
+    cause: str
+    fix: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,52 +92,80 @@ class Site:
 
 def diagnose(failure: Failure, site: Site) -> Problem:
     """Return the cause and the fix of a failed check within this host."""
-    host, suspects = site.host, site.suspects
-    dns = f"port 53 (UDP and TCP) of {host.dns_ip} from {BRIDGE}"
-    symptom, allow = {
-        Check.NODE_TO_POD: ("the node cannot reach its pods", f"output to {BRIDGE}"),
-        Check.POD_TO_NODE: ("replies from pods do not reach the node", f"established connections from {BRIDGE}"),
-        Check.FORWARDING: ("pods cannot reach each other", f"forwarding from and to {BRIDGE} and {site.links}"),
-        Check.DNS_PORT: ("pods cannot reach cluster DNS", dns),
-        Check.DNS_SERVER: ("cluster DNS does not respond to pods", dns),
-    }[failure.check]
-    if failure.family is not host.family:
-        symptom += f" over {failure.family.name}"
-        allow = _ipv6_traffic(site)
-    cause, fix = _blame(suspects, allow, managed=host.manage_firewall)
-    if failure.check is Check.DNS_SERVER:
-        fix = "check the process steer-dns and the agent's log" + (f", or {fix}" if suspects else "")
-        cause = f"steer-dns is not running properly, or {cause}" if suspects else "steer-dns is not running properly"
-    return Problem(failure.check.value, f"{symptom}: {cause}", fix)
+    is_second_family = failure.family is not site.host.family
+    traffic = _ipv6_traffic(site) if is_second_family else _traffic_of(failure.check, site)
+    firewalls = _blame(site, traffic)
+    cause, fix = _blame_dns_server(site, firewalls) if failure.check is Check.DNS_SERVER else firewalls
+    family = f" over {failure.family.name}" if is_second_family else ""
+    return Problem(failure.check.value, f"{SYMPTOMS[failure.check]}{family}: {cause}", fix)
+
+
+def _traffic_of(check: Check, site: Site) -> str:
+    """Describe the packets that a firewall must allow for a check within this host."""
+    dns = f"port 53 (UDP and TCP) of {site.host.dns_ip} from {BRIDGE}"
+    return {
+        Check.NODE_TO_POD: f"output to {BRIDGE}",
+        Check.POD_TO_NODE: f"established connections from {BRIDGE}",
+        Check.FORWARDING: f"forwarding from and to {BRIDGE} and {site.links}",
+        Check.DNS_PORT: dns,
+        Check.DNS_SERVER: dns,
+    }[check]
+
+
+def _blame_dns_server(site: Site, firewalls: Blame) -> Blame:
+    """Blame the DNS server first. The firewalls are mentioned only if one of them can deny the packets."""
+    server = Blame("steer-dns is not running properly", "check the process steer-dns and the agent's log")
+    if not site.suspects:
+        return server
+    return Blame(f"{server.cause}, or {firewalls.cause}", f"{server.fix}, or {firewalls.fix}")
 
 
 def diagnose_paths(paths: Paths, site: Site, obstacles: Mapping[str, Problem], not_ready: Collection[str]) -> Problem:
     """Return the causes and fixes of the confirmed losses, of which there is at least one.
 
-    `obstacles` has the cause for each node that NAT separates from this one.
+    `obstacles` has the cause for each node that NAT separates from this one. The result has the most severe problem.
+    A failed path repeats the cause and the fix only if they differ from that problem's.
     """
-    losses = paths.losses
-    counted = {name: loss for name, loss in losses.items() if name not in not_ready}
-    silent = [name for name, loss in losses.items() if loss.is_total]
-    without_tunnel = [name for name in silent if losses[name].family is site.host.family]
-    by_node = {name: obstacles[name] for name in without_tunnel if name in obstacles}
-    if blocked := [name for name in without_tunnel if name not in obstacles]:
-        by_node |= dict.fromkeys(blocked, _tunnel_blocked(blocked, paths, site))
-    if without_ipv6 := [name for name in silent if name not in without_tunnel]:
-        by_node |= dict.fromkeys(without_ipv6, _ipv6_blocked(without_ipv6, site))
-    if limited := {name: loss for name, loss in counted.items() if not loss.is_total}:
-        by_node |= dict.fromkeys(limited, _large_packets_lost(limited, site))
-    for name, loss in losses.items():
-        if name not in by_node:
-            by_node[name] = _large_packets_lost({name: loss}, site)
-    first = next(iter(by_node.values()))
+    problems = _problems_by_node(paths, site, obstacles, not_ready)
+    main = next(iter(problems.values()))
     failed = []
-    for name, loss in losses.items():
-        problem = by_node[name]
-        explanation = () if problem == first else (problem.cause, problem.fix)
+    for name, loss in paths.losses.items():
+        problem = problems[name]
+        explanation = () if problem == main else (problem.cause, problem.fix)
         failed.append(FailedPath(name, not loss.is_total, loss.largest_packet, *explanation))
-    partial = paths.is_partial or not counted
-    return Problem(first.reason, first.cause, first.fix, tuple(failed), partial, is_own=bool(counted))
+    affects_ready_node = any(name not in not_ready for name in paths.losses)
+    partial = paths.is_partial or not affects_ready_node
+    return Problem(main.reason, main.cause, main.fix, tuple(failed), partial, is_own=affects_ready_node)
+
+
+def _problems_by_node(
+    paths: Paths, site: Site, obstacles: Mapping[str, Problem], not_ready: Collection[str]
+) -> dict[str, Problem]:
+    """Return the problem on the path to each node, the most severe first. Nodes with the same fault share a problem."""
+    problems: dict[str, Problem] = {}
+    without_tunnel: list[str] = []
+    without_ipv6: list[str] = []
+    size_limited: dict[str, Loss] = {}
+    for name, loss in paths.losses.items():
+        if not loss.is_total:
+            size_limited[name] = loss
+        elif loss.family is not site.host.family:
+            without_ipv6.append(name)
+        elif name in obstacles:
+            problems[name] = obstacles[name]
+        else:
+            without_tunnel.append(name)
+    if without_tunnel:
+        problems |= dict.fromkeys(without_tunnel, _tunnel_blocked(without_tunnel, paths, site))
+    if without_ipv6:
+        problems |= dict.fromkeys(without_ipv6, _ipv6_blocked(without_ipv6, site))
+    # A node that is not Ready must not lower the MTU that is suggested for the others.
+    if ready := {name: loss for name, loss in size_limited.items() if name not in not_ready}:
+        problems |= dict.fromkeys(ready, _large_packets_lost(ready, site))
+    for name, loss in size_limited.items():
+        if name in not_ready:
+            problems[name] = _large_packets_lost({name: loss}, site)
+    return problems
 
 
 def has_own_fault(peer: Node, loss: Loss) -> bool:
@@ -146,7 +188,7 @@ def _tunnel_blocked(peers: Sequence[str], paths: Paths, site: Site) -> Problem:
         cause = f"{protocol} packets from {node} to {others} are lost, although the other direction works"
         fix = f"allow {ports} from {node} to {others} {firewalls}"
     elif not paths.is_partial and any(_unopened(suspect, managed=managed) for suspect in site.suspects):
-        cause, fix = _blame(site.suspects, f"{ports} between the nodes", managed=managed)
+        cause, fix = _blame(site, f"{ports} between the nodes")
     elif not paths.is_partial and 1 < len(peers) == len(paths.losses):
         cause = f"all {protocol} packets to or from {node} are lost"
         fix = f"allow {ports} to and from {node} ({site.host.host_ip}) {firewalls}"
@@ -160,7 +202,7 @@ def _tunnel_blocked(peers: Sequence[str], paths: Paths, site: Site) -> Problem:
 
 def _ipv6_blocked(peers: Sequence[str], site: Site) -> Problem:
     """Explain a loss in the second family. The tunnel itself has passed the test."""
-    cause, fix = _blame(site.suspects, _ipv6_traffic(site), managed=site.host.manage_firewall)
+    cause, fix = _blame(site, _ipv6_traffic(site))
     symptom = f"pods have no connection {_between(site.host.node_name, peers)} over IPv6"
     return Problem(Check.TUNNEL.value, f"{symptom}: {cause}", f"{fix}, here and on {_names(peers)}")
 
@@ -175,12 +217,13 @@ def _large_packets_lost(losses: Mapping[str, Loss], site: Site) -> Problem:
         f"large packets are lost {_between(node, list(losses))}: the network carries only {limit} bytes, "
         f"and the MTU of {underlay.name} is {underlay.mtu}"
     )
-    fix = f"raise the network's MTU to {underlay.mtu}"
+    raise_mtu = f"raise the network's MTU to {underlay.mtu}"
     has_ipv6 = site.host.family is IPV6 or site.host.dual_stack is not None
-    if mtu - overhead >= (IPV6_MIN_MTU if has_ipv6 else IPV4_MIN_MTU):
-        command = shell_command("sudo ip link set {} mtu {}", underlay.name, mtu)
-        fix = f"lower the MTU to {mtu} on every node, with `{command}` and in its network configuration, or {fix}"
-    return Problem(Check.MTU.value, cause, fix)
+    if mtu - overhead < (IPV6_MIN_MTU if has_ipv6 else IPV4_MIN_MTU):
+        return Problem(Check.MTU.value, cause, raise_mtu)
+    command = shell_command("sudo ip link set {} mtu {}", underlay.name, mtu)
+    lower_mtu = f"lower the MTU to {mtu} on every node, with `{command}` and in its network configuration"
+    return Problem(Check.MTU.value, cause, f"{lower_mtu}, or {raise_mtu}")
 
 
 def _ipv6_traffic(site: Site) -> str:
@@ -203,24 +246,26 @@ def _unopened(suspect: Suspect, *, managed: bool) -> bool:
     return bool(suspect.error) if managed else suspect.denies_by_default
 
 
-def _blame(suspects: Sequence[Suspect], allow: str, *, managed: bool) -> tuple[str, str]:
-    """Return the cause and the fix that the host's firewalls suggest for a failure."""
+def _blame(site: Site, traffic: str) -> Blame:
+    """Return the cause and the fix that the host's firewalls suggest for the loss of some traffic."""
+    suspects = site.suspects
+    managed = site.host.manage_firewall
     unopened = next((suspect for suspect in suspects if _unopened(suspect, managed=managed)), None)
     if unopened and managed:
-        return f"the agent cannot add its rule to {unopened.name} ({unopened.error})", f"allow {allow} there"
+        return Blame(f"the agent cannot add its rule to {unopened.name} ({unopened.error})", f"allow {traffic} there")
     if unopened:
-        return (
+        return Blame(
             f"packets are denied by default in {unopened.name}, and the agent runs with --no-manage-firewall",
-            f"allow {allow} there, or remove that flag",
+            f"allow {traffic} there, or remove that flag",
         )
     if suspects:
         names = " or ".join(suspect.name for suspect in suspects)
         commands = ", ".join(suspect.list_command for suspect in suspects if suspect.list_command)
-        return (
+        return Blame(
             f"a specific rule in {names} probably drops the packets",
-            f"allow {allow} in the node's rules ({commands})",
+            f"allow {traffic} in the node's rules ({commands})",
         )
-    return (
+    return Blame(
         "the packets are lost, although no filter chain on the node drops any",
-        f"look for raw, mangle or bridge rules (nft list ruleset) and routing rules (ip rule) that affect {allow}",
+        f"look for raw, mangle or bridge rules (nft list ruleset) and routing rules (ip rule) that affect {traffic}",
     )
