@@ -81,6 +81,40 @@ class Symptom(NamedTuple):
         return answer_of(view, self.key.reference, subject, self.explanation, [label(resource.kind, name)])
 
 
+@dataclasses.dataclass(slots=True)
+class Subject:
+    """An examined object. `questions` are for the nodes, and `symptom` is None if the object has no problem."""
+
+    resource: Resource
+    document: Document
+    symptom: Symptom | None
+    questions: Questions
+    may_read_logs: bool = True
+
+
+class Examination(NamedTuple):
+    """The symptoms of some objects, and how many of the objects were examined how far."""
+
+    symptoms: list[Symptom]
+    examined: int
+    skipped: int  # not examined at all
+    without_replies: int  # examined without the nodes' replies
+    without_logs: int
+
+    @property
+    def coverage(self) -> str:
+        checked = f"Checked {several(self.examined, 'object')} and their pods"
+        if self.skipped:
+            gap = f"There was no time for {self.skipped} more"
+        elif self.without_replies:
+            gap = f"There was no time to ask the nodes about {self.without_replies} of them"
+        elif self.without_logs:
+            gap = f"The logs of {self.without_logs} of them were not read"
+        else:
+            return checked
+        return f"{checked}. {gap}: ask about one namespace at a time"
+
+
 def answer(
     view: View, namespace: str, out_of_time: Callable[[], bool], other_problems: Sequence[Answer] = ()
 ) -> Answer:
@@ -89,11 +123,8 @@ def answer(
     `other_problems` concern the cluster itself, and no object.
     """
     groups: dict[Ref, list[Symptom]] = {}
-    objects = list(_objects(view, namespace))
-    symptoms, unasked, unread = _examine(view, objects, out_of_time)
-    examined = len(symptoms)
-    skipped = len(objects) - len(symptoms)
-    rooted = _with_root_origins([symptom for symptom in symptoms if symptom is not None])
+    result = _examine(view, list(_objects(view, namespace)), out_of_time)
+    rooted = _with_root_origins(result.symptoms)
     harmful = {symptom.origin for symptom in rooted if symptom.explanation.grade is Grade.WRONG}
     notes = []
     for symptom in rooted:
@@ -102,8 +133,8 @@ def answer(
                 notes.append(symptom.answer(view))
         else:
             groups.setdefault(symptom.origin, []).append(symptom)
-    affected = {entry.origin for entry in symptoms if entry} | {entry.key.ref for entry in symptoms if entry}
-    if not skipped:
+    if not result.skipped:
+        affected = {ref for symptom in result.symptoms for ref in (symptom.origin, symptom.key.ref)}
         notes += _overcome(view, namespace, affected, out_of_time)
     ordered = sorted(groups.values(), key=lambda group: (_grade(group), -len(group)))
     problems = (*other_problems, *(_problem(view, group) for group in ordered))
@@ -113,19 +144,17 @@ def answer(
     sentence = f"Found {several(problem_count, 'problem') if problem_count else 'no problems'} in {scope}"
     if len(findings) > problem_count:
         sentence += f", and {several(len(findings) - problem_count, 'operation')} in progress"
-    coverage = f"Checked {several(examined, 'object')} and their pods"
-    if skipped:
-        coverage += f". There was no time for {skipped} more: ask about one namespace at a time"
-    elif unasked:
-        coverage += f". There was no time to ask the nodes about {unasked} of them: ask about one namespace at a time"
-    elif unread:
-        coverage += f". The logs of {unread} of them were not read: ask about one namespace at a time"
-    incomplete = skipped or unasked or "pods" not in view.looked_at
+    if problem_count:
+        state = "wrong"
+    elif result.skipped or result.without_replies or "pods" not in view.looked_at:
+        state = "unknown"
+    else:
+        state = "waiting" if ordered else "fine"
     return Answer(
         object=ObjectReference(namespace=namespace),
-        state="wrong" if problem_count else "unknown" if incomplete else "waiting" if ordered else "fine",
-        answer=f"{sentence}. {coverage}.",
-        details=(context(f"{coverage}."),),
+        state=state,
+        answer=f"{sentence}. {result.coverage}.",
+        details=(context(f"{result.coverage}."),),
         findings=findings,
         problems=problems,
         notes=tuple(notes),
@@ -149,37 +178,52 @@ def _with_root_origins(symptoms: Sequence[Symptom]) -> list[Symptom]:
     return rooted
 
 
-def _examine(
-    view: View, objects: Sequence[tuple[Resource, Document]], out_of_time: Callable[[], bool]
-) -> tuple[list[Symptom | None], int, int]:
-    """Return a result for each examined object, and how many of them lack the nodes' replies, or only the logs."""
-    symptoms: list[Symptom | None] = []
-    unasked: dict[int, Questions] = {}  # by the object's index
-    for index, subject in enumerate(objects):
+def _examine(view: View, objects: Sequence[tuple[Resource, Document]], out_of_time: Callable[[], bool]) -> Examination:
+    """Examine the objects without the nodes, and then again with the nodes' replies, for as long as there is time."""
+    subjects = []
+    for resource, document in objects:
         if out_of_time():
             break
         with view.nodes.deferring() as questions:
-            symptoms.append(_symptom(view, *subject, thorough=False))
-        if questions:
-            unasked[index] = questions
-    order = sorted(unasked, key=lambda index: symptoms[index] is None)  # known problems first
-    logs: set[tuple[str, LogReference]] = set()
-    unread: set[int] = set()
-    for position, index in enumerate(order):
+            symptom = _symptom(view, resource, document, thorough=False)
+        subjects.append(Subject(resource, document, symptom, questions))
+    waiting = [subject for subject in subjects if subject.questions]
+    waiting.sort(key=lambda subject: subject.symptom is None)  # known problems first
+    answered = _examine_with_nodes(view, waiting, out_of_time)
+    return Examination(
+        symptoms=[subject.symptom for subject in subjects if subject.symptom is not None],
+        examined=len(subjects),
+        skipped=len(objects) - len(subjects),
+        without_replies=len(waiting) - answered,
+        without_logs=sum(not subject.may_read_logs for subject in subjects),
+    )
+
+
+def _examine_with_nodes(view: View, subjects: Sequence[Subject], out_of_time: Callable[[], bool]) -> int:
+    """Replace the subjects' symptoms with those that the nodes' replies give. Return for how many there was time."""
+    requested_logs: set[tuple[str, LogReference]] = set()
+    for done, subject in enumerate(subjects):
         if out_of_time():
-            return symptoms, len(order) - position, len(unread)
-        if position % BATCH == 0:
-            batch = order[position : position + BATCH]
-            view.nodes.ask_all(dict(entry for member in batch for entry in unasked[member].items()))
-            for member in batch:
-                key = _key(*objects[member])
-                if len(wanted := logs | quiet.logs(view, key)) > MAX_LOGS:
-                    unread.add(member)
-                else:
-                    logs = wanted
-                    quiet.request_logs(view, key)
-        symptoms[index] = _symptom(view, *objects[index], thorough=index not in unread)
-    return symptoms, 0, len(unread)
+            return done
+        if done % BATCH == 0:
+            _ask_nodes(view, subjects[done : done + BATCH], requested_logs)
+        subject.symptom = _symptom(view, subject.resource, subject.document, thorough=subject.may_read_logs)
+    return len(subjects)
+
+
+def _ask_nodes(view: View, batch: Sequence[Subject], requested_logs: set[tuple[str, LogReference]]) -> None:
+    """Ask a batch's questions together. Request each subject's logs too, unless that would exceed MAX_LOGS."""
+    questions: Questions = {}
+    for subject in batch:
+        questions.update(subject.questions)
+    view.nodes.ask_all(questions)
+    for subject in batch:
+        key = _key(subject.resource, subject.document)
+        logs = quiet.logs(view, key)
+        subject.may_read_logs = len(requested_logs | logs) <= MAX_LOGS
+        if subject.may_read_logs:
+            requested_logs.update(logs)
+            quiet.request_logs(view, key)
 
 
 def _key(resource: Resource, document: Document) -> graph.Key:

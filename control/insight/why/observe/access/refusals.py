@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
@@ -36,62 +36,124 @@ _VIOLATION: Final = re.compile(r'violates PodSecurity "(?P<level>\w{1,20}):[\w.]
 _OUT_OF_RANGE: Final = re.compile(r"(?:usage|ratio) per (?:Container|Pod|PersistentVolumeClaim) is ")
 
 
+class Webhook(NamedTuple):
+    """An entry in the `webhooks` of a configuration."""
+
+    configuration: graph.Key
+    settings: Document
+
+    @property
+    def field(self) -> Field:
+        return Field("webhooks", self.configuration.resource.kind, self.configuration.name)
+
+
 def explain(view: View, namespace: str, message: str) -> Explanation:
-    """Explain an API error message."""
+    """Explain an API error message by the first rule that recognizes it.
+
+    Webhooks come before quotas and Pod Security, because a webhook's own text may quote their messages.
+    """
     message = message[:MAX_MESSAGE_LENGTH]
-    if denial := permissions.DENIAL.search(message):
-        return wrong("", *permissions.reason(view, denial))
-    said = errors.words(message)
-    reason = message.split(" is forbidden: ", 1)[-1]
-    if "webhook" in said:
-        return _by_webhook(view, said, reason)
-    if quota := _exceeded_quota(namespace, message) or _unspecified_resources(namespace, message):
-        return quota
-    if violation := _VIOLATION.search(message):
-        cause = Cause(
-            "pod-security-violation",
-            "it violates the Pod Security level {level} of its namespace: {message}",
-            level=violation["level"],
-            message=message[violation.end() :],
-        )
-        return wrong(
-            "",
-            cause,
-            f"change the pod so that it meets this level, or relax the label {POD_SECURITY_ENFORCE} of namespace {namespace}",
-            Field(f"metadata.labels[{POD_SECURITY_ENFORCE}]", "Namespace", namespace, if_unset=True),
-        )
-    if _OUT_OF_RANGE.search(message):
-        names = [key.name for key in graph.listed_keys(view, "LimitRange", namespace)]
-        limits = f"LimitRange {listed(names, conjunction='or')}" if names else "a LimitRange"
-        fields = (Field("spec.limits", "LimitRange", name) for name in names)
-        remedy = f"set requests and limits within that range, or widen {limits}"
-        cause = Cause(
-            "limit-range-violation", "{limits} rejects it: {detail}", limits=limits, detail=" ".join(reason.split())
-        )
-        return wrong("", cause, remedy, *fields)
-    remedy = "change the object so that it meets this requirement"
-    if "immutable" in said:
+    return (
+        _by_authorization(view, message)
+        or _by_webhook(view, message)
+        or _exceeded_quota(namespace, message)
+        or _unspecified_resources(namespace, message)
+        or _by_pod_security(namespace, message)
+        or _by_limit_range(view, namespace, message)
+        or _by_other_rule(message)
+    )
+
+
+def _reason_in(message: str) -> str:
+    """Remove a prefix such as `pods "web" is forbidden: `."""
+    return message.split(" is forbidden: ", 1)[-1]
+
+
+def _by_authorization(view: View, message: str) -> Explanation | None:
+    denial = permissions.DENIAL.search(message)
+    return wrong("", *permissions.reason(view, denial)) if denial else None
+
+
+def _by_webhook(view: View, message: str) -> Explanation | None:
+    """Explain `admission webhook "NAME" denied the request`, or a message that a webhook could not be called.
+
+    The failures have many wordings, which share only the word "webhook".
+    """
+    words = errors.words(message)
+    if "webhook" not in words:
+        return None
+    webhook = _named_webhook(view, words)
+    if "denied" in words:
+        return _denial(webhook, _reason_in(message))
+    return _failed_call(view, webhook, _reason_in(message))
+
+
+def _named_webhook(view: View, words: set[str]) -> Webhook | None:
+    """Find the configured webhook whose name is one of a message's words."""
+    for kind in WEBHOOK_KINDS:
+        for key in graph.listed_keys(view, kind, ""):
+            for hook in graph.last_state(view, key).get("webhooks") or ():
+                if hook["name"] in words:
+                    return Webhook(key, hook)
+    return None
+
+
+def _denial(webhook: Webhook | None, reason: str) -> Explanation:
+    cause = quoted("webhook-denied", reason)
+    remedy = "change the object so that the webhook accepts it"
+    if webhook is None:
+        return wrong("", cause, f"{remedy}, or ask an administrator")
+    return wrong("", cause, f"{remedy}, or ask the owner of {webhook.configuration}", webhook.field)
+
+
+def _failed_call(view: View, webhook: Webhook | None, reason: str) -> Explanation:
+    cause = quoted("webhook-unreachable", reason)
+    remedy = "restore the webhook's server"
+    if webhook is None:
+        return wrong("", cause, f"{remedy}, or ask an administrator")
+    service = webhook.settings["clientConfig"].get("service")
+    if service and (problem := services.backend_problem(view, service["namespace"], service["name"])):
+        name = webhook.settings["name"]
+        cause = problem.cause.wrapped("the call to the webhook {webhook} fails because {cause}", webhook=name)
+    return wrong("", cause, f"{remedy}, or delete {webhook.configuration} if it is a leftover", webhook.field)
+
+
+def _by_pod_security(namespace: str, message: str) -> Explanation | None:
+    violation = _VIOLATION.search(message)
+    if violation is None:
+        return None
+    cause = Cause(
+        "pod-security-violation",
+        "it violates the Pod Security level {level} of its namespace: {message}",
+        level=violation["level"],
+        message=message[violation.end() :],
+    )
+    return wrong(
+        "",
+        cause,
+        f"change the pod so that it meets this level, or relax the label {POD_SECURITY_ENFORCE} of namespace {namespace}",
+        Field(f"metadata.labels[{POD_SECURITY_ENFORCE}]", "Namespace", namespace, if_unset=True),
+    )
+
+
+def _by_limit_range(view: View, namespace: str, message: str) -> Explanation | None:
+    if not _OUT_OF_RANGE.search(message):
+        return None
+    names = [key.name for key in graph.listed_keys(view, "LimitRange", namespace)]
+    limits = f"LimitRange {listed(names, conjunction='or')}" if names else "a LimitRange"
+    fields = (Field("spec.limits", "LimitRange", name) for name in names)
+    detail = " ".join(_reason_in(message).split())
+    cause = Cause("limit-range-violation", "{limits} rejects it: {detail}", limits=limits, detail=detail)
+    return wrong("", cause, f"set requests and limits within that range, or widen {limits}", *fields)
+
+
+def _by_other_rule(message: str) -> Explanation:
+    """Quote a message that no rule recognizes, such as one of validation."""
+    if "immutable" in errors.words(message):  # as in "field is immutable"
         remedy = "keep the field's old value, or delete the object and create it again"
-    return wrong("", Cause("request-rejected", "the API rejects it: {reason}", reason=reason), remedy)
-
-
-def _by_webhook(view: View, said: set[str], reason: str) -> Explanation:
-    """Explain that a webhook denied a request, or could not be called."""
-    is_denial = "denied" in said
-    cause = quoted("webhook-denied", reason) if is_denial else quoted("webhook-unreachable", reason)
-    remedy = "change the object so that the webhook accepts it" if is_denial else "restore the webhook's server"
-    for key in (key for kind in WEBHOOK_KINDS for key in graph.listed_keys(view, kind, "")):
-        for hook in graph.last_state(view, key).get("webhooks") or ():
-            if hook["name"] not in said:
-                continue
-            service = not is_denial and hook["clientConfig"].get("service")
-            if service and (problem := services.backend_problem(view, service["namespace"], service["name"])):
-                cause = problem.cause.wrapped(
-                    "the call to the webhook {webhook} fails because {cause}", webhook=hook["name"]
-                )
-            remedy += f", or ask the owner of {key}" if is_denial else f", or delete {key} if it is a leftover"
-            return wrong("", cause, remedy, Field("webhooks", key.resource.kind, key.name))
-    return wrong("", cause, f"{remedy}, or ask an administrator")
+    else:
+        remedy = "change the object so that it meets this requirement"
+    return wrong("", Cause("request-rejected", "the API rejects it: {reason}", reason=_reason_in(message)), remedy)
 
 
 def _unspecified_resources(namespace: str, message: str) -> Explanation | None:
@@ -146,28 +208,35 @@ def in_rollout(refusal: Explanation) -> Explanation:
 def of_controller(view: View, owner: graph.Key, message: str, revision: int) -> Explanation:
     """Explain a refusal that a controller recorded at a revision. It backs off, so the cause may be gone by now."""
     refusal = explain(view, owner.namespace, message)
-    said = errors.words(message)
-    named = [graph.key(view, field.kind, owner.namespace, field.name) for field in refusal.fields]
+    blamed = [graph.key(view, field.kind, owner.namespace, field.name) for field in refusal.fields]
     for target, path, _ in graph.uses(view, owner):
-        if {target.name, "found"} <= said and target.resource.kind in REQUIRED_KINDS:
-            named.append(target)
+        if _says_not_found(message, target):
             if view.is_missing(target.kind, target.namespace, target.name):
-                remedy: Remedy = "create it, or change the name"
-                field = path.rpartition(".")[2]
-                if name := missing.meant_by(view, owner, target):
-                    remedy = _renamed(view, owner, target, field, name)
-                elif target.namespace:
-                    remedy = advise(
-                        "create it", "steer create serviceaccount {}", target.name, namespace=target.namespace
-                    )
-                cause = Cause("not-found", "{object} does not exist", object=target.ref)
-                return wrong("", cause, remedy, Field(field))
-    for edit in (edit for key in named for edit in timeline.edits(view, key) if edit.revision > revision):
+                return _still_missing(view, owner, target, field=path.rpartition(".")[2])
+            blamed.append(target)
+    for edit in (edit for key in blamed for edit in timeline.edits(view, key) if edit.revision > revision):
         cause = Cause(
             "awaiting-retry", "the last attempt was refused, but since then {change}", change=edit.finding().text
         )
         return replace(waiting("", cause, "wait for the controller to retry"), details=(context(refusal.cause),))
     return replace(refusal, fields=(*refusal.fields, *mentions.quoted_in(view, owner, message, ".resources.")))
+
+
+def _says_not_found(message: str, target: graph.Key) -> bool:
+    """Whether a message has the form `"NAME" not found`, or `no PriorityClass with name NAME was found`."""
+    return target.resource.kind in REQUIRED_KINDS and {target.name, "found"} <= errors.words(message)
+
+
+def _still_missing(view: View, owner: graph.Key, target: graph.Key, *, field: str) -> Explanation:
+    """Explain a ServiceAccount or a class that a pod template names in `field`, and that does not exist."""
+    remedy: Remedy
+    if name := missing.meant_by(view, owner, target):
+        remedy = _renamed(view, owner, target, field, name)
+    elif target.namespace:
+        remedy = advise("create it", "steer create serviceaccount {}", target.name, namespace=target.namespace)
+    else:
+        remedy = "create it, or change the name"
+    return wrong("", Cause("not-found", "{object} does not exist", object=target.ref), remedy, Field(field))
 
 
 def _renamed(view: View, owner: graph.Key, absent: graph.Key, field: str, name: str) -> Fix:
