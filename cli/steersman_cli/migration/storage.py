@@ -151,7 +151,7 @@ def _settings(plan: Plan, claim: Document, volume: Document) -> Settings:
         shared = plan.target.find("StorageClass", "shared")
         if shared and not volumebuilder.class_problem(claim, shared):
             parent = volumebuilder.settings_of_class(shared).parent
-            settings = replace(settings, parent=parent, is_shared=True, size="", mount_options=())
+            settings = replace(settings, parent=parent, is_shared=True, size_mode="", mount_options=())
         else:
             plan.note(Level.WARNING, claim, "this cluster has no shared storage, so all its pods will run on one node")
     if local.PROVISIONED_BY not in annotations_of(volume):
@@ -164,9 +164,9 @@ def _settings(plan: Plan, claim: Document, volume: Document) -> Settings:
     # A plain directory had no size limit in the source, and the application may rely on that.
     was_unlimited = spec.keys() & {"hostPath", "local", "nfs"} and not is_provisioned(volume)
     original = Settings(
-        size=local.WATCHED if was_unlimited else annotations_of(volume).get(local.SIZE, ""),
+        size_mode=local.WATCHED if was_unlimited else annotations_of(volume).get(local.SIZE, ""),
         reclaim_policy=spec["persistentVolumeReclaimPolicy"],
-        period=annotations_of(volume).get(PERIOD, ""),
+        own_period=annotations_of(volume).get(PERIOD, ""),
     )
     return volumebuilder.inheriting(settings, original)
 

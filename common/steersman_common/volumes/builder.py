@@ -25,6 +25,8 @@ from steersman_common.volumes.classes import class_name
 from steersman_common.volumes.trash import CLASS_PERIOD, PERIOD
 from steersman_common.wellknown import HOSTNAME
 
+UNSET: Final = ""  # a setting for which the volume gets no annotation, so that the default applies
+NO_TRASH: Final = "0"  # a trash period: the data is erased at once
 SINGLE_NODE_MODES: Final = frozenset(("ReadWriteOnce", "ReadWriteOncePod"))
 HEADROOM: Final = 1.25  # a volume for existing data is at least this much larger than the data
 CLONE_ADVICE: Final = (
@@ -57,22 +59,22 @@ class Settings:
 
     Attributes:
         parent: the directory that contains the volume.
-        size: the class's parameter `size`.
-        class_period: the class's trash period.
-        period: the volume's own trash period, which overrides the class's.
+        size_mode: how the capacity is enforced, such as "watched" or "reserved". It is the class's parameter `size`.
+        class_period: the class's trash period. The volume records it, because it may outlive the class.
+        own_period: the trash period that was set on the volume itself. It overrides the class's, and follows the data.
     """
 
     parent: str = local.DEFAULT_PARENT
     is_shared: bool = False
-    size: str = ""
+    size_mode: str = UNSET
     reclaim_policy: str = "Delete"
     mount_options: tuple[str, ...] = ()
-    class_period: str = ""
-    period: str = ""
+    class_period: str = UNSET
+    own_period: str = UNSET
 
     @property
     def has_size_limit(self) -> bool:
-        return not self.is_shared and self.size != local.WATCHED
+        return not self.is_shared and self.size_mode != local.WATCHED
 
 
 def settings_of_class(storage_class: Mapping[str, Any]) -> Settings:
@@ -80,10 +82,10 @@ def settings_of_class(storage_class: Mapping[str, Any]) -> Settings:
     return Settings(
         parent=parameters.get("path", local.DEFAULT_PARENT),
         is_shared=parameters.get("shared") == "true",
-        size=parameters.get("size", ""),
+        size_mode=parameters.get("size", UNSET),
         reclaim_policy=storage_class.get("reclaimPolicy") or "Delete",
         mount_options=tuple(storage_class.get("mountOptions") or ()),
-        class_period=annotations_of(storage_class).get(PERIOD, ""),
+        class_period=annotations_of(storage_class).get(PERIOD, UNSET),
     )
 
 
@@ -92,11 +94,11 @@ def settings_of_volume(volume: Mapping[str, Any]) -> Settings:
     return Settings(
         parent=str(path_of(volume).parent),
         is_shared="hostPath" in spec,
-        size=annotations.get(local.SIZE, ""),
+        size_mode=annotations.get(local.SIZE, UNSET),
         reclaim_policy=spec.get("persistentVolumeReclaimPolicy") or "Retain",
         mount_options=tuple(spec.get("mountOptions") or ()),
-        class_period=annotations.get(CLASS_PERIOD, ""),
-        period=annotations.get(PERIOD, ""),
+        class_period=annotations.get(CLASS_PERIOD, UNSET),
+        own_period=annotations.get(PERIOD, UNSET),
     )
 
 
@@ -123,30 +125,43 @@ def settings_for(
 ) -> Settings:
     """Return the settings of a claim's volume. `saved` is the volume whose backup it gets. Raises UnsuitableClassError."""
     problem = class_problem(claim, storage_class)
+    of_class = None if storage_class is None or problem else settings_of_class(storage_class)
     if saved is not None and class_name(claim) in ("", class_name(saved)):
-        settings = settings_of_volume(saved)
-        reference = saved["spec"].get("claimRef") or {}
-        if settings.period == "0" and reference.get("name") != claim["metadata"]["name"]:
-            settings = replace(settings, period="")  # nobody has asked to erase this claim's data at once
-        if storage_class is not None and not problem:
-            settings = inheriting(settings_of_class(storage_class), settings)
-    elif storage_class is None or problem:
+        original = _settings_of_original(saved, claim)
+        settings = original if of_class is None else inheriting(of_class, original)
+    elif of_class is None:
         raise UnsuitableClassError(problem)
     else:
-        settings = settings_of_class(storage_class)
-    owners = claim["metadata"].get("ownerReferences") or ()
-    if any(owner.get("controller") and owner.get("kind") == "Pod" for owner in owners):
-        return replace(settings, period="0")  # ephemeral volumes would push real data out of the trash
+        settings = of_class
+    if _is_ephemeral(claim):
+        return replace(settings, own_period=NO_TRASH)  # it would push real data out of the trash
     return settings
 
 
-def inheriting(settings: Settings, original: Settings) -> Settings:
-    """Return a class's settings for a volume that takes the place of another, and must protect its data as well."""
+def _settings_of_original(saved: Mapping[str, Any], claim: Mapping[str, Any]) -> Settings:
+    """Return the settings of a saved volume. NO_TRASH was meant for its own claim, and does not pass to another."""
+    settings = settings_of_volume(saved)
+    saved_claim = (saved["spec"].get("claimRef") or {}).get("name")
+    if settings.own_period == NO_TRASH and saved_claim != claim["metadata"]["name"]:
+        return replace(settings, own_period=UNSET)
+    return settings
+
+
+def _is_ephemeral(claim: Mapping[str, Any]) -> bool:
+    owners = claim["metadata"].get("ownerReferences") or ()
+    return any(owner.get("controller") and owner.get("kind") == "Pod" for owner in owners)
+
+
+def inheriting(of_class: Settings, original: Settings) -> Settings:
+    """Return a class's settings for a volume that takes the place of another, and must protect its data as well.
+
+    The original's size mode counts only if the class has none. The class's trash period is always the current one.
+    """
     return replace(
-        settings,
-        size=settings.size or original.size,
-        reclaim_policy=settings.reclaim_policy if original.reclaim_policy == "Delete" else "Retain",
-        period=original.period,
+        of_class,
+        size_mode=of_class.size_mode or original.size_mode,
+        reclaim_policy=of_class.reclaim_policy if original.reclaim_policy == "Delete" else "Retain",
+        own_period=original.own_period,
     )
 
 
@@ -169,9 +184,9 @@ def build_volume(name: str, request: Document, settings: Settings, node: Node, d
     annotations = {
         local.PROVISIONED_BY: local.PROVISIONER,
         local.SELECTED_NODE: node.name,
-        local.SIZE: settings.size,
+        local.SIZE: settings.size_mode,
         CLASS_PERIOD: settings.class_period,
-        PERIOD: settings.period,
+        PERIOD: settings.own_period,
     }
     spec = {**request, "persistentVolumeReclaimPolicy": settings.reclaim_policy}
     if settings.is_shared:

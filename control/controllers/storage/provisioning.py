@@ -96,7 +96,7 @@ def _provision_local(
         return
     stays_in_class = original is not None and original.spec.storage_class_name == storage_class.name
     if original is not None and stays_in_class and original.metadata.annotations.get(SIZE) == WATCHED:
-        settings = replace(settings, size=settings.size or WATCHED)  # its data may exceed its capacity
+        settings = replace(settings, size_mode=settings.size_mode or WATCHED)  # its data may exceed its capacity
     document = volumebuilder.build_volume(f"pvc-{claim.uid}", volumebuilder.request_of(claim.to_dict()), settings, node)
     if original is not None:
         document["metadata"]["annotations"][COPY_OF] = str(volumebuilder.path_of(original.to_dict()))

@@ -259,7 +259,9 @@ def test_a_copy_gets_the_settings_of_its_class_here() -> None:
     fast = make("StorageClass/fast", provisioner="steersman.io/local", reclaimPolicy="Retain", mountOptions=["noexec"])
     fast["parameters"] = {"path": "/mnt/nvme", "size": "reserved"}
     (entry,) = plan_for(*bound(), fast).copies
-    assert entry.settings == Settings("/mnt/nvme", size="reserved", reclaim_policy="Retain", mount_options=("noexec",))
+    assert entry.settings == Settings(
+        "/mnt/nvme", size_mode="reserved", reclaim_policy="Retain", mount_options=("noexec",)
+    )
 
 
 def test_a_foreign_class_keeps_its_name_and_does_not_become_the_default() -> None:
