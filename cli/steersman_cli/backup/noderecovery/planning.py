@@ -238,11 +238,13 @@ async def choose_data(group: Group, repository: Repository, request: pb.RecoverN
         return plan
     for_all = "" if begun else request.named_backups.get("", "")  # only a claim's own flag may mix backups
     backup = named.pop() if named else for_all
-    copies = await asyncio.to_thread(repository.choose, wanted, request.node, named=backup, begun=begun)
-    plan.backup, plan.copies, plan.warnings = copies.backup, copies.volumes, copies.warnings
-    for key, problem in copies.problems.items():
+    sources = await asyncio.to_thread(repository.sources_for, wanted, request.node, named=backup, begun=begun)
+    plan.backup, plan.copies, plan.warnings = sources.backup, sources.volumes, sources.warnings
+    for key, problem in sources.problems.items():
         advice = f"To continue without its data, add {shell_command('--start-empty {}', key)}"
-        plan.problems[key] = f"{problem}. {'Repeat the command when that is fixed' if copies.is_unreadable else advice}"
+        plan.problems[key] = (
+            f"{problem}. {'Repeat the command when that is fixed' if sources.is_unreadable else advice}"
+        )
     for key in plan.copies:
         if plan.backup and request.backups.get(key, plan.backup.manifest.id) != plan.backup.manifest.id:
             plan.problems[key] = (

@@ -11,15 +11,15 @@ from __future__ import annotations
 import json
 import os
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from typing import Final
 
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.backup import catalog, choice, verification
+from steersman_cli.backup import catalog, verification
 from steersman_cli.backup.catalog import Backup, DamagedError, SavedVolume
-from steersman_cli.backup.choice import Choice
+from steersman_cli.backup.choice import Choice, backups_of, choose, choose_together, describe, restore_command, warnings
 from steersman_cli.backup.history import History, passing_over, saved_volume
 from steersman_cli.backup.holders import holder_of
 from steersman_cli.backup.noderecovery.survey import Claim
@@ -36,10 +36,10 @@ READ_ATTEMPTS: Final = 3  # a running prune may delete the files that restic has
 
 
 @dataclass(slots=True)
-class Copies:
-    """The data for a group of claims, by claim. If `problems` is not empty, nothing can be restored.
+class Sources:
+    """The backup that a group of claims is recovered from, and its volumes by claim.
 
-    `is_unreadable` means that the repository may well have the data.
+    If `problems` is not empty, nothing can be restored. `is_unreadable` means that the repository may well have the data.
     """
 
     backup: Backup | None = None
@@ -75,13 +75,13 @@ class Repository:
         self._problem = ""
         self._damage: list[DamagedError] = []
 
-    def choose(self, claims: Sequence[Claim], node: str, *, named: str, begun: str) -> Copies:
+    def sources_for(self, claims: Sequence[Claim], node: str, *, named: str, begun: str) -> Sources:
         """Find the data of claims that one backup must have.
 
         That is the backup that the user has `named`, or else the one with which an interrupted recovery has `begun`.
         """
         if self._status is None:
-            return Copies(problems={claim.key: _without_schedule(claim.key, node) for claim in claims})
+            return Sources(problems={claim.key: _without_schedule(claim.key, node) for claim in claims})
         holders = [holder_of(claim.volume) for claim in claims]
         attempts = 0
         while True:
@@ -89,8 +89,8 @@ class Repository:
                 history = self._read(self._status, holders)
                 copies = passing_over(history.copies, self._damage)
                 foreign = self._foreign(self._status, history)
-                choices = [choice.choose(copies, holder, foreign) for holder in holders]
-                return _find(history, copies, choices, named=named, begun=begun)
+                choices = [choose(copies, holder, foreign) for holder in holders]
+                return _sources(history, copies, choices, named=named, begun=begun)
             except DamagedError as error:
                 self.pass_over(error)
             except BackupError as error:
@@ -98,7 +98,7 @@ class Repository:
                 attempts += 1
                 if attempts == READ_ATTEMPTS:
                     problem = f"the leader cannot read the backups: {error}"
-                    return Copies(problems=dict.fromkeys((claim.key for claim in claims), problem), is_unreadable=True)
+                    return Sources(problems=dict.fromkeys((claim.key for claim in claims), problem), is_unreadable=True)
 
     def pass_over(self, error: DamagedError) -> None:
         """Do not choose an archive again that has just turned out to be damaged."""
@@ -170,92 +170,108 @@ def _without_schedule(claim: str, node: str) -> str:
     )
 
 
-def _find(
+def _sources(
     history: History, copies: Sequence[SavedCopy], choices: Sequence[Choice], *, named: str, begun: str
-) -> Copies:
-    if backup := named or begun:
-        together = [copy for chosen in choices if (copy := chosen.copy_in(backup))]
-        problems = {
-            chosen.holder.claim: _not_in(backup, chosen, copies, is_named=bool(named))
-            for chosen in choices
-            if chosen.copy_in(backup) is None
-        }
+) -> Sources:
+    """Pick one backup for all claims. `copies` are all in the repository, and `choices` has one entry for each claim."""
+    required = named or begun
+    if required:
+        picks = [copy for choice in choices if (copy := choice.copy_in(required))]
+        problems = _claims_not_in(required, choices, copies, is_named=bool(named))
     else:
-        together = choice.choose_together(choices)
-        problems = {chosen.holder.claim: _no_copy(chosen, copies) for chosen in choices if chosen.copy is None}
-        if not together and not problems:
-            problems = dict.fromkeys((chosen.holder.claim for chosen in choices), _no_common_backup(choices))
+        picks = choose_together(choices)
+        problems = _claims_without_copy(choices, copies)
+        if not picks and not problems:
+            problems = dict.fromkeys((choice.holder.claim for choice in choices), _no_common_backup(choices))
     if problems:
-        return Copies(problems=problems)
-    opened = history.open(together[0].backup)
-    found = Copies(opened)
-    for chosen, copy in zip(choices, together, strict=True):
-        key = chosen.holder.claim
-        found.volumes[key] = saved_volume(opened, copy)
-        if chosen.copy is not None and chosen.copy != copy:
-            reason = "as --backup says" if named else "like its pod's other claims"
-            found.warnings.append(
-                f"claim {key} comes from backup {copy.backup}, {reason}. Its own best copy is in "
-                f"{choice.describe(chosen.copy)}"
-            )
-        if begun not in ("", copy.backup):
-            found.warnings.append(f"claim {key} will not match its pod's other claims, which are from backup {begun}")
-        found.warnings += choice.warnings(chosen._replace(other_data=()), copy, copies, f"claim {key}")
-    if found.warnings and not backup:
-        found.warnings.append(
-            f"to recover claim {choices[0].holder.claim} from another backup, add {_flag(choices[0], 'ID')}"
-        )
-    return found
+        return Sources(problems=problems)
+    backup = history.open(picks[0].backup)
+    sources = Sources(backup)
+    for choice, pick in zip(choices, picks, strict=True):
+        sources.volumes[choice.holder.claim] = saved_volume(backup, pick)
+        sources.warnings += _warnings_about(pick, choice, copies, named=named, begun=begun)
+    if sources.warnings and not required:
+        first = choices[0]
+        sources.warnings.append(f"to recover claim {first.holder.claim} from another backup, add {_flag(first, 'ID')}")
+    return sources
 
 
-def _flag(chosen: Choice, backup: str) -> str:
-    return shell_command("--backup {}", f"{chosen.holder.claim}={backup}")
+def _claims_not_in(
+    backup: str, choices: Sequence[Choice], copies: Sequence[SavedCopy], *, is_named: bool
+) -> dict[str, str]:
+    problems = {}
+    for choice in choices:
+        if choice.copy_in(backup) is None:
+            problems[choice.holder.claim] = _not_in(backup, choice, copies, is_named=is_named)
+    return problems
 
 
-def _how_to_choose(chosen: Choice, copy: SavedCopy) -> str:
-    return f"To recover from {choice.describe(copy)}, add {_flag(chosen, copy.backup)}"
+def _claims_without_copy(choices: Sequence[Choice], copies: Sequence[SavedCopy]) -> dict[str, str]:
+    return {choice.holder.claim: _no_copy(choice, copies) for choice in choices if choice.copy is None}
 
 
-def _no_copy(chosen: Choice, copies: Sequence[SavedCopy]) -> str:
-    damaged = [copy for copy in copies if copy.quality == Quality.DAMAGED and chosen.holder.owns(copy)]
+def _warnings_about(
+    pick: SavedCopy, choice: Choice, copies: Sequence[SavedCopy], *, named: str, begun: str
+) -> Iterator[str]:
+    """Warn about the copy that was picked for a claim's group. It need not be the best for the claim alone."""
+    claim = choice.holder.claim
+    best = choice.copy
+    if best is not None and best != pick:
+        reason = "as --backup says" if named else "like its pod's other claims"
+        yield f"claim {claim} comes from backup {pick.backup}, {reason}. Its own best copy is in {describe(best)}"
+    if begun not in ("", pick.backup):
+        yield f"claim {claim} will not match its pod's other claims, which are from backup {begun}"
+    yield from warnings(choice._replace(other_data=()), pick, copies, f"claim {claim}")
+
+
+def _flag(choice: Choice, backup: str) -> str:
+    return shell_command("--backup {}", f"{choice.holder.claim}={backup}")
+
+
+def _how_to_choose(choice: Choice, copy: SavedCopy) -> str:
+    return f"To recover from {describe(copy)}, add {_flag(choice, copy.backup)}"
+
+
+def _no_copy(choice: Choice, copies: Sequence[SavedCopy]) -> str:
+    damaged = [copy for copy in copies if copy.quality == Quality.DAMAGED and choice.holder.owns(copy)]
     damage = ""
     if damaged:
         damage = (
-            f". Its copy in {choice.backups_of(damaged)} is recorded as damaged. After a repair of the repository, "
+            f". Its copy in {backups_of(damaged)} is recorded as damaged. After a repair of the repository, "
             "`steer backup verify ID` clears that record"
         )
-    if other := chosen.best_diverged:
-        origin = "" if other.claim == chosen.holder.claim else f", such as that of {label(other.volume, other.claim)}"
+    if other := choice.best_diverged:
+        origin = "" if other.claim == choice.holder.claim else f", such as that of {label(other.volume, other.claim)}"
         return (
             f"no lineage shows that it descends from an intact copy{damage}. The copies in "
-            f"{choice.backups_of(chosen.diverged)} may have data that it never held{origin}. "
-            f"{_how_to_choose(chosen, other)}"
+            f"{backups_of(choice.diverged)} may have data that it never held{origin}. "
+            f"{_how_to_choose(choice, other)}"
         )
     if damaged:
         return f"no backup has an intact copy of its data{damage}"
-    if not chosen.other_data:
+    if not choice.other_data:
         return "no backup has its data"
-    earlier = chosen.other_data[0]
+    earlier = choice.other_data[0]
     return (
-        f"no backup has its current data. Its earlier data is in {choice.describe(earlier)}, and "
-        f"`{choice.restore_command(earlier, copies, 'NAME')}` puts that into another claim"
+        f"no backup has its current data. Its earlier data is in {describe(earlier)}, and "
+        f"`{restore_command(earlier, copies, 'NAME')}` puts that into another claim"
     )
 
 
-def _not_in(backup: str, chosen: Choice, copies: Sequence[SavedCopy], *, is_named: bool) -> str:
+def _not_in(backup: str, choice: Choice, copies: Sequence[SavedCopy], *, is_named: bool) -> str:
     problem = f"backup {backup} has no intact copy of its data"
     if not is_named:
         problem = (
             f"{problem}. Its pod's other claims were restored from that backup, so another one will not match them"
         )
-    if chosen.copy is None:
-        return f"{problem}. Otherwise, {_no_copy(chosen, copies)}"
-    return f"{problem}. {_how_to_choose(chosen, chosen.copy)}"
+    if choice.copy is None:
+        return f"{problem}. Otherwise, {_no_copy(choice, copies)}"
+    return f"{problem}. {_how_to_choose(choice, choice.copy)}"
 
 
 def _no_common_backup(choices: Sequence[Choice]) -> str:
     return (
-        f"no single backup has an ancestor of each of {', '.join(chosen.holder.claim for chosen in choices)}, which a "
+        f"no single backup has an ancestor of each of {', '.join(choice.holder.claim for choice in choices)}, which a "
         "pod uses together. Choose a backup with --backup. To mix backups, restore each claim with `steer backup "
         "restore --claim` after `steer delete node`"
     )

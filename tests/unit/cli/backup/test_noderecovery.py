@@ -13,7 +13,7 @@ from steersman.v1 import scheduling_pb2
 from steersman_cli.backup.catalog import Manifest, Part, SavedVolume
 from steersman_cli.backup.claims import RESTORED_TO
 from steersman_cli.backup.noderecovery import description, placing, planning
-from steersman_cli.backup.noderecovery.repository import Copies, Repository
+from steersman_cli.backup.noderecovery.repository import Repository, Sources
 from steersman_cli.backup.noderecovery.survey import RECOVERY, Objects, survey
 from steersman_cli.backup.restic import BackupError, Restic
 from steersman_common.volumes import local
@@ -52,13 +52,13 @@ class Cluster:
             self.sizes[f"shop/{name}"] = size
         return stored
 
-    def choose(self, claims, _node, *, named, begun) -> Copies:
+    def sources_for(self, claims, _node, *, named, begun) -> Sources:
         self.begun_with.append(named or begun)
         keys = [claim.key for claim in claims]
         if missing := [key for key in keys if key not in self.sizes]:
-            return Copies(problems=dict.fromkeys(missing, "no backup has its data"))
+            return Sources(problems=dict.fromkeys(missing, "no backup has its data"))
         saved = {key: SavedVolume(key, key, "a", Part("", "", self.sizes[key], "", 0)) for key in keys}
-        return Copies(SimpleNamespace(manifest=Manifest("b1", "c", "2026-01-01T00:00:00Z", "")), saved)
+        return Sources(SimpleNamespace(manifest=Manifest("b1", "c", "2026-01-01T00:00:00Z", "")), saved)
 
     async def unary(self, _service, _method, _request, timeout) -> scheduling_pb2.FitResponse:
         return scheduling_pb2.FitResponse(nodes=list(self.spare), refused="Insufficient cpu")
