@@ -15,6 +15,7 @@ from node.volumes.interface import VolumeError
 from steersman.types.core import Container, Pod
 from steersman_common.kubelet.state import PodLocal
 from steersman_common.nodes.inspections import MisplacedData
+from steersman_common.pods.containeroptions import NO_OPTIONS, valid_options_of
 from steersman_common.pods.resources import sidecars
 
 # The Filesystem Hierarchy Standard lets a system delete the files here, so programs keep no data in them.
@@ -23,6 +24,11 @@ TEMPORARY: Final = ("/tmp", "/var/tmp", "/run", "/var/run", "/var/cache")  # noq
 
 def has_claim(pod: Pod) -> bool:
     return any(volume.persistent_volume_claim is not None for volume in pod.spec.volumes)
+
+
+def was_warned_at_start(pod: Pod, name: str) -> bool:
+    """Whether a container has Docker options, and so has got the warning ImageVolumeNotKept (`spec.py`)."""
+    return valid_options_of(pod) is not NO_OPTIONS and any(container.name == name for container in pod.spec.containers)
 
 
 async def find(host: PodHost, pod: Pod, local: PodLocal) -> tuple[MisplacedData, ...]:

@@ -58,6 +58,8 @@ async def warn_of_misplaced_data(context: MonitoredPod) -> None:
         await context.host.sleep(pause_s)
         pause_s = min(2 * pause_s, MAX_DATA_PERIOD_S)
         for data in await misplaced.find(context.host, context.pod, context.local):
+            if misplaced.was_warned_at_start(context.pod, data.container):
+                continue
             message = (
                 f"Container {data.container} writes to its image's VOLUME {', '.join(data.paths)}, which is deleted when "
                 f'the container stops. Its claim "{data.claim}" at {data.claim_path} is empty. '

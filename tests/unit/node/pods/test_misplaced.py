@@ -1,15 +1,17 @@
 """A container that writes to its image's VOLUME while its claim stays empty is reported."""
 
+import asyncio
 from types import SimpleNamespace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from node.host import filesearch
 from node.host.isolation import in_thread
-from node.pods import misplaced
+from node.pods import misplaced, monitors
 from steersman.types import Pod
 from steersman_common.nodes.inspections import MisplacedData
+from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
 
 
 @pytest.fixture
@@ -71,3 +73,16 @@ async def test_a_claim_that_is_too_large_to_search_is_not_called_empty(find, tmp
 )
 async def test_nothing_is_reported_without_data_or_without_a_claim_for_it(find, written, options):
     assert await find(written, **options) == ()
+
+
+@pytest.mark.parametrize(("annotations", "warnings"), [({}, 1), ({CONTAINER_OPTIONS: '{"restart": "always"}'}, 0)])
+async def test_a_container_with_docker_options_is_not_warned_a_second_time(pod, monkeypatch, annotations, warnings):
+    data = MisplacedData("main", ("/srv/db",), "db", "/var/data")
+    monkeypatch.setattr(misplaced, "find", AsyncMock(return_value=(data,)))
+    host = SimpleNamespace(sleep=AsyncMock(side_effect=[None, asyncio.CancelledError]), events=Mock())
+    document = pod(containers=[{"name": "main"}], metadata={"annotations": annotations})
+
+    with pytest.raises(asyncio.CancelledError):
+        await monitors.warn_of_misplaced_data(SimpleNamespace(host=host, pod=Pod.from_dict(document), local=None))
+
+    assert host.events.pod.call_count == warnings
