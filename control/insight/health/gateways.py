@@ -10,6 +10,7 @@ from control.ingress.statuswriter import STATUS_NOT_WRITTEN
 from control.insight.health import certificates, conventions
 from control.insight.health.cluster import Cluster
 from control.insight.health.conventions.conditions import conditions_of
+from control.insight.health.conventions.signs import Sign
 from control.insight.health.demand import route_backends
 from control.insight.health.result import HEALTHY, Health, Reason, State, waiting, worst, wrong
 from control.insight.health.services import of_backend
@@ -36,7 +37,7 @@ def of_resource(resource: Resource, document: Document, cluster: Cluster) -> Hea
         return wrong(Reason.FAILED, "its status cannot be written")
     if document["kind"].endswith("Route"):
         return worst(part for part in _of_route(document, cluster) if part != HEALTHY)
-    reported = conventions.of_resource(resource, document, cluster)
+    reported = conventions.of_sign(decisive_sign(resource, document, cluster))
     if document["kind"] not in LISTENING_KINDS:
         return reported
     faults = certificates.faults(PartialObject.from_dict(document), secret_names(document), cluster)
@@ -45,6 +46,12 @@ def of_resource(resource: Resource, document: Document, cluster: Cluster) -> Hea
         return of_secrets  # its listener is invalid until the certificate exists
     of_listeners = [wrong(Reason.NOT_SERVED, listener.message) for listener in invalid_listeners(document)]
     return worst([reported, *of_listeners, of_secrets])
+
+
+def decisive_sign(resource: Resource, document: Document, cluster: Cluster) -> Sign | None:
+    """Return the status's sign of a problem. All failures in this API follow the conventions, so nothing is in doubt."""
+    sign = conventions.decisive_sign(resource, document, cluster)
+    return None if sign is None or sign.health.reason is Reason.NOT_UNDERSTOOD else sign
 
 
 def _of_route(route: Document, cluster: Cluster) -> Iterator[Health]:

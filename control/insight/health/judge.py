@@ -25,6 +25,7 @@ from control.insight.health import (
     workloads,
 )
 from control.insight.health.cluster import Cluster
+from control.insight.health.conventions.signs import Sign
 from control.insight.health.relations import workload_of
 from control.insight.health.result import HEALTHY, Health, Reason, State, unknown, worst
 from control.insight.ref import Ref
@@ -88,6 +89,13 @@ def health_of(resource: Resource, document: Document, cluster: Cluster) -> Healt
     if resource.is_custom or resource.kind in SETTING_KINDS:
         health = worst([health, foreignsettings.of_settings(document, cluster)])
     return deletion.with_deletion(PartialObject.from_dict(document).metadata, health, cluster)
+
+
+def reported_sign(resource: Resource, document: Document, cluster: Cluster) -> Sign | None:
+    """Return the sign of a problem in the status of a kind that follows the conventions."""
+    if resource.group == GROUP:
+        return gateways.decisive_sign(resource, document, cluster)
+    return conventions.decisive_sign(resource, document, cluster)
 
 
 def is_conventional(resource: Resource) -> bool:

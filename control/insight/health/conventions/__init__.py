@@ -7,6 +7,6 @@ runs          which resources are runs of the same task
 status        weighs these signs
 """
 
-from control.insight.health.conventions.status import is_in_progress, of_resource
+from control.insight.health.conventions.status import decisive_sign, is_in_progress, of_resource, of_sign
 
-__all__ = ["is_in_progress", "of_resource"]
+__all__ = ["decisive_sign", "is_in_progress", "of_resource", "of_sign"]

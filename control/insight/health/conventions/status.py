@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from control.ingress.gateway.definitions import GROUP as GATEWAY_API
 from control.insight.health.cluster import Cluster
 from control.insight.health.conventions import conditions, fields, runs
 from control.insight.health.conventions.signs import NOT_UNDERSTOOD, Sign
@@ -15,7 +14,10 @@ from steersman.document import Document
 
 def of_resource(resource: Resource, document: Document, cluster: Cluster) -> Health:
     """Judge an object by its status."""
-    sign = decisive_sign(resource, document, cluster)
+    return of_sign(decisive_sign(resource, document, cluster))
+
+
+def of_sign(sign: Sign | None) -> Health:
     if sign is None:
         return HEALTHY
     return sign.health._replace(message=sign.health.message or f"it has {sign.source}")
@@ -26,8 +28,8 @@ def decisive_sign(resource: Resource, document: Document, cluster: Cluster) -> S
     sign = _own_sign(document, cluster, has_subresource=expects_status(resource))
     if sign is None or sign.health == HEALTHY:
         return None
-    if sign.health.reason is Reason.NOT_UNDERSTOOD and (not resource.is_custom or resource.group == GATEWAY_API):
-        return None  # all failures of these kinds follow the conventions
+    if sign.health.reason is Reason.NOT_UNDERSTOOD and not resource.is_custom:
+        return None  # all failures of built-in kinds follow the conventions
     if sign.health.reason is Reason.FAILED and _is_superseded(document, cluster):
         return Sign(fine(Reason.COMPLETED, "it has failed, but a later run has succeeded"), sign.source)
     return sign

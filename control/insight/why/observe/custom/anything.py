@@ -8,8 +8,7 @@ from dataclasses import replace
 from control.insight.health import Health, Reason, State
 from control.insight.health.conventions.conditions import conditions_of, is_ready
 from control.insight.health.conventions.signs import Sign
-from control.insight.health.conventions.status import decisive_sign
-from control.insight.health.judge import is_conventional
+from control.insight.health.judge import is_conventional, reported_sign
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import graph, mentions
@@ -34,7 +33,7 @@ def examine(view: View, resource: Resource, document: Document) -> Iterator[Expl
     findings = list(warnings(view, obj))
     sign = None
     if is_conventional(resource):
-        sign = decisive_sign(resource, document, cluster_of(view))
+        sign = reported_sign(resource, document, cluster_of(view))
     if sign is not None:
         yield _reported(view, key, sign).behind(f"has {sign.source}", *findings)
     is_silent = sign is None or sign.health.reason is Reason.NOT_UNDERSTOOD
