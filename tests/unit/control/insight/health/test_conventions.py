@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from control.insight.health import Cluster
+from control.insight.health import Cluster, gateways
 from control.insight.health.conventions import of_resource
 from steersman.clock import rfc3339
 
@@ -25,12 +25,12 @@ def conditions(*entries, **fields):
     return {"conditions": list(entries), **fields}
 
 
-def judge(status, spec=None, *, age_s=3600, generation=1, expects_status=True, is_custom=True, group="example.com"):
+def judge(status, spec=None, *, age_s=3600, generation=1, expects_status=True, is_custom=True, rule=of_resource):
     metadata = {"generation": generation, "creationTimestamp": ago(age_s)}
     document = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": metadata, "spec": spec, "status": status}
-    objects = SimpleNamespace(list=lambda _kind, _namespace: [document])
-    resource = SimpleNamespace(is_custom=is_custom, group=group, subresources=("status",) if expects_status else ())
-    return of_resource(resource, document, Cluster(objects, NOW))
+    objects = SimpleNamespace(list=lambda _kind, _namespace: [document], events=lambda *_: [])
+    resource = SimpleNamespace(is_custom=is_custom, subresources=("status",) if expects_status else ())
+    return rule(resource, document, Cluster(objects, NOW))
 
 
 READY = condition("Ready", "True")
@@ -132,7 +132,8 @@ def test_a_status_that_reports_neither_success_nor_failure_is_unknown(status):
 
 def test_a_gateway_may_have_further_conditions():
     status = conditions(condition("Programmed", "True"), condition("example.com/OwnAddress", "False"))
-    assert judge(status, group="gateway.networking.k8s.io").state == "fine"
+    assert judge(status).state == "unknown"
+    assert judge(status, rule=gateways.of_resource).state == "fine"
 
 
 def test_a_built_in_kind_without_a_failure_is_fine():
