@@ -11,10 +11,7 @@ module Steersman
   ROOT = File.expand_path("../..", __dir__)
 
   module Sources
-    ENTRIES = %w[
-      .gitignore LICENSE NOTICE README.md generate.py pyproject.toml steersman_servers.py
-      ansible cli common control examples installer lab light monitoring net node proto scripts sdk
-    ].freeze
+    ENTRIES = File.read(File.join(__dir__, "sources.txt")).split.freeze
     SKIPPED = /\A(__pycache__|\.venv|\.DS_Store|\._.*)\z/
 
     # `more` names further files or directories of the checkout.

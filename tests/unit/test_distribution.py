@@ -1,7 +1,6 @@
-"""What `pip install` brings: one distribution, whole or the client alone, which takes no common name and asks nobody
-for a package of ours.
+"""The contents of the three wheels: the full installation, the light one and the client.
 
-./check install installs it, in every way that there is, and raises a lab with it.
+All three are the distribution `steersman` (ADR 017). `./check install` installs them, and starts a lab.
 """
 
 from __future__ import annotations
@@ -24,7 +23,8 @@ import pytest
 import steersman_servers
 
 ROOT = Path(__file__).resolve().parents[2]
-NOT_BUILT = (
+# Caches and generated files. Without them, the build must generate these files itself.
+NOT_COPIED = (
     ".*",
     "__pycache__",
     "build",
@@ -37,13 +37,12 @@ NOT_BUILT = (
 
 def packed_by_vagrant() -> list[str]:
     """The files and directories of the checkout from which `vagrant up` builds the release."""
-    script = (ROOT / "scripts/vagrant/sources.rb").read_text()
-    return script.partition("ENTRIES = %w[")[2].partition("]")[0].split()
+    return (ROOT / "scripts/vagrant/sources.txt").read_text().split()
 
 
 @pytest.fixture(scope="module")
 def wheels(tmp_path_factory: pytest.TempPathFactory) -> dict[str, ZipFile]:
-    """All wheels, built of a copy: a build writes generated files, which others read just now.
+    """Build the wheels from a copy, because a build rewrites generated files that other tests are reading.
 
     The copy has only what Vagrant's machines get, so the build fails here if a source is not packed for them.
     """
@@ -51,16 +50,16 @@ def wheels(tmp_path_factory: pytest.TempPathFactory) -> dict[str, ZipFile]:
     copy.mkdir()
     for name in packed_by_vagrant():
         if (ROOT / name).is_dir():
-            shutil.copytree(ROOT / name, copy / name, ignore=shutil.ignore_patterns(*NOT_BUILT))
+            shutil.copytree(ROOT / name, copy / name, ignore=shutil.ignore_patterns(*NOT_COPIED))
         else:
             shutil.copy(ROOT / name, copy)
-    found = {}
-    for name, folder in {"whole": copy, "light": copy / "light", "client": copy / "sdk"}.items():
+    built = {}
+    for name, directory in {"full": copy, "light": copy / "light", "client": copy / "sdk"}.items():
         out = copy.parent / name
         argv = [sys.executable, "-m", "hatchling", "build", "--target", "wheel", "--directory", str(out)]
-        subprocess.run(argv, cwd=folder, check=True, capture_output=True)
-        found[name] = ZipFile(next(out.iterdir()))
-    return found
+        subprocess.run(argv, cwd=directory, check=True, capture_output=True)
+        built[name] = ZipFile(next(out.iterdir()))
+    return built
 
 
 def metadata(wheel: ZipFile) -> Message:
@@ -72,14 +71,14 @@ def requirements(wheel: ZipFile) -> set[str]:
     return set(metadata(wheel).get_all("Requires-Dist", []))
 
 
-def test_no_common_name_is_taken(wheels: dict[str, ZipFile]) -> None:
-    tops = {
+def test_wheels_install_only_top_level_names_that_contain_steersman(wheels: dict[str, ZipFile]) -> None:
+    top_level_names = {
         name: {file.split("/")[0] for file in wheel.namelist() if ".dist-info/" not in file}
         for name, wheel in wheels.items()
     }
     client = {"pytest_steersman", "steersman", "steersman_cli", "steersman_common"}
     light = client | {"steersman_servers"}
-    assert tops == {"whole": light | {"steersman_root.pth"}, "light": light, "client": client}
+    assert top_level_names == {"full": light | {"steersman_root.pth"}, "light": light, "client": client}
 
 
 def test_all_wheels_have_the_same_licence_and_notice(wheels: dict[str, ZipFile]) -> None:
@@ -96,14 +95,14 @@ def test_all_wheels_have_the_pytest_plugin(wheels: dict[str, ZipFile]) -> None:
 
 def test_a_program_may_import_our_packages_before_it_starts_pytest(wheels: dict[str, ZipFile]) -> None:
     """pytest warns about each imported package of a plug-in's distribution, unless its docstring opts out."""
-    wheel = wheels["whole"]
+    wheel = wheels["full"]
     packages = [name for name in wheel.namelist() if name.endswith("/__init__.py") and name.count("/") == 1]
     assert [name for name in packages if b"PYTEST_DONT_REWRITE" not in wheel.read(name)] == [
         "pytest_steersman/__init__.py"
     ]
 
 
-def test_no_index_is_asked_for_a_name_of_ours(wheels: dict[str, ZipFile]) -> None:
+def test_no_wheel_depends_on_another_package_of_ours(wheels: dict[str, ZipFile]) -> None:
     required = set.union(*map(requirements, wheels.values()))
     for project in (ROOT, ROOT / "light", ROOT / "sdk"):
         required |= set(tomllib.loads((project / "pyproject.toml").read_text())["build-system"]["requires"])
@@ -111,28 +110,29 @@ def test_no_index_is_asked_for_a_name_of_ours(wheels: dict[str, ZipFile]) -> Non
     assert [name for name in required if name.startswith("steer")] == []
 
 
-def test_pip_replaces_one_by_the_other(wheels: dict[str, ZipFile]) -> None:
-    """It does so when the names are the same and the versions are not."""
-    whole, client = (metadata(wheels[name]) for name in ("whole", "client"))
-    assert whole["Name"] == client["Name"] == "steersman"
-    assert client["Version"] == f"{whole['Version']}+client"
-    assert metadata(wheels["light"])["Version"] == f"{whole['Version']}+light"
-    assert requirements(wheels["client"]) < requirements(wheels["whole"])
+def test_wheels_have_the_same_name_and_different_versions(wheels: dict[str, ZipFile]) -> None:
+    """pip then replaces one installation with the other."""
+    full, client = (metadata(wheels[name]) for name in ("full", "client"))
+    assert full["Name"] == client["Name"] == "steersman"
+    assert client["Version"] == f"{full['Version']}+client"
+    assert metadata(wheels["light"])["Version"] == f"{full['Version']}+light"
 
 
-def test_the_light_wheel_has_the_same_files_of_its_packages(wheels: dict[str, ZipFile]) -> None:
-    whole, light = (
-        {name for name in wheels[key].namelist() if ".dist-info/" not in name} for key in ("whole", "light")
-    )
+def test_the_client_needs_only_some_of_the_dependencies(wheels: dict[str, ZipFile]) -> None:
+    assert requirements(wheels["client"]) < requirements(wheels["full"])
+
+
+def test_the_light_wheel_lacks_only_the_packages_for_real_nodes(wheels: dict[str, ZipFile]) -> None:
+    full, light = ({name for name in wheels[key].namelist() if ".dist-info/" not in name} for key in ("full", "light"))
     unused = r"steersman_servers/control/(store/etcd/.*|ui/vendor/xterm\.js|.*\.pyi)"
-    different = (name for name in whole ^ light if not re.fullmatch(unused, name))
+    different = (name for name in full ^ light if not re.fullmatch(unused, name))
     left_out = {"/".join(name.split("/")[:2]).removeprefix("steersman_servers/") for name in different}
 
     assert left_out == {"examples", "installer", "lab", "monitoring", "net", "node", "steersman_root.pth", "tzdata.zip"}
 
 
-def test_the_wheel_has_what_a_lab_needs(wheels: dict[str, ZipFile]) -> None:
-    files = set(wheels["whole"].namelist())
+def test_the_full_wheel_has_all_entry_points_and_data_files(wheels: dict[str, ZipFile]) -> None:
+    files = set(wheels["full"].namelist())
     modules = (find_spec(entry.partition(":")[0]).origin for entry in steersman_servers.ENTRIES.values())
     packages = {
         f"steersman_servers/{Path(module).relative_to(ROOT)}".removeprefix("steersman_servers/cli/")
@@ -159,7 +159,7 @@ def test_all_wheels_have_the_models_and_the_proto_files(wheels: dict[str, ZipFil
         assert expected <= set(wheel.namelist())
 
 
-def test_every_entry_point_leads_to_a_command() -> None:
+def test_every_entry_point_can_be_imported() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     (machine_checks,) = map(resolve_name, project["entry-points"].pop("steersman.doctor").values())
     assert callable(machine_checks.check_machine)
@@ -171,7 +171,7 @@ def test_every_entry_point_leads_to_a_command() -> None:
     assert all(isinstance(command, click.Command) for command in commands)
 
 
-def test_the_client_alone_has_steer_and_names_the_installation_that_has_the_rest(wheels, tmp_path) -> None:
+def test_server_commands_in_the_client_wheel_ask_for_the_full_installation(wheels, tmp_path) -> None:
     wheels["client"].extractall(tmp_path)
 
     def run(*words: str) -> subprocess.CompletedProcess[str]:
@@ -188,10 +188,11 @@ def test_the_client_alone_has_steer_and_names_the_installation_that_has_the_rest
     assert "port-forward" in run("--help").stdout
     for words in ("lab status", "cluster list", "ingress check"):
         result = run(*words.split())
-        assert (result.returncode, "needs the full installation" in result.stderr) == (1, True), result.stderr
+        assert result.returncode == 1
+        assert "needs the full installation" in result.stderr
 
 
-def test_the_client_knows_the_commands_that_the_full_installation_adds() -> None:
+def test_server_commands_of_each_group_match_its_entry_points() -> None:
     points = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["entry-points"]
     for group in map(resolve_name, ("steersman_cli.main:steer", "steersman_cli.commands.admin.cluster:cluster")):
         assert set(group.server_commands) == set(points[group.extensions])
