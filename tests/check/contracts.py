@@ -11,7 +11,7 @@ import re
 import tomllib
 from collections.abc import Iterator
 from functools import cache
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from grimp import ImportGraph
 from importlinter import ContractCheck
@@ -86,12 +86,12 @@ def _add_string_imports(graph: ImportGraph, *, between_packages: bool) -> None:
 class Layers(LayersContract):
     """Only the contract of the top-level directories sees strings that name another one, and lists the exceptions."""
 
-    def check(self, graph: ImportGraph, verbose: bool) -> ContractCheck:
+    def check(self, graph: ImportGraph, verbose: bool, **options: Any) -> ContractCheck:
         _add_string_imports(graph, between_packages=not self.containers)
-        return super().check(graph, verbose)
+        return super().check(graph, verbose, **options)
 
 
 class Forbidden(ForbiddenContract):
-    def check(self, graph: ImportGraph, verbose: bool) -> ContractCheck:
+    def check(self, graph: ImportGraph, verbose: bool, **options: Any) -> ContractCheck:
         _add_string_imports(graph, between_packages=False)
-        return super().check(graph, verbose)
+        return super().check(graph, verbose, **options)
