@@ -9,12 +9,16 @@ that share a namespace count as one service.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
+from typing import Final
 
+from steersman.document import Document
 from steersman_cli.compose import _groups
 from steersman_cli.compose._binds import ANONYMOUS
 from steersman_cli.compose._sharing import Sharing
 from steersman_cli.compose.project import Project
 from steersman_cli.compose.storage import PodStorage, Storage
+
+_PREFIX: Final = "same-node-"  # of the volumes that a pod has only for its placement
 
 
 def colocate(
@@ -50,9 +54,27 @@ def colocate(
         needed = together[name] if sharing[name].shares and not conflict(together[name], nodes) else own[name]
         unmounted = needed.union(companions(needed & persistent, groups, nodes)) - own[name]
         for number, claim in enumerate(sorted(unmounted)):
-            volume = f"same-node-{number}"
+            volume = f"{_PREFIX}{number}"
             pod.volumes[volume] = {"name": volume, "persistentVolumeClaim": {"claimName": claim}}
     return obstacles
+
+
+def placement_claims(spec: Document) -> set[str]:
+    """Return the claims that a pod's spec names only to place them. Its containers cannot reach their data."""
+    attached: set[str] = set()
+    for key in ("initContainers", "containers", "ephemeralContainers"):
+        for container in spec.get(key) or ():
+            uses = (*container.get("volumeMounts", ()), *container.get("volumeDevices", ()))
+            attached.update(use["name"] for use in uses)
+    placed, used = set(), set()
+    for volume in spec.get("volumes", ()):
+        if "persistentVolumeClaim" not in volume:
+            continue
+        if volume["name"].startswith(_PREFIX) and volume["name"] not in attached:
+            placed.add(volume["persistentVolumeClaim"]["claimName"])
+        else:
+            used.add(volume["persistentVolumeClaim"]["claimName"])
+    return placed - used
 
 
 def _mounted_claims(pod: PodStorage) -> set[str]:

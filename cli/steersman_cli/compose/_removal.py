@@ -10,8 +10,9 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Pod
-from steersman_cli.compose import _binds, _states
+from steersman_cli.compose import _binds, _claimdeletion, _states
 from steersman_cli.compose._claims import MANAGED_BY, VOLUME, Claims, is_implicit, project_of, volumes_of
+from steersman_cli.compose._colocation import placement_claims
 from steersman_cli.compose._inspection import INSPECTS
 from steersman_cli.compose._states import POLL_S, STOPPED, Service
 from steersman_cli.compose.convert import PROJECT, SERVICE
@@ -19,7 +20,6 @@ from steersman_cli.compose.project import Project
 from steersman_cli.updates import update_object
 from steersman_common.notfound import ignoring, or_none
 from steersman_common.pods import exits
-from steersman_common.pods.references import claim_names
 from steersman_common.text.shell import shell_command
 
 MANAGER_NAME: Final = "steer-compose"  # the label MANAGED_BY of a namespace that a project created
@@ -60,7 +60,11 @@ class Remover:
             result = await self._client.delete(kind, name, self._namespace, propagation=propagation, grace=grace)
             for warning in result.warnings:
                 self._say(f"Warning: {warning}")
-        while wait and (await self._client.list(kind, self._namespace, fields=f"metadata.name={name}")).items:
+        if wait:
+            await self._await_deletion(kind, name)
+
+    async def _await_deletion(self, kind: str, name: str) -> None:
+        while (await self._client.list(kind, self._namespace, fields=f"metadata.name={name}")).items:
             if not await self._client.pause(POLL_S):
                 return  # in a simulation, nothing changes any more
 
@@ -162,10 +166,13 @@ class Remover:
             for pod in (await self._client.list(Pod, self._namespace, labels=f"{INSPECTS}={self._project}")).items:
                 await self.delete("pods", pod.name, wait=True)
         remaining = list((await self.services()).values())
-        released = claims_of(service.workload for service in removed)
+        released = _used_claims(service.workload for service in removed) | _named_claims(known, project, names)
         candidates = {name for name in known.existing if whole or name in released}
-        candidates -= claims_of(service.workload for service in remaining)
-        deleted = await self._delete_claims(known, candidates, project, volumes=volumes)
+        in_use = _used_claims(service.workload for service in remaining)
+        if volumes:
+            for name in sorted(candidates & in_use):
+                self._say(f"the claim {name} was kept, because another service mounts it")
+        deleted = await self._delete_claims(known, candidates - in_use, project, volumes=volumes)
         if whole and not remaining:
             for kind in ("services", "networkpolicies", "configmaps", "secrets"):
                 for document in await self.objects(kind):
@@ -199,10 +206,20 @@ class Remover:
                 command = shell_command("steer delete pvc {}", name, namespace=self._namespace)
                 self._say(f"Warning: the claim {name} was kept, because {reason}. `{command}` deletes it")
             else:
-                await self.delete(VOLUMES, name, wait=True)
-                self._progress(f"persistentvolumeclaim/{name} removed")
+                await self._delete_claim(claim)
                 deleted = True
         return deleted
+
+    async def _delete_claim(self, claim: Document) -> None:
+        name = claim["metadata"]["name"]
+        await self.delete(VOLUMES, name)
+        await _claimdeletion.release(self._client, claim)
+        await self._await_deletion(VOLUMES, name)
+        if name in claims_of(service.workload for service in (await self.services()).values()):
+            await self._client.create(_claimdeletion.empty_copy(claim), namespace=self._namespace)
+            self._progress(f"persistentvolumeclaim/{name} removed, and created again without data")
+        else:
+            self._progress(f"persistentvolumeclaim/{name} removed")
 
     async def _retire(self, claim: Document) -> None:
         """Keep the claim of an image's VOLUME, but give the next container a new one, as Docker does."""
@@ -220,10 +237,10 @@ class Remover:
         name = claim["metadata"]["name"]
         for kind in _states.WORKLOADS:
             for workload in await self._client.list(kind, self._namespace):
-                if name in claims_of([workload]):
+                if name in _used_claims([workload]):
                     return f"{workload['kind'].lower()}/{workload['metadata']['name']} uses it"
         for pod in await self._client.list(Pod, self._namespace):
-            if name in claim_names(pod) and not pod.deleting:
+            if _claimdeletion.is_user(pod, name) and not pod.deleting:
                 return f"pod/{pod.name} uses it"
         return "another project shares it" if len(volumes_of(claim)) > 1 else ""
 
@@ -281,9 +298,29 @@ def external_claims(known: Claims, project: Project | None) -> set[str]:
 
 
 def claims_of(workloads: Iterable[Document]) -> set[str]:
-    """Return the names of the claims that the workloads mount."""
+    """Return the claims that the workloads name, also if only for their placement."""
     volumes = (volume for workload in workloads for volume in workload["spec"]["template"]["spec"].get("volumes", ()))
     return {volume["persistentVolumeClaim"]["claimName"] for volume in volumes if "persistentVolumeClaim" in volume}
+
+
+def _used_claims(workloads: Iterable[Document]) -> set[str]:
+    used = set()
+    for workload in workloads:
+        used |= claims_of([workload]) - placement_claims(workload["spec"]["template"]["spec"])
+    return used
+
+
+def _named_claims(known: Claims, project: Project | None, services: Iterable[str]) -> set[str]:
+    """Return the claims of the named volumes that the file gives to services, which may have been removed earlier."""
+    if project is None:
+        return set()
+    declared = project.document.get("volumes") or {}
+    claims = set()
+    for name in services:
+        for mount in project.services.get(name, {}).get("volumes") or ():
+            if mount["type"] == "volume" and mount.get("source") in declared:
+                claims.add(known.of_volume(mount["source"], declared[mount["source"]]))
+    return claims
 
 
 def _waves(names: Iterable[str], project: Project | None) -> Iterator[list[str]]:

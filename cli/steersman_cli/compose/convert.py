@@ -29,6 +29,7 @@ from steersman_cli.compose import (
     _isolation,
     _keys,
     _pods,
+    _resolver,
     _sharing,
     _templates,
     networking,
@@ -138,6 +139,8 @@ def convert(
     storage.claims()
     storage.files()
     mounted = {name: storage.of_service(name, service, notes[name]) for name, service in project.services.items()}
+    for name, service in project.services.items():
+        _resolver.check(service, project.document.get("configs") or {}, namespace, notes[name])
     obstacles = _colocation.colocate(project, storage, mounted, sharing, claims or {})
     policies = _isolation.policies(project.document | {"services": project.all_services}, labelled, strict=strict)
 

@@ -8,6 +8,7 @@ import pytest
 from steersman import streams
 from steersman_cli.commands.insight.dashboardactions import Compose
 from steersman_cli.compose import _transfer
+from steersman_cli.compose._removal import Remover
 from steersman_cli.compose.convert import convert
 from steersman_cli.compose.project import Project
 from steersman_cli.compose.running import ProjectRunner, StartError, UpOptions
@@ -87,3 +88,54 @@ async def test_a_sync_deletes_exactly_the_named_files(tmp_path, monkeypatch):
         (tmp_path / name).touch()
     await _transfer.delete(None, "web", [str(tmp_path / name) for name in ("a b", "*", "missing")])
     assert [name for name in ("a", "b", "a b", "*") if (tmp_path / name).exists()] == ["a", "b"]
+
+
+async def start_sharing(world):
+    """Start app, which has a volume of its own, and web, which shares another with it. Return a function for `down`."""
+    client, said = world.client(), []
+    default = {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
+    await client.create(storage_class() | {"metadata": default})
+    private, common = ({"type": "volume", "source": name, "target": f"/{name}"} for name in ("private", "common"))
+    services = {"app": SERVICE | {"volumes": [private, common]}, "web": SERVICE | {"volumes": [common]}}
+    project = Project("p", {"name": "p", "services": services, "volumes": {"private": {}, "common": {}}}, ())
+    runner = ProjectRunner(client, "p", "p", print)
+    await runner.up(convert(project, local=False, namespace="p"), project, [], 60, UpOptions(wait=False))
+    for pod in await client.list("pods", "p"):
+        if not pod["spec"].get("nodeName"):  # nothing provisions this class
+            binding = {"apiVersion": "v1", "kind": "Binding", "metadata": pod["metadata"], "target": {"name": "node"}}
+            request = client.create_request(binding, "p", subresource="binding", name=pod["metadata"]["name"])
+            await client.transport.unary("Objects", "Create", request)
+    await world.settle()
+
+    async def down(name, *, volumes):
+        await Remover(client, "p", "p", said.append).down([name], project, volumes=volumes, whole=False, grace=None)
+        await world.settle()
+        return "\n".join(said)
+
+    return down
+
+
+@pytest.mark.parametrize("is_removed", [False, True])
+@simulated
+async def test_down_deletes_the_own_volume_of_a_service_and_leaves_its_neighbour_running(world, is_removed):
+    down, client = await start_sharing(world), world.client()
+    before = await claims(client)
+    (web,) = await client.list("pods", "p", labels="compose.steersman.io/service=web")
+    if is_removed:
+        await down("app", volumes=False)
+    assert "the claim common was kept" in await down("app", volumes=True)
+    # The pod of web still names the claim, and so does its next pod.
+    assert {name: uid == before[name] for name, uid in (await claims(client)).items()} == {
+        "private": False,
+        "common": True,
+    }
+    assert [pod["metadata"]["uid"] for pod in await client.list("pods", "p")] == [web["metadata"]["uid"]]
+
+
+@simulated
+async def test_down_keeps_a_volume_that_the_service_never_mounted(world):
+    down = await start_sharing(world)
+    before = await claims(world.client())
+    await down("app", volumes=False)
+    await down("web", volumes=True)
+    assert await claims(world.client()) == {"private": before["private"]}
