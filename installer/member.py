@@ -33,6 +33,7 @@ from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman.transport import credentials
 from steersman.v1 import cluster_pb2 as pb
+from steersman_common.cluster.voters import unhealthy_voters
 from steersman_common.network.ipfamilies import canonical, host_of, host_port
 from steersman_common.transport import networkerrors
 
@@ -208,11 +209,6 @@ def leader_first(host: Host, flags: Flags) -> list[str]:
         if response.leader != flags.get("--name"):
             return [other.grpc_address for other in response.members if other.name == response.leader] + own
     return own
-
-
-def unhealthy_voters(members: pb.MembersResponse) -> list[str]:
-    voters = (member for member in members.members if member.role != pb.Member.LEARNER)
-    return [voter.name for voter in voters if not voter.reachable or voter.problem]
 
 
 def readiness_problem(host: Host, flags: Flags) -> str:

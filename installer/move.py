@@ -23,6 +23,7 @@ from steersman._interfaces import with_host
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman_common.cluster.relocation import is_own_address
+from steersman_common.cluster.voters import unhealthy_voters
 from steersman_common.network.ipfamilies import canonical, family_of, host_of, is_private
 from steersman_common.text.shell import shell_command
 
@@ -98,7 +99,7 @@ def check(host: Host, move: Move, *, insist: bool = False) -> None:
         return
     if flags and not member.readiness_problem(host, flags):
         with member.connect(host, [member.grpc_address(flags)]) as client:
-            unhealthy = set(member.unhealthy_voters(member.read_members(host, client))) - {flags.get("--name")}
+            unhealthy = set(unhealthy_voters(member.read_members(host, client))) - {flags.get("--name")}
         if unhealthy:
             raise InstallError(
                 f"nothing was changed, because the member {min(unhealthy)} is unhealthy: see `steer cluster members`"

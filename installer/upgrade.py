@@ -36,6 +36,7 @@ from steersman.errors import ApiError
 from steersman.types import Lease, Node
 from steersman_cli.machine import sshcommand
 from steersman_common.cluster import versions
+from steersman_common.cluster.voters import unhealthy_voters
 from steersman_common.network.ipfamilies import canonical, host_of
 
 LEASE, LEASE_NAMESPACE = "steersman-upgrade", "kube-system"
@@ -218,7 +219,7 @@ def _only_control_host(host: Host, flags: Flags | None, timeout_s: float) -> Ite
     name = flags.get("--name")
     if not member.readiness_problem(host, flags):
         with member.connect(host, [member.grpc_address(flags)]) as client:
-            if unhealthy := set(member.unhealthy_voters(member.read_members(host, client))) - {name}:
+            if unhealthy := set(unhealthy_voters(member.read_members(host, client))) - {name}:
                 raise InstallError(
                     f"nothing was changed, because the member {min(unhealthy)} is unhealthy: see `steer cluster members`"
                 )
@@ -277,7 +278,7 @@ def hosts_in_order(client: Client, *, rollback: bool) -> dict[str, str]:
         InstallError: a host is unhealthy before an upgrade.
     """
     members, nodes = client.members(), list(client.list(Node))
-    unhealthy = [*member.unhealthy_voters(members), *(node.name for node in nodes if not node.ready)]
+    unhealthy = [*unhealthy_voters(members), *(node.name for node in nodes if not node.ready)]
     if unhealthy and not rollback:
         raise InstallError(
             f"nothing was changed, because these hosts are unhealthy: {', '.join(dict.fromkeys(unhealthy))}"

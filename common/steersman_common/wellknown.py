@@ -25,6 +25,7 @@ NODE_RESTRICTION: Final = "node-restriction.kubernetes.io"  # the prefix of labe
 # Taints and annotations of nodes
 NOT_READY_TAINT: Final = "node.kubernetes.io/not-ready"
 UNREACHABLE_TAINT: Final = "node.kubernetes.io/unreachable"
+UNSCHEDULABLE_TAINT: Final = "node.kubernetes.io/unschedulable"
 DISK_PRESSURE_TAINT: Final = "node.kubernetes.io/disk-pressure"
 MEMORY_PRESSURE_TAINT: Final = "node.kubernetes.io/memory-pressure"
 PID_PRESSURE_TAINT: Final = "node.kubernetes.io/pid-pressure"

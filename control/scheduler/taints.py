@@ -8,7 +8,6 @@ from collections.abc import Iterable
 from steersman.clock import parse_time
 from steersman.types.core import Taint, Toleration
 
-UNSCHEDULABLE = "node.kubernetes.io/unschedulable"
 NO_SCHEDULE, NO_EXECUTE, PREFER_NO_SCHEDULE = "NoSchedule", "NoExecute", "PreferNoSchedule"
 
 

@@ -427,7 +427,7 @@ _SOAK = (
     ),
     Suite(
         "installations",
-        "Installed hosts with IPv6, own settings, lost members, interruptions, a new CA and all drills",
+        "Installed hosts with IPv6, own settings, lost members, interruptions, reboots, a new CA and all drills",
         tuple(f"tests/provisioning/test_{name}.py" for name in ("drills", "host_networks", "recovery")),
         {"INSTALLATIONS": "all"},
     ),

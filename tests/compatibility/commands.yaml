@@ -1807,6 +1807,27 @@ steer monitoring uninstall --delete-data: {takes: nothing}
 steer monitoring uninstall --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer monitoring uninstall -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer node: {does: group}
+steer node reboot-step: {does: group}
+steer node reboot-step drain: {does: command}
+steer node reboot-step drain --delete-emptydir-data: {takes: nothing}
+steer node reboot-step drain --force: {takes: nothing}
+steer node reboot-step drain --timeout: {takes: duration, default: 600.0}
+steer node reboot-step drain <1>: {takes: text, required: true}
+steer node reboot-step finish: {does: command}
+steer node reboot-step finish --boot-id: {takes: text, required: true}
+steer node reboot-step finish --timeout: {takes: duration, default: 600.0}
+steer node reboot-step finish <1>: {takes: text, required: true}
+steer node reboot-step plan: {does: command}
+steer node reboot-step plan --delete-emptydir-data: {takes: nothing}
+steer node reboot-step plan --force: {takes: nothing}
+steer node reboot-step plan <1>: {takes: text, values: -1, required: true}
+steer node reboot-step spread: {does: command}
+steer node reboot-step spread --delete-emptydir-data: {takes: nothing}
+steer node reboot-step spread --force: {takes: nothing}
+steer node reboot-step spread --timeout: {takes: duration, default: 600.0}
+steer node reboot-step withdraw: {does: command}
+steer node reboot-step withdraw --timeout: {takes: duration, default: 600.0}
+steer node reboot-step withdraw <1>: {takes: text, required: true}
 steer node recover: {does: command}
 steer node recover --backup: {takes: text, repeatable: true}
 steer node recover --dry-run: {takes: nothing}

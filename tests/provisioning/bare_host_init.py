@@ -6,7 +6,7 @@ root file system, seen through a layer that keeps what the host writes; private 
 projects) are empty there.
 
 Runs as process 1 of the host's namespaces, builds its root, moves there and becomes systemd. It gives up the right to
-set the clock and to load kernel modules first: those are shared with the machine that the lab runs on.
+set the clock, to load kernel modules and to reboot first: those are shared with the machine that the lab runs on.
 
     python -m tests.provisioning.bare_host_init DESCRIPTION
 
@@ -20,13 +20,14 @@ import os
 import socket
 import subprocess
 import sys
+import uuid
 from pathlib import Path
 from typing import Any
 
 from lab.host_init import MS_BIND, MS_NODEV, MS_NOSUID, MS_PRIVATE, MS_REC, mount
 
 DEVICES = ("full", "fuse", "kmsg", "null", "random", "tty", "urandom", "zero")
-DROPPED_CAPABILITIES = "-sys_time,-sys_module"
+DROPPED_CAPABILITIES = "-sys_time,-sys_module,-sys_boot"
 SYSTEMD = "/lib/systemd/systemd"
 CGROUPS = Path("/sys/fs/cgroup")
 
@@ -80,6 +81,8 @@ def prepare(description: dict[str, Any]) -> Path:
     _devices(root)
     for path in ("run", "tmp", *(path.strip("/") for path in description["empty"])):
         mount("tmpfs", str(root / path), "tmpfs", MS_NOSUID | MS_NODEV, "mode=1777" if path == "tmp" else "mode=755")
+    (disk / "boot_id").write_text(f"{uuid.uuid4()}\n")
+    mount(str(disk / "boot_id"), str(root / "proc/sys/kernel/random/boot_id"), flags=MS_BIND)
     for source, target in description["binds"]:
         inside = root / target.strip("/")
         inside.mkdir(parents=True, exist_ok=True)

@@ -79,9 +79,9 @@ class Site:
     def secrets(self) -> Path:
         return self.home / ".steersman" / "clusters" / self.topology.name
 
-    def run(self, *command: str, timeout: float = COMMAND_S) -> subprocess.CompletedProcess[str]:
-        """A command of the administrator's, on the hosts' network."""
-        environment = {
+    @property
+    def environment(self) -> dict[str, str]:
+        return {
             **os.environ,
             "HOME": str(self.home),
             "LC_ALL": "C.UTF-8",
@@ -89,10 +89,18 @@ class Site:
             "ANSIBLE_LOG_PATH": str(self.home / "ansible.log"),
             "COLUMNS": "200",
         }
+
+    def start(self, *command: str) -> subprocess.Popen[bytes]:
+        """Like `run`, but in the background, and in a process group of its own."""
+        argv = self.lab.inside(*command)
+        return subprocess.Popen(argv, cwd=ROOT / "ansible", env=self.environment, start_new_session=True)
+
+    def run(self, *command: str, timeout: float = COMMAND_S) -> subprocess.CompletedProcess[str]:
+        """A command of the administrator's, on the hosts' network."""
         return subprocess.run(
             self.lab.inside(*command),
             cwd=ROOT / "ansible",
-            env=environment,
+            env=self.environment,
             capture_output=True,
             text=True,
             timeout=timeout,

@@ -30,7 +30,7 @@ from control.controllers.framework.controller import Controller, ControllerConte
 from control.controllers.nodes import tainteviction
 from control.controllers.nodes.nodezones import Zones
 from control.controllers.nodes.podowners import PodOwners
-from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE, UNSCHEDULABLE
+from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE
 from control.views.kinds import NODE_NOT_READY, Pod
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
@@ -50,6 +50,7 @@ from steersman_common.wellknown import (
     NOT_READY_TAINT,
     PID_PRESSURE_TAINT,
     UNREACHABLE_TAINT,
+    UNSCHEDULABLE_TAINT,
 )
 
 NAME = "node-controller"
@@ -68,7 +69,7 @@ CONDITION_TAINTS = {  # condition type -> taint when it is True
     "PIDPressure": PID_PRESSURE_TAINT,
     "NetworkUnavailable": NETWORK_UNAVAILABLE_TAINT,
 }
-MANAGED_TAINTS = frozenset((NOT_READY_TAINT, UNREACHABLE_TAINT, UNSCHEDULABLE, *CONDITION_TAINTS.values()))
+MANAGED_TAINTS = frozenset((NOT_READY_TAINT, UNREACHABLE_TAINT, UNSCHEDULABLE_TAINT, *CONDITION_TAINTS.values()))
 REUNION_S = 0.01  # extra time per node for all agents to reconnect to a new leader
 HEARTBEATS_PER_S = 100.0  # the rate that a leader handles cheaply
 HEARTBEATS_PER_LEASE = 4  # the minimum, for any cluster size
@@ -222,7 +223,7 @@ def _sync_taints(view: View, node: Node, ready: str, now: dt.datetime, plan: Pla
         else:
             plan.again(min(delay_s, RECHECK_S))
     if node.spec.unschedulable:
-        desired.append((UNSCHEDULABLE, NO_SCHEDULE))
+        desired.append((UNSCHEDULABLE_TAINT, NO_SCHEDULE))
     for kind, key in CONDITION_TAINTS.items():
         condition = node.condition(kind)
         if condition is not None and condition.status == "True":

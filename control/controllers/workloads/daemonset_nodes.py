@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from control.controllers.workloads.pods import pod_document
-from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE, UNSCHEDULABLE, tolerates
+from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE, tolerates
 from control.views.kinds import DaemonSet, Pod, PodSpec
 from steersman.document import Document
 from steersman.types import Node, View
@@ -29,6 +29,7 @@ from steersman_common.wellknown import (
     NOT_READY_TAINT,
     PID_PRESSURE_TAINT,
     UNREACHABLE_TAINT,
+    UNSCHEDULABLE_TAINT,
 )
 
 TOLERATED: Final = (  # the tolerations that all DaemonSet pods get
@@ -37,7 +38,7 @@ TOLERATED: Final = (  # the tolerations that all DaemonSet pods get
     (DISK_PRESSURE_TAINT, NO_SCHEDULE),
     (MEMORY_PRESSURE_TAINT, NO_SCHEDULE),
     (PID_PRESSURE_TAINT, NO_SCHEDULE),
-    (UNSCHEDULABLE, NO_SCHEDULE),
+    (UNSCHEDULABLE_TAINT, NO_SCHEDULE),
 )
 TOLERATED_IN_HOST_NETWORK: Final = ((NETWORK_UNAVAILABLE_TAINT, NO_SCHEDULE),)
 

@@ -7,11 +7,12 @@ from collections.abc import Sequence
 from control.scheduler.nodes import NodeTable
 from control.scheduler.plugin import ClusterEvent, Filter, Refusal
 from control.scheduler.pod import PodInfo
-from control.scheduler.taints import NO_SCHEDULE, UNSCHEDULABLE, tolerates
+from control.scheduler.taints import NO_SCHEDULE, tolerates
 from steersman.types.core import Taint
+from steersman_common.wellknown import UNSCHEDULABLE_TAINT
 
 REASON = "node(s) were unschedulable"
-CORDON = Taint(key=UNSCHEDULABLE, effect=NO_SCHEDULE)
+CORDON = Taint(key=UNSCHEDULABLE_TAINT, effect=NO_SCHEDULE)
 
 
 def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:

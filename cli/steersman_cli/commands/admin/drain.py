@@ -13,6 +13,7 @@ from steersman.clock import SystemClock, parse_time
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
+from steersman_cli.commands.admin._crowding import mention_crowded_replicas
 from steersman_cli.commands.objects.get import selector_option
 from steersman_cli.framework.options import chunk_size_option, dry_run_option
 from steersman_cli.framework.output import print_line
@@ -54,8 +55,11 @@ def _set_nodes_unschedulable(
     session: Session, names: tuple[str, ...], selector: str, dry_run: str, *, unschedulable: bool
 ) -> None:
     async def work(client: AsyncClient) -> None:
-        for name in await _selected_nodes(client, names, selector):
+        nodes = await _selected_nodes(client, names, selector)
+        for name in nodes:
             await _set_unschedulable(client, name, unschedulable=unschedulable, dry_run=dry_run)
+        if not unschedulable and dry_run == "none":
+            await mention_crowded_replicas(client, nodes)
 
     session.run(work)
 
@@ -82,6 +86,8 @@ def cordon(session: Session, names: tuple[str, ...], selector: str, dry_run: str
 @click.pass_obj
 def uncordon(session: Session, names: tuple[str, ...], selector: str, dry_run: str) -> None:
     """Mark nodes as schedulable.
+
+    Pods do not move back by themselves, so it names the Deployments whose replicas share one node needlessly.
 
     \b
     Examples:
@@ -168,7 +174,7 @@ async def _evict_all(
     skip_after: int = 0,
 ) -> None:
     pods = (await client.list(Pod, labels=pod_selector, fields=f"spec.nodeName={name}")).items
-    to_evict, daemons, unmanaged, with_local_data = _partition_pods(
+    to_evict, daemons, unmanaged, with_local_data = partition_pods(
         [pod for pod in pods if not _is_overdue(pod, skip_after)]
     )
     problems = []
@@ -193,16 +199,10 @@ async def _evict_all(
         return
 
     async def remove(pod: Pod) -> None:
+        if not disable_eviction:
+            print_line(f"evicting pod {pod.namespace}/{pod.name}")
         grace = grace_period if grace_period >= 0 else None
-        try:
-            if disable_eviction:
-                await client.delete(Pod, pod.name, pod.namespace, grace=grace, uid=pod.uid)
-            else:
-                await _evict(client, pod, grace)
-        except ApiError as error:
-            if error.reason != "NotFound" and not (error.reason == "Conflict" and await _is_replaced(client, pod)):
-                raise
-        if await _wait_until_gone(client, pod, skip_after):
+        if await remove_pod(client, pod, grace=grace, disable_eviction=disable_eviction, skip_after=skip_after):
             print_line(f"pod/{pod.name} {'deleted' if disable_eviction else 'evicted'}")
 
     try:
@@ -213,7 +213,22 @@ async def _evict_all(
     print_line(f"node/{name} drained")
 
 
-def _partition_pods(pods: list[Pod]) -> tuple[list[Pod], list[str], list[str], list[str]]:
+async def remove_pod(
+    client: AsyncClient, pod: Pod, *, grace: int | None = None, disable_eviction: bool = False, skip_after: int = 0
+) -> bool:
+    """Evict a pod as soon as its disruption budget allows. Return True when it is gone, or False if it was skipped."""
+    try:
+        if disable_eviction:
+            await client.delete(Pod, pod.name, pod.namespace, grace=grace, uid=pod.uid)
+        else:
+            await _evict(client, pod, grace)
+    except ApiError as error:
+        if error.reason != "NotFound" and not (error.reason == "Conflict" and await _is_replaced(client, pod)):
+            raise
+    return await _wait_until_gone(client, pod, skip_after)
+
+
+def partition_pods(pods: list[Pod]) -> tuple[list[Pod], list[str], list[str], list[str]]:
     """Return the pods to evict, and the names of DaemonSet pods, of pods without a controller, and of pods with local
     data.
     """
@@ -243,7 +258,6 @@ async def _evict(client: AsyncClient, pod: Pod, grace: int | None) -> None:
     }
     if grace is not None:
         eviction["deleteOptions"]["gracePeriodSeconds"] = grace
-    print_line(f"evicting pod {pod.namespace}/{pod.name}")
     while True:
         request = client.create_request(eviction, pod.namespace, subresource="eviction", name=pod.name)
         try:

@@ -16,6 +16,7 @@ from steersman.clock import SystemClock, SystemEntropy, parse_time
 from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman.v1 import cluster_pb2 as pb
+from steersman_cli.commands.admin.reboots.steps import reboot_step
 from steersman_cli.framework.confirmation import confirm, yes_option
 from steersman_cli.framework.options import dry_run_flag
 from steersman_cli.framework.output import DATA_FORMATS, aligned, format_option, print_data, print_line, print_warnings
@@ -55,6 +56,9 @@ def node() -> None:
     Examples:
       steer node recover node-2
     """
+
+
+node.add_command(reboot_step)
 
 
 @node.command()

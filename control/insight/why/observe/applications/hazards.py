@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from itertools import pairwise
+from itertools import chain, pairwise
 from typing import Final
 
 from control.insight.health.services import has_address_as_name
@@ -17,16 +17,17 @@ from control.insight.why.cause import Cause
 from control.insight.why.clues import graph
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field, Grade, listed, note, wrong
-from control.insight.why.fixes import Fix, Remedy, fix_spec
+from control.insight.why.fixes import Fix, Remedy, advise, fix_spec
 from control.insight.why.observe.applications import dependencies
 from control.insight.why.observe.network import services
 from control.insight.why.observe.objects import configuration
 from control.insight.why.observe.pods import pods
 from control.insight.why.observe.pods.listeners import target_port
+from control.insight.why.observe.scheduling import crowding
 from steersman import quantity
 from steersman.answers import Finding
 from steersman.document import Document
-from steersman.types import Node, Pod, Service
+from steersman.types import Deployment, Node, Pod, Service
 from steersman.types.core import Container
 from steersman_common.nodes.inspections import ContainerLoad, MisplacedData, NodeLoad, PodLoad, Stall
 from steersman_common.pods.references import claim_name, claim_names
@@ -59,6 +60,8 @@ def examine(view: View, document: Document) -> Iterator[Explanation]:
     hazards = of_pods(view, pods.running(view, document))
     name = document["metadata"]["name"]
     match document["kind"]:
+        case "Deployment":
+            hazards = chain(_of_deployment(view, document), hazards)
         case "Service":
             hazards = _of_service(view, Service.from_dict(document))
         case "Node" if Node.from_dict(document).ready and isinstance(load := view.nodes.node_load(name), NodeLoad):
@@ -109,6 +112,27 @@ def of_pods(view: View, running: Sequence[Pod], *, failing: bool = False) -> Ite
         yield from (replace(hazard, pod=pod) for hazard in hazards)
         for hazard in _of_node(pod.spec.node_name, load.node):
             yield replace(hazard, origin=Ref.node(pod.spec.node_name))
+
+
+def _of_deployment(view: View, document: Document) -> Iterator[Explanation]:
+    deployment = Deployment.from_dict(document)
+    running = [pod for pod in pods.members(view, document) if not (pod.finished or pod.deleting)]
+    if other := crowding.better_node(view, deployment, running):
+        pod = running[0]
+        cause = Cause(
+            "replicas-on-one-node",
+            "all its {count} replicas share one node, {node}, although {other} could run some",
+            count=deployment.spec.replicas,
+            node=pod.spec.node_name,
+            other=other,
+        )
+        remedy = advise(
+            "delete one pod, so that its replacement starts on another node",
+            "steer delete pod {}",
+            pod.name,
+            namespace=pod.namespace,
+        )
+        yield _hazard("would not survive the loss of a node", cause, remedy)
 
 
 def _of_misplaced(pod: Pod, data: MisplacedData, workload: str) -> Explanation:
