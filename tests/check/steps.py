@@ -28,6 +28,7 @@ DOCUMENT_TESTS: Final = (
     "tests/unit/control/insight/health/test_rules.py",
     "tests/unit/node/status/test_fields.py",
     "tests/unit/source/test_advice.py",
+    "tests/unit/source/test_contracts.py",
     "tests/unit/test_differential.py",
     "tests/unit/test_differential_nodes.py",
     "tests/unit/test_differential_scheduling.py",

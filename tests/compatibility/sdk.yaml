@@ -386,6 +386,7 @@ steersman.controller.manifests: '(*controllers, image, namespace, client=None)'
 steersman.controller.run: '(*controllers, cluster='''')'
 steersman.csivolumes: module
 steersman.csivolumes.DETACHING: value
+steersman.csivolumes.KUBELET_DIR: value
 steersman.csivolumes.attachment_name: '(driver, handle, node)'
 steersman.csivolumes.name_on_node: '(driver, handle)'
 steersman.debian: module
