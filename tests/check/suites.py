@@ -356,7 +356,7 @@ _SOAK = (
         "all-interruptions",
         "Commands and the agent, interrupted at every step",
         (
-            "tests/unit/node/host/test_isolation.py tests/sim/undo",
+            "tests/unit/node/host/test_isolation.py tests/unit/node/pods/test_plan_generated.py tests/sim/undo",
             "tests/integration/backup",
             "tests/integration/installer",
             "tests/integration/test_interrupted_ca_rotation.py",

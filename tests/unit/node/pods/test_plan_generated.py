@@ -7,6 +7,7 @@ happened in the runtime, and use nothing of the agent's plan.
 from __future__ import annotations
 
 import math
+import os
 from pathlib import Path
 
 import pytest
@@ -102,9 +103,7 @@ async def run(root: Path, scenario: Scenario, dies_at: int | None) -> int:
     return node.runtime.steps
 
 
-@pytest.mark.parametrize(
-    "seed", [seed if seed in (2, 7) else pytest.param(seed, marks=pytest.mark.slow) for seed in range(40)]
-)
+@pytest.mark.parametrize("seed", range(40) if os.environ.get("STEERSMAN_INTERRUPTIONS") == "all" else (2, 7))
 async def test_the_order_holds_when_the_agent_is_restarted_at_any_step(tmp_path: Path, seed: int) -> None:
     scenario = generate(seed)
     for step in range(await run(tmp_path, scenario, None)):
