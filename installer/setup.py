@@ -157,7 +157,7 @@ def _check_unchanged(before: Flags, after: Flags) -> None:
         raise InstallError(
             "--ip-family cannot be changed: `steer cluster enable-ipv6` makes an IPv4 cluster dual stack"
         )
-    if _disabled(after) - _disabled(before):
+    if _disabled(after) and _disabled(after) != _disabled(before):
         raise InstallError(f"--disable: {switches.ONLY_NEW_CLUSTERS}")
     # --dns-ip comes last, because it is derived from --service-cidr.
     for flag in sorted(FIXED, key=lambda flag: (flag == "--dns-ip", flag)):

@@ -44,7 +44,7 @@ async def routing(question: FindRoute, assignments: Assignments, envoy: EnvoyMan
 
     port, route, _ = max(candidates, key=fit)
     problem, taken = await _port_problem(port.number, envoy, name_programs=question.name_programs)
-    if hiding := _hidden_by_host_port(port.number, assignments, name_pod=question.name_programs):
+    if hiding := hidden_by_host_port(port.number, assignments, name_pod=question.name_programs):
         problem, taken = hiding, True
     chain = _chain(port, url.host)
     if chain is None:
@@ -105,7 +105,7 @@ def obstacle(port: Port, url: Url) -> str:
     return "the proxy accepts only load balancers that use the PROXY protocol" if port.clients.proxy_protocol else ""
 
 
-def _hidden_by_host_port(number: int, assignments: Assignments, *, name_pod: bool) -> str:
+def hidden_by_host_port(number: int, assignments: Assignments, *, name_pod: bool) -> str:
     """Describe a pod whose hostPort gets the port's connections, although Envoy listens on it."""
     for pod in assignments.objects[Pod.KIND].values():
         if not pod.finished and not pod.spec.host_network and ("TCP", number, "") in ports_of(pod):

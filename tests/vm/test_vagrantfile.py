@@ -57,6 +57,7 @@ def test_the_provider_and_the_architecture_are_the_workstations(
         ("control", "2"),
         ("network", "home"),
         ("ip_family", "6"),
+        ("disable", "traefik,coredns"),
         ("registry_mirrors", "docker.io"),
         ("monitoring", "maybe"),
         ("monitoring_notify", "https://example.com/hook"),  # without monitoring

@@ -26,6 +26,9 @@ GLOBAL_SETTINGS: Final = "ingress-settings"  # a ConfigMap in kube-system
 PROTECTION: Final = re.compile(
     r"auth-(type|url|tls-secret)|global-auth-url|(allow|white|deny)list-source-range|limit-(rps|rpm|connections)"
 )
+ALREADY_CLAIMED: Final = (
+    "If kube-vip has already claimed it, kube-vip removes it from its own host, which then needs a reboot"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +110,10 @@ def _of_services(state: State, settings: Mapping[str, str]) -> Iterator[str]:
         if addresses:
             uses_nodes = services.is_on_nodes(service)
             if services.is_served(document) and services.is_withheld(service, after, on_nodes=uses_nodes):
-                yield f"{name} would lose its address {addresses}, until your load balancer assigns one"
+                danger = (
+                    f". {ALREADY_CLAIMED}" if uses_nodes and services.is_claimed_by_kube_vip(service, after) else ""
+                )
+                yield f"{name} would lose its address {addresses}, until your load balancer assigns one{danger}"
             continue
         if service.key == nodebalancer.PROXY_SERVICE or services.is_withheld(service, after, on_nodes=is_on_nodes):
             continue

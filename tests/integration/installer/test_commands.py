@@ -348,6 +348,13 @@ def test_the_ip_family_must_fit_the_address_and_cannot_change(machine: Machine) 
     assert "--ip-family cannot be changed" in machine.steer(f"{INIT} --ip-family ipv4", status=1).output
 
 
+def test_components_are_disabled_only_in_a_new_cluster(machine: Machine) -> None:
+    machine.steer(f"{INIT} --disable traefik")
+    assert re.search(r"--disable\W+traefik", machine.layout.unit(MEMBER).read_text())
+    machine.steer(f"{INIT} --disable traefik")
+    assert "steer cluster components" in machine.steer(f"{INIT} --disable traefik,servicelb", status=1).output
+
+
 def test_failed_upgrades_do_not_pile_up_releases(machine: Machine) -> None:
     upgraded(machine)
     machine.steer("upgrade v3.tgz", interrupt="fail at systemctl restart #1", status=None)

@@ -28,6 +28,7 @@ def derived(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
     values = {
         "members": "{{ steersman_members }}",
         "initial_cluster": "{{ steersman_initial_cluster }}",
+        "disabled": "{{ steersman_disabled }}",
         "config": template("common/templates/config.yaml"),
         "mount": template("storage/templates/shared.mount"),
         "problems": template("common/templates/inventory-problems"),
@@ -40,6 +41,7 @@ def derived(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
         "vars": {
             "derived": values,
             "controls": 3,
+            "steersman_disable": ["traefik, servicelb", "coredns"],
             "addresses": [],
             "storage_export": "/srv",
             "storage_mount_options": "",
@@ -76,6 +78,11 @@ def test_clients_use_the_client_address(derived: dict[str, Any]) -> None:
 
 def test_an_ipv6_address_needs_an_ipv6_cluster(derived: dict[str, Any]) -> None:
     assert "set steersman_ip_family to ipv6" in derived["problems"]
+
+
+def test_disable_takes_lists_and_refuses_other_components(derived: dict[str, Any]) -> None:
+    assert derived["disabled"] == ["traefik", "servicelb", "coredns"]
+    assert "only traefik and servicelb have a switch" in derived["problems"]
 
 
 @pytest.mark.slow

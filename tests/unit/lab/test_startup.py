@@ -39,6 +39,13 @@ def test_settings_that_need_other_hosts_are_refused_without_advising_deletion(se
     assert "down" not in str(refusal.value)
 
 
+def test_components_are_disabled_only_in_a_new_lab() -> None:
+    lab = Topology.from_dict(replace(RESIZED, disable=("traefik",)).to_dict())
+    assert updated(lab, {"disable": ("traefik",)}) == lab
+    with pytest.raises(LabError, match="steer cluster components"):
+        updated(lab, {"disable": ("traefik", "servicelb")})
+
+
 def test_the_address_ranges_cannot_change() -> None:
     moved = replace(RESIZED, control_flags=("--cluster-cidr=10.128.0.0/16",))
     with pytest.raises(LabError, match=r"--control-flag=--cluster-cidr=10\.128\.0\.0/16"):

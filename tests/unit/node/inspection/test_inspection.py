@@ -10,9 +10,11 @@ import pytest
 
 from node.inspection import names, proxy, sockets
 from node.pods.host import ClusterFacts
-from steersman.types import Secret
+from node.state.assignments import Assignments
+from steersman.types import Pod, Secret
 from steersman.types.proxy import Chain, PathMatch, ProxyHost, RequestMatch, Route, TextMatch
 from steersman_common.nodes.inspections import ListSockets, Lookup, Outcome, Resolve, Url
+from tests.support.objects import pod
 from tests.unit.control.insight.why.tls import tls_secret
 
 
@@ -78,3 +80,12 @@ def test_the_certificate_that_covers_the_host_is_described() -> None:
     certificate = proxy.certificate(chain, "a.example", secrets)
     assert (certificate.secret, certificate.not_after, certificate.self_signed) == ("shop/wild", expiry, True)
     assert not proxy.certificate(chain, "a.b.example", secrets).exists
+
+
+def test_a_host_port_hides_the_proxy() -> None:
+    assignments = Assignments()
+    traefik = pod("traefik", namespace="edge", container={"ports": [{"containerPort": 8000, "hostPort": 80}]})
+    assignments.objects["Pod"]["edge/traefik"] = Pod.from_dict(traefik)
+    assert "pod edge/traefik takes port 80" in proxy.hidden_by_host_port(80, assignments, name_pod=True)
+    assert "traefik" not in proxy.hidden_by_host_port(80, assignments, name_pod=False)
+    assert not proxy.hidden_by_host_port(443, assignments, name_pod=True)
