@@ -89,6 +89,7 @@ NEEDS = {
         "type argocd redis-server kustomize helm git",
         "put conda-forge's argocd-cli, redis-server, kustomize and kubernetes-helm on the PATH",
     ),
+    "traefik": Need("type traefik", "put conda-forge's traefik on the PATH"),
     "maven": Need("type mvn javac", "install Debian's maven and default-jdk-headless"),
     "node22": Need(
         "type npm && node -e 'process.exit(parseInt(process.versions.node) < 22 ? 1 : 0)'",

@@ -416,6 +416,7 @@ _SOAK = (
         needs=("root", "cargo"),
     ),
     Suite("pythons", "The quick start's installation and a lab under Python 3.12 and 3.15"),
+    Suite("traefik", "The real Traefik is installed, removed and installed again"),
     Suite("kubectl-versions", "Every kubectl scenario in both versions", ("tests/kubectl",), {"KUBECTL": "both"}),
     Suite("etcd", "The lab tests on etcd", ("tests/e2e",), {"E2E_STORE": "etcd"}),
     Suite("cel", "CEL's conformance tests, and those of Kubernetes' libraries", needs=(), argument="CEL_CASES"),
