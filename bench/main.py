@@ -35,13 +35,14 @@ PARTS = (
     "clients.programs",
     "clients.speed",
 )
-ONLY_IF_NAMED = ("churn", "envtest")
+ONLY_IF_NAMED = ("backups", "churn", "envtest")
 USAGE = f"""\
 Usage: bench/run [PART]... [--json]    measure these parts, or all of them
        bench/run peers [--help]        compare with Kubernetes, Nomad and Docker Swarm
        bench/run small [--help]        serve an application under churn in 512 MB
        bench/run http2 [--help]        load a member and kube-apiserver with client-go
        bench/run why-score [--help]    score the answers of steer why on generated faults
+       bench/run backups [--json]      back up and restore 5 GB beside plain restic
        bench/run churn [--json]        measure a member's memory for 75 minutes
        bench/run envtest [--json]      start a test cluster beside etcd and kube-apiserver
 

@@ -281,6 +281,12 @@ _SOAK = (
         needs=(),
     ),
     Suite(
+        "backup-histories",
+        "Generated histories of file changes, incremental backups, kills and prunes",
+        ("tests/integration/backup/test_layers.py -k generated_histories",),
+        {"FIRST_SEED": SEED, "LAYER_SEEDS": "20"},
+    ),
+    Suite(
         "fuzz",
         "Random requests, documents and parser inputs",
         (f"tests/integration/fuzz --hypothesis-seed={SEED}",),

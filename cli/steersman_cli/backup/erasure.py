@@ -35,9 +35,7 @@ def erase(restic: Restic, restic_snapshots: Sequence[Document], requests: Sequen
     _forget(restic, manifests)
     _forget(restic, archives)
     try:
-        # Any backup may need a layer, also one of another schedule, or one that has begun meanwhile.
-        stored = restic.unscoped.snapshots(catalog.TAG, layers.TAG)
-        _forget(restic, expiry.unneeded_layers(stored, layers.needed_by(doomed), now))
+        restic.when_unlocked(lambda: _forget_layers(restic, layers.needed_by(doomed), now))
         _forget(restic, [snapshot["id"] for snapshot in ledger.snapshots(restic)[:-1]])
         free_space(restic)  # also if nothing has expired: an interrupted backup or prune leaves unused data
     except BackupError as error:
@@ -49,6 +47,14 @@ def erase(restic: Restic, restic_snapshots: Sequence[Document], requests: Sequen
 def _forget(restic: Restic, snapshot_ids: Sequence[str]) -> None:
     for start in range(0, len(snapshot_ids), FORGET_BATCH):
         restic.run("forget", *snapshot_ids[start : start + FORGET_BATCH])
+
+
+def _forget_layers(restic: Restic, released: set[str], now: dt.datetime) -> None:
+    """Any backup may need a layer, also one of another schedule, or the one that holds the lock. So this never waits."""
+    stored = restic.unscoped.snapshots(catalog.TAG, layers.TAG)
+    unneeded = expiry.unneeded_layers(stored, released, now)
+    for start in range(0, len(unneeded), FORGET_BATCH):
+        restic.run_once("forget", *unneeded[start : start + FORGET_BATCH])
 
 
 class _Pruned(NamedTuple):

@@ -42,6 +42,8 @@ for layer in $(cut -d ' ' -f 1 "$index/layers"); do
   else
     "${extract[@]}" --same-order --no-recursion --null --no-unquote \
       --files-from=<(cut --zero-terminated -d ' ' -f 3- "$index/$layer.files")
+    # The next tar would follow a link that a compromised node has listed as a file.
+    [ -z "$(find "$1/" -type l -print -quit)" ] || { echo "layer $layer has a link in place of a file" >&2; exit 1; }
   fi
 done
 """

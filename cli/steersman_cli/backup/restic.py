@@ -25,7 +25,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import IO, Any, Final
+from typing import IO, Any, Final, TypeVar
 
 from steersman_cli.backup import damage, ownership, runs
 from steersman_cli.backup.errors import BackupError, LockedError, LostDataError, NoSpaceError, ResticError
@@ -33,6 +33,8 @@ from steersman_cli.backup.unlocking import RepositoryLocks
 from steersman_common.volumes.mountpoints import FSTAB, unmounted_in_fstab
 
 __all__ = ["BackupError", "LockedError", "LostDataError", "NoSpaceError", "Restic", "ResticError", "Upload"]
+
+T = TypeVar("T")
 
 PASSWORD_VARIABLES: Final = ("RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND")
 IGNORED_VARIABLES: Final = (
@@ -168,16 +170,21 @@ class Restic:
         """The output of a restic command. If the repository is locked, this removes dead locks and waits for others."""
         if not _takes_lock(arguments):
             return self._output(arguments)
+        return self.when_unlocked(lambda: self.run_once(*arguments))
+
+    def when_unlocked(self, action: Callable[[], T]) -> T:
+        """Repeat an action while it raises LockedError."""
         for attempt in range(LOCK_WAIT_S // LOCK_POLL_S):
             with suppress(LockedError):
-                return self._locked_output(arguments)
+                return action()
             if attempt == 1:
                 self.warn(f"another process has locked the repository: waiting for up to {LOCK_WAIT_S} s")
             if attempt:
                 time.sleep(LOCK_POLL_S)
-        return self._locked_output(arguments)
+        return action()
 
-    def _locked_output(self, arguments: Sequence[str]) -> bytes:
+    def run_once(self, *arguments: str) -> bytes:
+        """Like `run` for a command that takes a lock, but raises LockedError instead of waiting."""
         self._locks.make_way(exclusive=arguments[0] in EXCLUSIVE_COMMANDS)
         return self._output(arguments)
 

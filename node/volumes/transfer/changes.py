@@ -19,7 +19,7 @@ import hashlib
 import subprocess
 import time
 from collections import defaultdict
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -58,11 +58,12 @@ class Scan(NamedTuple):
     started_at: float
     epoch: bytes
 
-    def has_same_files(self, other: Scan) -> bool:
-        return len(self.entries) == len(other.entries) and all(
-            (own.name, own.state) == (theirs.name, theirs.state)
-            for own, theirs in zip(self.entries, other.entries, strict=True)
-        )
+    def fingerprint(self) -> bytes:
+        """Return a hash of all names and states, so that two scans need not be in memory together."""
+        digest = hashlib.blake2b()
+        for entry in self.entries:
+            digest.update(b"%s\0%s\0" % (entry.name, entry.state))
+        return digest.digest()
 
 
 class Layer(NamedTuple):
@@ -99,7 +100,7 @@ def scan(directory: Path, *, may_change: bool = False) -> Scan:
     return Scan(entries, started_at, b"%s %d" % (BOOT_ID.read_bytes(), booted_at))
 
 
-def _records(directory: Path, *, may_change: bool) -> list[bytes]:
+def _records(directory: Path, *, may_change: bool) -> Iterator[bytes]:
     none = subprocess.DEVNULL
     with subprocess.Popen(
         FIND, cwd=directory, stdin=none, stdout=subprocess.PIPE, stderr=none, env=environment()
@@ -113,7 +114,10 @@ def _records(directory: Path, *, may_change: bool) -> list[bytes]:
             )
     if find.returncode and not may_change:
         raise NotComparableError("some of its files could not be listed")
-    return output.split(b"\0")[:-1]
+    start = 0
+    while (end := output.find(b"\0", start)) >= 0:
+        yield output[start:end]
+        start = end + 1
 
 
 def _entry(record: bytes) -> Entry:

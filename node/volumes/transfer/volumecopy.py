@@ -76,23 +76,24 @@ class VolumeCopy:
         written = imagedata.written_bytes(self._image)
         return min(written, shutil.disk_usage(self.original).used) if self.has_file_system else written
 
-    def _compare(self, *, may_change: bool) -> changes.Scan | None:
+    def _compare(self, *, may_change: bool) -> bytes:
+        """Set `layer`. Returns the fingerprint of files that could change although the pods are paused, or nothing."""
         self.layer = None
         if self._known is None:
-            return None
+            return b""
         try:
             if not self.has_file_system:  # freezing a file system syncs it
                 run("sync", "--file-system", str(self.original))
             found = changes.scan(self.original, may_change=may_change)
         except changes.NotComparableError as error:
             self._known, self.plain_reason = None, str(error)
-            return None
+            return b""
         self.layer = changes.layer_of(found, self._known)
-        return found
+        return b"" if self.has_file_system else found.fingerprint()
 
     def take(self, check: copies.Check) -> None:
         """Copy the volume, whose writes must be stopped."""
-        found = self._compare(may_change=False)
+        fingerprint = self._compare(may_change=False)
         try:
             if self.is_archive and not self._has_reflinks:
                 self._pack(self.original, check)
@@ -103,18 +104,18 @@ class VolumeCopy:
                 self._place.mkdir(mode=0o700)
                 copies.copy_directory(self.original, self._place, check)
         except OSError:
-            if not (self.is_archive and self._has_changed(found)):
+            if not (self.is_archive and self._has_changed(fingerprint)):
                 raise
             self.is_torn = True
         else:
-            self.is_torn = self._has_changed(found)
+            self.is_torn = self._has_changed(fingerprint)
 
-    def _has_changed(self, found: changes.Scan | None) -> bool:
+    def _has_changed(self, fingerprint: bytes) -> bool:
         """Pausing pods does not stop the host's own programs."""
-        if found is None or self.has_file_system:
+        if not fingerprint:
             return False
         try:
-            return not found.has_same_files(changes.scan(self.original))
+            return changes.scan(self.original).fingerprint() != fingerprint
         except changes.NotComparableError:
             return True
 

@@ -25,7 +25,7 @@ pytestmark = pytest.mark.suite("interruptions")
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    with raised("bf", 1, 2, tmp_path_factory.mktemp("steersman")) as started:
+    with raised("bf", 1, 2, tmp_path_factory.mktemp("steersman"), "--offline") as started:
         for image in json.loads(started.steer("image", "list", "-o", "json"))["images"]:
             if "busybox" not in image["name"]:  # every backup reads all images
                 started.run("image", "rm", f"{image['name']}:{image['tag']}")

@@ -21,7 +21,7 @@ def test_every_row_is_restored_from_s3_and_sftp(monkeypatch: pytest.MonkeyPatch)
             monkeypatch.setenv(variable, value)
         lab = Lab(own_topology("b", 1, 2), directory / "config.yaml")
         try:
-            lab.up()
+            lab.up("--offline")
             lab.steer("cordon", "node-1")  # so the data is on node-2, which the new cluster will not have
             contents, transfers = fill_and_back_up(lab)
             lab.steer("uncordon", "node-1")
@@ -36,7 +36,7 @@ def test_every_row_is_restored_from_s3_and_sftp(monkeypatch: pytest.MonkeyPatch)
         assert backup(lab, "verify")["damaged"] == []
         backup(lab, "restore", "--control-plane", str(directory / "restored"))
         try:
-            lab.up("--restore", str(directory / "restored"))
+            lab.up("--offline", "--restore", str(directory / "restored"))
             assert "missing" in lab.steer("image", "list")
             lab.steer("uncordon", "node-1")
             lab.steer("delete", "node", "node-2")

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from node.volumes.transfer.changes import RECENT_S
 from steersman.document import Document
 from tests.e2e import raised as labs
 from tests.e2e.labs import raised
@@ -145,7 +146,7 @@ def test_released_backups_and_trash_restore_whole(
                 lab.steer("volume", "restore", trashed["metadata"]["name"])
             assert in_volumes(lab, "gone", DESCRIBE) == deleted
 
-        lab.steer("backup", "create", *flags)
+        old_steer("backup", "create", *flags)
         old_steer("backup", "restore", "-n", "shop", "--overwrite", *flags)
         eventually(lambda: len(lab.client.list("trashedvolumes").items) == 3, "the replaced data is in the trash")
 
@@ -167,6 +168,68 @@ def test_released_backups_and_trash_restore_whole(
         if not has_lineage:
             eventually(lambda: "versions" not in descriptions(), "the released agents have dropped the lineages")
         assert in_volumes(lab, "copy", DESCRIBE) == saved
+
+
+def test_the_last_release_without_layers_neither_misreads_nor_damages_them(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    old, flags = released_steer(RELEASES["0.7.0"]), repository_flags(tmp_path)
+    monkeypatch.setattr(labs, "STEER", old)
+    monkeypatch.setattr(labs, "ROOT", old.parents[2])
+    with raised("rl", 1, 1, tmp_path, "--offline") as lab:
+        monkeypatch.undo()
+
+        def old_steer(*arguments: str, code: int = 0) -> str:
+            result = subprocess.run(
+                [old, *arguments], env=lab.environment, cwd=tmp_path, capture_output=True, text=True, check=False
+            )
+            assert result.returncode == code, result
+            return result.stdout + result.stderr
+
+        def back_up() -> str:
+            return json.loads(lab.steer("backup", "create", "-o", "json", *flags))["id"]
+
+        def restored(backup_id: str, namespace: str) -> str:
+            lab.steer("backup", "restore", backup_id, "-n", "shop", "--into", namespace, *flags)
+            return in_volumes(lab, namespace, DESCRIBE)
+
+        def layers() -> set[str]:
+            command = ["restic", *flags[:-1], "--no-cache", "snapshots", "--json", "--tag=steersman-layer"]
+            return {snapshot["id"] for snapshot in json.loads(subprocess.check_output(command)) or []}
+
+        def statuses() -> dict[str, str]:
+            listed = json.loads(lab.steer("backup", "list", "-o", "json", *flags))["backups"]
+            return {backup["id"]: backup["status"] for backup in listed}
+
+        saved = install(lab, "shop")
+        plain = back_up()
+        assert not layers(), "released agents send plain archives"
+        old_steer("backup", "verify", plain, *flags)
+        old_steer("lab", "stop", "--name", lab.topology.name)
+        lab.command("start")
+
+        in_volumes(lab, "shop", f"sleep {RECENT_S}")
+        back_up()
+        changed = in_volumes(lab, "shop", f"echo new | tee /image/new /directory/new >/dev/null; {DESCRIBE}")
+        incremental, stored = back_up(), layers()
+        assert len(stored) == 4
+        for arguments in (("verify",), ("restore", "-n", "shop", "--into", "refused")):
+            assert "newer version" in old_steer("backup", *arguments, *flags, code=1)
+        assert not lab.client.list("persistentvolumeclaims", "refused").items
+        lab.command("stop")
+        old_steer("lab", "start", "--name", lab.topology.name)
+        assert restored(plain, "plain") == saved
+
+        old_steer("backup", "prune", "--keep=1", *flags)
+        assert statuses() == {incremental: "Complete"}
+        old_steer("backup", "create", *flags)
+        old_steer("backup", "prune", "--keep=2", *flags)
+        assert (statuses()[incremental], layers()) == ("Complete", stored)
+        assert restored(incremental, "incremental") == changed
+
+        old_steer("backup", "prune", "--keep=1", *flags)
+        assert set(statuses().values()) == {"Complete"}
+        lab.steer("backup", "verify", *flags)
 
 
 class Member:

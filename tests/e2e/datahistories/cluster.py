@@ -37,6 +37,7 @@ class SmallDiskLab:
     def __init__(self, lab: Lab, eviction: Thresholds = EVICTION) -> None:
         self.lab, self.client = lab, lab.client
         self.disks: dict[str, Disk] = {}
+        self.written_at = 0.0  # by `time.monotonic`: when a pod has last written
         self._eviction = eviction
         self._memory = lab.topology.directory / "disks"
         self._memory.mkdir()
@@ -184,6 +185,7 @@ class SmallDiskLab:
         command = ["sh", "-ec", script]
         result = self.client.call(lambda client: streams.run(client, name, command, namespace=namespace, container="c"))
         assert result.code == 0, result.stderr
+        self.written_at = time.monotonic()
         return contents.of_rows(result.stdout)
 
     def write(self, key: str, label: str, *, long_path: bool) -> str:

@@ -28,7 +28,7 @@ from tests.e2e.datahistories.cluster import CLAIMS, SmallDiskLab
 from tests.e2e.datahistories.contents import NO_DATA, WAITING
 from tests.e2e.datahistories.copies import ORPHANED, STORAGE_HOST, Copy
 from tests.e2e.datahistories.model import Model, Report
-from tests.e2e.datahistories.repository import Repository
+from tests.e2e.datahistories.repository import Backup, Repository
 from tests.e2e.datahistories.world import World
 from tests.interruptions import Result, run
 from tests.support.patience import PATIENCE_S
@@ -205,6 +205,11 @@ class History:
         nodes = {*self.cluster.disks, *self.model.seen.ready}
         is_usable = self.repository.is_readable and not self.repository.is_damaged
         return is_usable and all(map(self.cluster.is_reachable, nodes))
+
+    def count_copies(self, backup: Backup) -> None:
+        """The report shows whether backups have built on each other."""
+        for archive in backup.archives.values():
+            self._report.outcomes["copies, by their number of layers"][str(archive.layers)] += 1
 
     def is_calm(self) -> bool:
         """Whether nothing outside the cluster gives a command a reason to fail."""

@@ -1,4 +1,4 @@
-"""The restic repository of a history. It is read with restic alone, and each archive is unpacked."""
+"""The restic repository of a history. It is read with restic and tar alone, and each archive is unpacked."""
 
 from __future__ import annotations
 
@@ -8,11 +8,12 @@ import os
 import re
 import subprocess
 import tarfile
+import tempfile
 from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path, PurePosixPath
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from tests.e2e.datahistories import contents
 from tests.e2e.datahistories.copies import Copy
@@ -24,11 +25,12 @@ DAMAGED_OFFSET = 20  # in a pack: the first blob's data, after its nonce
 
 
 class Archive(NamedTuple):
-    """A volume in a backup. `is_live` is what the backup itself records, and `tree` is restic's ID of the contents."""
+    """A volume in a backup. `is_live` is what the backup itself records, and `tree` is restic's ID of the new contents."""
 
     label: str
     is_live: bool
     tree: str
+    layers: int
 
 
 class Backup(NamedTuple):
@@ -51,6 +53,12 @@ class Backup(NamedTuple):
         return next(volume for volume, archive in self.archives.items() if archive.label == label)
 
 
+def _layer_ids(snapshot: Mapping) -> list[str]:
+    """The layers that an archive needs, with its own last. A plain archive has none."""
+    tags = [tag.removeprefix("layers=") for tag in snapshot["tags"] if tag.startswith("layers=")]
+    return tags[0].split(".") if tags else []
+
+
 class Repository:
     """A repository that the history's cluster and its rehearsals share.
 
@@ -66,6 +74,7 @@ class Repository:
         self._path = path
         self._files: set[Path] = set()
         self._snapshots: dict[str, dict[str, Mapping]] = {}  # by backup and by the name of the archive
+        self._layer_trees: dict[str, str] = {}  # by the layer's ID
         self._damaged_pack: Path | None = None
         self.backups: dict[str, Backup] = {}
         self.rehearsed: dict[str, Backup] = {}
@@ -113,6 +122,8 @@ class Repository:
             (tag,) = (tag for tag in snapshot["tags"] if tag.startswith("backup="))
             archives = self._snapshots.setdefault(tag.removeprefix("backup="), {})
             archives[PurePosixPath(snapshot["paths"][0]).stem] = snapshot
+        layers = json.loads(self._restic("snapshots", "--json", "--tag=steersman-layer")) or []
+        self._layer_trees = {PurePosixPath(layer["paths"][0]).stem: layer["tree"] for layer in layers}
         finished = [name for name, archives in self._snapshots.items() if "cluster" in archives]
         new = [self._unpack(name, volumes) for name in finished if name not in self.backups | self.rehearsed]
         (self.rehearsed if is_rehearsal else self.backups).update({backup.id: backup for backup in new})
@@ -135,7 +146,9 @@ class Repository:
             else:  # restic does not store a blob again, even if its pack is damaged
                 assert self.is_damaged, f"restic cannot read {volume} of the new backup {name}"
                 label = next(copy.contents for copy in volumes.values() if copy.name == volume)
-            archives[volume] = Archive(label, bool(saved["liveReason"]), snapshots[volume]["tree"])
+            layer_ids = _layer_ids(snapshots[volume])
+            tree = self._layer_trees[layer_ids[-1]] if layer_ids else snapshots[volume]["tree"]
+            archives[volume] = Archive(label, bool(saved["liveReason"]), tree, len(layer_ids))
         claims = {key: archives[copy.name].label for key, copy in volumes.items() if copy.name in archives}
         return Backup(name, "status=Complete" in snapshots["cluster"]["tags"], claims, archives)
 
@@ -146,8 +159,12 @@ class Repository:
             is_whole = not self.is_damaged and bool(self._restic("check", "--read-data"))
         backups = (*self.backups.values(), *self.rehearsed.values())
         archives = {(backup.id, volume) for backup in backups for volume in backup.archives}
-        listed = [(backup, volume) for backup, volume in archives if volume in self._snapshots[backup]]
+        listed = [(backup, volume) for backup, volume in archives if self._has_snapshots(backup, volume)]
         self.unreadable = archives.difference(listed if is_whole else self._dump_all(listed))
+
+    def _has_snapshots(self, backup: str, volume: str) -> bool:
+        snapshot = self._snapshots[backup].get(volume)
+        return snapshot is not None and set(_layer_ids(snapshot)) <= self._layer_trees.keys()
 
     def archive(self, backup: Backup, label: str) -> bytes:
         return self._dump(backup.id, backup.volume_with(label))
@@ -182,7 +199,14 @@ class Repository:
     # --- restic ---
 
     def _dump(self, backup: str, name: str) -> bytes:
-        return self._restic("dump", self._snapshots[backup][name]["id"], f"/{name}.tar")
+        """Return a plain archive. An incremental one is restored as the manual says, and packed again."""
+        snapshot = self._snapshots[backup][name]
+        archive = self._restic("dump", snapshot["id"], f"/{name}.tar")
+        if not _layer_ids(snapshot):
+            return archive
+        script = "tar -x; mkdir files; RESTIC_CACHE_DIR=$PWD/cache bash restore.sh files >&2; tar -c -C files ."
+        with tempfile.TemporaryDirectory(dir=self._directory) as directory:
+            return self._run(["bash", "-ec", script], cwd=directory, input=archive)
 
     def _dump_all(self, archives: Collection[tuple[str, str]]) -> dict[tuple[str, str], bytes]:
         """Return the archives that can be read. Each restic command mostly waits, so they run at once."""
@@ -191,6 +215,8 @@ class Repository:
         return {archive: dump.result() for archive, dump in dumps.items() if not dump.exception()}
 
     def _restic(self, *arguments: str) -> bytes:
+        return self._run(["restic", "--no-lock", "--no-cache", *arguments])
+
+    def _run(self, command: list[str], **options: Any) -> bytes:
         environment = os.environ | self.environment | {"RESTIC_PASSWORD": "secret"}
-        command = ["restic", "--no-lock", "--no-cache", *arguments]
-        return subprocess.run(command, env=environment, capture_output=True, check=True).stdout
+        return subprocess.run(command, env=environment, capture_output=True, check=True, **options).stdout

@@ -72,6 +72,7 @@ def describe(root: Path) -> dict[str, object]:
             stat.filemode(status.st_mode),
             (status.st_uid, status.st_gid),
             status.st_mtime_ns,
+            status.st_rdev,
             path.readlink() if path.is_symlink() else content,
             first_names.setdefault(status.st_ino, name),
             attributes,

@@ -6,6 +6,8 @@ import datetime as dt
 import mmap
 import os
 import shutil
+import stat
+import struct
 import time
 from pathlib import Path
 
@@ -14,7 +16,7 @@ import pytest
 from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, provisioned
+from node.volumes import diskimage, ownership, provisioned
 from node.volumes.transfer import changes, volumecopy
 from steersman_cli.backup.restic import Restic
 from steersman_common.volumes import local, stamps
@@ -35,6 +37,15 @@ touch -r rewritten time; echo SAME | dd of=rewritten conv=notrunc status=none; t
 mv b c; mkdir b; mv c/file b/moved
 rm fifo; mkdir fifo; rmdir empty; echo file >empty; chmod 600 attributes; rm größe
 """
+UNUSUAL = rf"""
+mkdir shared; cd shared; head -c {PHOTO_BYTES} /dev/urandom >program; chmod 4755 program; touch -d 1960-01-01 old
+ln -s program link; ln -P link same-link; mknod device c 1 3
+for name in holes "$(printf 'holes\377\n')" "$(printf 'holes%0200d')"; do truncate -s 10M "$name"; echo x >>"$name"; done
+cd ..; name=z$(printf '%0250d'); for _ in {{1..13}}; do mkdir $name; cd $name; done; echo deep >file; ln file link
+"""
+NET_RAW = struct.pack("<5I", 0x02000001, 1 << 13, 0, 0, 0)
+ACL_ENTRIES = ((1, 7, -1), (2, 5, 70), (4, 5, -1), (16, 5, -1), (32, 0, -1))  # u::rwx,u:70:rx,g::rx,m::rx,o::-
+ACL = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in ACL_ENTRIES)
 both_layouts = pytest.mark.parametrize("watched", [False, True], ids=["image", "directory"])
 
 
@@ -65,6 +76,36 @@ async def test_only_changes_are_sent_and_each_backup_restores_with_and_without_s
     assert describe(volume.restored_by_hand(last)) == volume.expected[last]
 
 
+@pytest.mark.slow
+async def test_reused_files_keep_their_own_attributes_and_holes(host: TransferHost, restic: Restic) -> None:
+    """A restore unpacks them before their directories, whose default ACL and setgid bit they must not inherit."""
+    volume = Volume(host, restic, watched=True)
+    volume.shell(UNUSUAL)
+    os.setxattr(volume.path / "shared/program", "security.capability", NET_RAW)
+    os.setxattr(volume.path / "shared/program", "system.posix_acl_access", ACL)
+    os.setxattr(volume.path / "shared/link", "trusted.note", b"x", follow_symlinks=False)
+    volume.settle()
+    await volume.back_up()
+    volume.shell("chown 70:71 . shared; chmod 2750 . shared; echo new >shared/new")
+    for directory in (volume.path, volume.path / "shared"):
+        os.setxattr(directory, "system.posix_acl_default", ACL)
+    last = await volume.back_up_and_record()
+    assert volume.sent < PHOTO_BYTES / 2
+    for restored in (await volume.restored(last), volume.restored_by_hand(last)):
+        assert describe(restored) == volume.expected[last]
+        assert [path.stat().st_blocks < 100 for path in restored.rglob("holes*")] == [True] * 3
+
+
+@pytest.mark.slow
+async def test_a_new_pod_with_the_same_fs_group_changes_no_file(host: TransferHost, restic: Restic) -> None:
+    volume = await saved_volume(host, restic)
+    for _ in range(2):
+        ownership.give_to_group(volume.path, 72, always=True)
+        volume.settle()
+        await volume.back_up()
+    assert volume.sent < PHOTO_BYTES / 20
+
+
 @both_layouts
 async def test_a_second_write_to_a_mapped_page_is_seen(host: TransferHost, restic: Restic, watched: bool) -> None:
     volume = Volume(host, restic, watched=watched)
@@ -86,6 +127,35 @@ def test_two_writes_within_one_tick_of_the_clock_are_seen(tmp_path: Path) -> Non
     assert b"./file" in changes.layer_of(found._replace(started_at=found.started_at + 60), known).names
 
 
+@pytest.mark.parametrize("field", [2, 3, 5, 6, 7], ids=["inode", "size", "mtime", "ctime", "name"])
+def test_each_part_of_a_stamp_shows_a_change(field: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    fields = b"f 1 12 100 8 1000.5 2000.5 ./file".split()
+    monkeypatch.setattr(changes, "_records", lambda *_, **__: [b" ".join(fields)])
+    known = {file.stamp for file in changes.layer_of(changes.scan(tmp_path), ()).files}
+    assert not changes.layer_of(changes.scan(tmp_path), known).names
+    fields[field] += b"1"
+    assert changes.layer_of(changes.scan(tmp_path), known).names
+
+
+def test_only_regular_files_get_stamps_and_sockets_are_left_out(tmp_path: Path) -> None:
+    (tmp_path / "file").touch()
+    (tmp_path / "link").symlink_to("file")
+    os.mknod(tmp_path / "socket", stat.S_IFSOCK)
+    found = changes.scan(tmp_path)
+    layer = changes.layer_of(found._replace(started_at=found.started_at + 60), ())
+    assert layer.names == [b".", b"./file", b"./link"]
+    assert [file.name for file in layer.files] == [b"./file"]
+
+
+def test_files_that_could_not_be_listed_are_not_taken_for_deleted(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(changes, "FIND", ("find", "unreadable", *changes.FIND[1:]))
+    assert changes.scan(tmp_path, may_change=True).entries
+    with pytest.raises(changes.NotComparableError, match="could not be listed"):
+        changes.scan(tmp_path)
+
+
 @pytest.mark.parametrize("event", ["the clock goes back", "the host boots", "nothing"])
 def test_equal_times_prove_nothing_after(event: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (volume := tmp_path / "volume").mkdir()
@@ -103,6 +173,7 @@ def test_equal_times_prove_nothing_after(event: str, tmp_path: Path, monkeypatch
     assert (b"./file" in changes.layer_of(changes.scan(volume), known).names) == (event != "nothing")
 
 
+@pytest.mark.slow
 async def test_a_volume_that_was_restored_or_moved_is_read_again(host: TransferHost, restic: Restic) -> None:
     volume = await saved_volume(host, restic)
     (first,) = volume.expected
@@ -122,6 +193,7 @@ async def test_a_hard_link_that_leaves_with_its_directory_is_sent_again(host: Tr
     await volume.assert_restores(await volume.back_up_and_record())
 
 
+@pytest.mark.slow
 async def test_every_file_is_read_again_after_30_days(host: TransferHost, restic: Restic) -> None:
     volume = await saved_volume(host, restic)
     for days, is_read in ((29, False), (1, True), (1, False), (-10, True)):
@@ -131,6 +203,7 @@ async def test_every_file_is_read_again_after_30_days(host: TransferHost, restic
 
 
 @both_layouts
+@pytest.mark.slow
 async def test_the_room_for_a_copy_is_that_of_the_changes(
     host: TransferHost, restic: Restic, watched: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -146,6 +219,7 @@ async def test_the_room_for_a_copy_is_that_of_the_changes(
 
 
 @pytest.mark.parametrize("script", ["echo more >>rewritten", "rm -r fifo"])
+@pytest.mark.sample(1)
 async def test_a_writer_that_was_not_paused_makes_the_copy_live(
     host: TransferHost, restic: Restic, script: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -162,6 +236,7 @@ async def test_a_writer_that_was_not_paused_makes_the_copy_live(
 
 
 @pytest.mark.parametrize("obstacle", ["mounted inside", "tmpfs", "more than 5 files", "a path of more than"])
+@pytest.mark.slow
 async def test_a_volume_that_cannot_be_compared_is_sent_whole(
     host: TransferHost, restic: Restic, obstacle: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -183,6 +258,7 @@ async def test_a_volume_that_cannot_be_compared_is_sent_whole(
 @pytest.mark.parametrize(
     ("kind", "size"), [("xfs", local.RESERVED), ("xfs", ""), ("xfs", local.WATCHED), ("btrfs", local.WATCHED)]
 )
+@pytest.mark.slow
 async def test_on_a_disk_with_reflinks(
     host: TransferHost, restic: Restic, tmp_path: Path, kind: str, size: str
 ) -> None:

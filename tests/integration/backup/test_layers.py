@@ -7,6 +7,8 @@ import os
 import random
 import shutil
 import stat
+import subprocess
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -14,15 +16,17 @@ from unittest.mock import Mock
 
 import pytest
 
+from node.volumes.transfer import volumecopy
 from steersman_cli.backup import catalog, layers, verification
-from steersman_cli.backup.restic import BackupError, Restic
+from steersman_cli.backup.restic import BackupError, LockedError, Restic
 from tests.integration.backup.layered import Volume, describe
 from tests.integration.volumes.transfers import Frame, TransferHost
 
 PHOTO_BYTES = 500_000
-SEEDS = range(*map(int, os.environ.get("LAYER_SEEDS", "0:1").split(":")))
+FIRST_SEED = int(os.environ.get("STEERSMAN_FIRST_SEED", "0"))
+SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("STEERSMAN_LAYER_SEEDS", "1")))
 STEPS = 14
-NAMES = ("a", "b", "c", "a b", "é")
+NAMES = ("a", "b", "c", "a b", "é", "\udcff\n", "n" * 120)
 
 
 class KilledError(Exception):
@@ -72,6 +76,7 @@ async def test_a_schedule_keeps_the_layers_that_a_manual_backup_needs(host: Tran
     await volume.assert_restores(manual)
 
 
+@pytest.mark.slow
 async def test_a_layer_without_an_index_stays_while_its_backup_may_be_running(volume: Volume) -> None:
     running = f"{volume.now.strftime(catalog.ID_TIME)}-wxyz-123456"
     with volume.restic.upload("layer.tar", "prod", (layers.TAG, f"{layers.ID_TAG}={running}")) as upload:
@@ -84,10 +89,76 @@ async def test_a_layer_without_an_index_stays_while_its_backup_may_be_running(vo
     assert statuses(volume) == ["Complete"] * 2
 
 
+@pytest.mark.slow
 async def test_a_backup_fails_if_its_layers_are_pruned_while_it_runs(volume: Volume) -> None:
     base = next(iter(volume.stored_layers().values()))
     with pytest.raises(BackupError, match="was pruned while it was being made"):
         await volume.back_up(on_frame=lambda frame: frame.volumes_ready.layered and volume.restic.run("forget", base))
+
+
+@pytest.mark.slow
+async def test_a_prune_that_has_waited_for_a_backup_keeps_the_layers_that_it_has_reused(
+    volume: Volume, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    base, _second = volume.stored_layers()
+    base_snapshot = volume.stored_layers()[base]
+    volume.shell("rm photo")
+    await volume.back_up()
+    output, indexes = Restic._output, []
+
+    def locked_by_a_backup(restic: Restic, arguments: Sequence[str], *more: object, **options: object) -> bytes:
+        if base_snapshot in arguments and not indexes:
+            tags = (catalog.TAG, f"backup={volume.now.strftime(catalog.ID_TIME)}-wxyz", f"{layers.NEEDED_TAG}={base}")
+            with restic.upload("index.tar", "prod", tags) as upload:
+                upload.stream.write(b"index")
+            indexes.append(upload.snapshot)
+            raise LockedError("a backup is running")
+        return output(restic, arguments, *more, **options)
+
+    monkeypatch.setattr(Restic, "_output", locked_by_a_backup)
+    assert len(volume.prune(1)) == 2
+    assert indexes
+    assert base in volume.stored_layers()
+
+
+@pytest.mark.slow
+async def test_the_script_follows_no_link_that_a_node_has_passed_off_as_a_file(
+    volume: Volume, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (outside := tmp_path / "outside").mkdir()
+    pack = volumecopy.VolumeCopy._pack
+
+    def pack_a_link(copy: volumecopy.VolumeCopy, _directory: Path, check: Callable[[], None]) -> None:
+        (forged := tmp_path / "forged").mkdir()
+        (forged / "trap").symlink_to(outside)
+        pack(copy, forged, check)
+
+    volume.shell("touch trap")
+    volume.settle()
+    with monkeypatch.context() as patches:
+        patches.setattr(volumecopy.VolumeCopy, "_pack", pack_a_link)
+        await volume.back_up()
+
+    def pack_a_file_below_it(copy: volumecopy.VolumeCopy, _directory: Path, check: Callable[[], None]) -> None:
+        (tmp_path / "below/trap").mkdir(parents=True)
+        (tmp_path / "below/trap/file").touch()
+        copy.layer = copy.layer._replace(names=[b"./trap/file"])
+        pack(copy, tmp_path / "below", check)
+
+    monkeypatch.setattr(volumecopy.VolumeCopy, "_pack", pack_a_file_below_it)
+    last = await volume.back_up()
+    with pytest.raises(subprocess.CalledProcessError):
+        volume.restored_by_hand(last)
+    assert not list(outside.iterdir())
+
+
+@pytest.mark.slow
+async def test_an_index_that_cannot_be_read_makes_the_backup_read_everything(
+    volume: Volume, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(layers, "decode", Mock(side_effect=ValueError("it is incomplete")))
+    await volume.back_up()
+    assert volume.sent > PHOTO_BYTES
 
 
 async def test_a_deleted_layer_damages_its_backups_and_is_read_again(volume: Volume) -> None:
@@ -98,12 +169,14 @@ async def test_a_deleted_layer_damages_its_backups_and_is_read_again(volume: Vol
     await volume.assert_restores(await volume.back_up_and_record())
 
 
+@pytest.mark.slow
 async def test_no_backup_builds_on_a_layer_of_a_damaged_copy(volume: Volume) -> None:
     verification.record_damage(volume.restic, next(iter(volume.expected)), [f"{volume.name}.tar"])
     await volume.back_up()
     assert volume.sent > PHOTO_BYTES
 
 
+@pytest.mark.slow
 async def test_lost_data_of_a_layer_is_found_and_the_next_backup_repairs_it(volume: Volume) -> None:
     max(Path(volume.restic.repository).glob("data/*/*"), key=lambda path: path.stat().st_size).unlink()
     volume.restic.run(*volume.restic.index_repair_command())
@@ -114,6 +187,7 @@ async def test_lost_data_of_a_layer_is_found_and_the_next_backup_repairs_it(volu
     assert not verification.verify(volume.restic, last, Mock()).damaged
 
 
+@pytest.mark.slow
 async def test_no_backup_builds_on_a_live_copy(volume: Volume) -> None:
     volume.shell(f"head -c {PHOTO_BYTES} /dev/urandom >new")
     volume.settle()
@@ -127,7 +201,7 @@ def change(root: Path, rng: random.Random) -> None:
     paths = sorted(root.rglob("*"))
     directories = [root, *(path for path in paths if stat.S_ISDIR(path.lstat().st_mode))]
     files = [path for path in paths if stat.S_ISREG(path.lstat().st_mode)]
-    place, kind = rng.choice(directories) / rng.choice(NAMES), rng.randrange(12)
+    place, kind = rng.choice(directories) / rng.choice(NAMES), rng.randrange(14)
     with suppress(OSError):
         if kind < 2 or not files:
             with place.open("xb") as file:
@@ -151,6 +225,11 @@ def change(root: Path, rng: random.Random) -> None:
         elif kind == 10:
             os.chown(path := rng.choice([*files, *directories]), rng.randrange(3), rng.randrange(3))
             path.chmod(rng.choice((0o555, 0o700, 0o2770)))
+        elif kind == 11:
+            os.truncate(rng.choice(files), rng.choice((0, 100, 1 << 20)))
+        elif kind == 12:
+            with rng.choice(files).open("ab") as file:
+                file.write(rng.randbytes(10))
         elif (path := rng.choice(paths)) in directories:
             shutil.rmtree(path)
         else:
@@ -168,6 +247,7 @@ def killing_after(frames: int):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.slow
 async def test_generated_histories_restore_byte_for_byte(
     host: TransferHost, restic: Restic, seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -200,7 +280,7 @@ async def test_generated_histories_restore_byte_for_byte(
 
 
 def prune(volume: Volume, rng: random.Random, monkeypatch: pytest.MonkeyPatch) -> None:
-    run, kill, keep = Restic.run, killing_after(rng.randrange(6)), rng.randint(1, 4)
+    run, kill, keep = Restic.run_once, killing_after(rng.randrange(6)), rng.randint(1, 4)
 
     def run_until_killed(restic: Restic, *arguments: str) -> bytes:
         if arguments[0] in ("forget", "prune"):
@@ -208,7 +288,7 @@ def prune(volume: Volume, rng: random.Random, monkeypatch: pytest.MonkeyPatch) -
         return run(restic, *arguments)
 
     with monkeypatch.context() as patches, suppress(KilledError):
-        patches.setattr(Restic, "run", run_until_killed)
+        patches.setattr(Restic, "run_once", run_until_killed)
         volume.prune(keep)
     listed = {backup.id for backup in catalog.inventory(volume.restic)[1]}
     assert listed >= set(list(volume.expected)[-keep:])

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Collection, Mapping
 
+from node.volumes.transfer.changes import RECENT_S
 from steersman_common.volumes.trash import TRASHED
 from tests.e2e.datahistories import classes
 from tests.e2e.datahistories.contents import EMPTY, GONE, NO_DATA, WAITING
@@ -13,6 +15,7 @@ from tests.e2e.datahistories.model import LIVE
 from tests.e2e.datahistories.promises import BACKUP_PERIOD_S
 from tests.e2e.datahistories.repository import Backup
 from tests.e2e.datahistories.steps import advice, claims, pruning, volumes
+from tests.support.patience import wait_until
 
 NEVER = "0 0 29 2 *"  # a backup that starts by itself would belong to no step
 SET_SCHEDULE = f"backup schedule set '{NEVER}' --keep 1"
@@ -29,6 +32,7 @@ def _can_be_rescued(user: History) -> bool:
 
 @action(0.7, urgent_if=lambda user: not user.repository.backups)
 def back_up(user: History) -> None:
+    wait_until(lambda: time.monotonic() > user.cluster.written_at + RECENT_S, "later backups can reuse the files")
     judge_new(user, user.steer("backup create", writes=25).status)
 
 
@@ -48,6 +52,7 @@ def judge_new(user: History, status: int) -> list[Backup]:
     by_hand = {key for key, volume in model.seen.volumes.items() if volume.is_hand_made}  # the user has excluded them
     model.require(status <= 0 or not is_healthy, "the backup failed, although no data is missing")
     for backup in backups:
+        user.count_copies(backup)
         wrong = {key: saved for key, saved in backup.claims.items() if saved != model.contents(key)}
         model.require(not wrong, f"the backup has other data than the claims: {wrong}")
         lacking = model.with_data().keys() - backup.claims.keys() - by_hand
