@@ -12,9 +12,10 @@ from pathlib import Path
 from typing import IO, Final
 
 from node.volumes.longpaths import LongPaths
+from steersman._streamframes import FRAME_BYTES, enlarge_pipe
 from steersman_common.volumes import archives
 
-CHUNK: Final = 256 << 10  # bytes
+CHUNK: Final = FRAME_BYTES
 ERROR_TAIL: Final = 1000  # how much of tar's error output is reported
 
 
@@ -72,6 +73,7 @@ def _tar(
         tar_input = source or process.stdin
         assert tar_input is not None
         assert process.stdout is not None
+        enlarge_pipe((process.stdin or process.stdout).fileno())
         try:
             yield tar_input, process.stdout
         except BaseException:

@@ -36,7 +36,7 @@ class LongPaths:
     def write(self, data: bytes) -> None:
         self._buffer += data
         while len(self._buffer) >= self._needed:
-            piece = bytes(self._buffer[: self._needed])
+            piece = bytes(memoryview(self._buffer)[: self._needed])
             del self._buffer[: self._needed]
             try:
                 self._needed = self._parser.send(piece)

@@ -8,6 +8,7 @@ a frame that looks like part of a bulk transfer, it pauses briefly to let the ne
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -27,6 +28,15 @@ MAX_QUEUED_OUTPUT: Final = 2  # frames, each of which may be full
 CLIENT_GONE: Final = StreamFrame(close_stdin=True, client_gone=True)  # the last frame of a client that has closed
 
 Send = Callable[[StreamFrame], Awaitable[None]]
+
+
+def enlarge_pipe(fd: int) -> None:
+    """Let a pipe or FIFO hold a whole frame. The kernel allocates the memory only while it has data."""
+    if sys.platform == "linux":
+        import fcntl  # noqa: PLC0415 - Windows has no such module
+
+        with suppress(OSError):  # beyond the host's limit for pipes: the transfer is only slower
+            fcntl.fcntl(fd, fcntl.F_SETPIPE_SZ, FRAME_BYTES)
 
 
 async def let_fill(sent_bytes: int) -> None:

@@ -245,18 +245,24 @@ class PartWriter(io.RawIOBase):
         self._progress = progress
         self._digest = hashlib.sha256()
         self._size = 0
+        self.known_sha256 = ""
 
     def write(self, data: Any) -> int:
+        self._digest.update(data)
+        return self.write_unhashed(data)
+
+    def write_unhashed(self, data: Any) -> int:
+        """Write data whose checksum the caller computes anyway, and stores in `known_sha256` at the end."""
         self._check_room(self._size + len(data))
         self._upload.stream.write(data)
-        self._digest.update(data)
         self._size += len(data)
         self._progress.advance(len(data))
         return len(data)
 
     @property
     def part(self) -> Part:
-        return Part(self._upload.snapshot, self._file, self._size, self._digest.hexdigest(), self._upload.added)
+        sha256 = self.known_sha256 or self._digest.hexdigest()
+        return Part(self._upload.snapshot, self._file, self._size, sha256, self._upload.added)
 
 
 @contextmanager

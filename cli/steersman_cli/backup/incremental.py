@@ -64,7 +64,8 @@ class Parents:
 
 async def _copy(export: Export, writer: catalog.PartWriter) -> None:
     async for chunk in export.next_archive():
-        await asyncio.to_thread(writer.write, chunk)
+        await asyncio.to_thread(writer.write_unhashed, chunk)
+    writer.known_sha256 = export.sha256
 
 
 async def save(

@@ -27,6 +27,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import IO, Any, Final, TypeVar
 
+from steersman._streamframes import enlarge_pipe
 from steersman_cli.backup import damage, ownership, runs
 from steersman_cli.backup.errors import BackupError, LockedError, LostDataError, NoSpaceError, ResticError
 from steersman_cli.backup.unlocking import RepositoryLocks
@@ -254,6 +255,7 @@ class Restic:
                 report = self._output(arguments, buffer, timeout_s)
         else:
             with self._process(arguments, timeout_s=timeout_s) as (stream, output):
+                enlarge_pipe(stream.fileno())
                 yield (upload := Upload(stream))
                 stream.close()
                 report = output.read()
@@ -268,6 +270,7 @@ class Restic:
         """A stored file, to be read to its end. Raises LostDataError if it is damaged, and otherwise ResticError."""
         try:
             with self._process(("dump", "--no-lock", snapshot, f"/{file}")) as (_, output):
+                enlarge_pipe(output.fileno())
                 yield output
         except ResticError as error:
             if self._is_lost_data(error):

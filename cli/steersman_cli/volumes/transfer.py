@@ -10,6 +10,7 @@ from contextlib import aclosing, asynccontextmanager, suppress
 from typing import Final, Protocol
 
 from steersman._mergepatch import merge_patch
+from steersman._streamframes import FRAME_BYTES
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
@@ -21,7 +22,7 @@ from steersman_common.volumes.builder import attainable_capacity
 
 Start = pb.VolumesStart
 
-CHUNK: Final = 256 << 10  # bytes per frame
+CHUNK: Final = FRAME_BYTES
 
 
 class DataExistsError(VolumeError):
@@ -144,6 +145,7 @@ class Export:
         self.layered = frozenset(ready.layered)  # call `next_files` before `next_archive` for these volumes
         self.plain_reasons = dict(ready.plain_reasons)  # by volume: why its files could not be compared
         self.files_changed = False  # whether the node saw files change while it read the last archive
+        self.sha256 = ""  # the verified checksum of the last archive
         self._lineages = dict(zip(names, ready.lineages, strict=False))
 
     def lineage(self, volume: str) -> str:
@@ -171,6 +173,7 @@ class Export:
             yield frame.stdout
         if frame.volume_end.sha256 != digest.hexdigest():
             raise VolumeError("the volume's archive was damaged on its way")
+        self.sha256 = frame.volume_end.sha256
         self.files_changed = frame.volume_end.files_changed
 
 

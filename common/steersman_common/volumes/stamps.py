@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 STAMP_BYTES: Final = 16
-MAX_FILES: Final = 1_000_000  # of a volume, with its directories. The agent needs about 500 MB for so many
+MAX_FILES: Final = 1_000_000  # of a volume, with its directories. The agent needs about 1 KB for each
 MAX_LIST_BYTES: Final = 256 << 20
 
 

@@ -32,8 +32,8 @@ from node.runtime.client import CALL_S, RUNTIME, Containerd, failure, ignoring, 
 from node.runtime.containerd import containers_pb2, tasks_pb2
 from node.runtime.containers import signals
 from node.runtime.interface import EXEC_START_S, RuntimeFailure, Stream
-from node.runtime.stdio.inputs import Stdin, enlarge_pipe
-from steersman._streamframes import FRAME_BYTES, let_fill
+from node.runtime.stdio.inputs import Stdin
+from steersman._streamframes import FRAME_BYTES, enlarge_pipe, let_fill
 
 MAX_REMAINING_BYTES = 4 << 20  # the read-ahead limit after the process exits; more than its pipes can hold
 LINGER_S = 1.0  # how long to keep reading after the process exits, if its children hold the stream open

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import errno
-import fcntl
 import os
 import threading
 from pathlib import Path
@@ -20,15 +19,9 @@ import grpc.aio
 from node.host.isolation import in_thread
 from node.runtime.client import CALL_S, Containerd
 from node.runtime.containerd import tasks_pb2
-from steersman._streamframes import FILL_S, FRAME_BYTES
+from steersman._streamframes import FILL_S, enlarge_pipe
 
 SHIM_POLL_S = 0.005
-
-
-def enlarge_pipe(fd: int) -> None:
-    """Let a FIFO hold a whole frame. The kernel allocates the memory only while the FIFO has data."""
-    with contextlib.suppress(OSError):  # beyond the host's limit for pipes: the transfer is only slower
-        fcntl.fcntl(fd, fcntl.F_SETPIPE_SZ, FRAME_BYTES)
 
 
 class Stdin:
