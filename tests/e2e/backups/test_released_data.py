@@ -146,8 +146,10 @@ def test_released_backups_and_trash_restore_whole(
                 lab.steer("volume", "restore", trashed["metadata"]["name"])
             assert in_volumes(lab, "gone", DESCRIBE) == deleted
 
-        old_steer("backup", "create", *flags)
-        old_steer("backup", "restore", "-n", "shop", "--overwrite", *flags)
+        old_steer("backup", "restore", "-n", "shop", "--into", "older", *flags)
+        assert in_volumes(lab, "older", DESCRIBE) == saved
+        lab.steer("backup", "create", *flags)
+        lab.steer("backup", "restore", "-n", "shop", "--overwrite", *flags)
         eventually(lambda: len(lab.client.list("trashedvolumes").items) == 3, "the replaced data is in the trash")
 
         def prune(*more: str) -> int:
@@ -179,12 +181,11 @@ def test_the_last_release_without_layers_neither_misreads_nor_damages_them(
     with raised("rl", 1, 1, tmp_path, "--offline") as lab:
         monkeypatch.undo()
 
-        def old_steer(*arguments: str, code: int = 0) -> str:
-            result = subprocess.run(
-                [old, *arguments], env=lab.environment, cwd=tmp_path, capture_output=True, text=True, check=False
+        def old_steer(*arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
+            command = [old, *arguments]
+            return subprocess.run(
+                command, env=lab.environment, cwd=tmp_path, stderr=subprocess.PIPE, text=True, check=check
             )
-            assert result.returncode == code, result
-            return result.stdout + result.stderr
 
         def back_up() -> str:
             return json.loads(lab.steer("backup", "create", "-o", "json", *flags))["id"]
@@ -213,22 +214,23 @@ def test_the_last_release_without_layers_neither_misreads_nor_damages_them(
         changed = in_volumes(lab, "shop", f"echo new | tee /image/new /directory/new >/dev/null; {DESCRIBE}")
         incremental, stored = back_up(), layers()
         assert len(stored) == 4
-        for arguments in (("verify",), ("restore", "-n", "shop", "--into", "refused")):
-            assert "newer version" in old_steer("backup", *arguments, *flags, code=1)
+        for arguments in (("verify",), ("restore", "-n", "shop", "--into", "refused"), ("prune", "--keep=1")):
+            refusal = old_steer("backup", *arguments, *flags, check=False)
+            assert (refusal.returncode, "newer version" in refusal.stderr) == (1, True), refusal.stderr
+        assert list(statuses().values()) == ["Complete"] * 3
         assert not lab.client.list("persistentvolumeclaims", "refused").items
         lab.command("stop")
         old_steer("lab", "start", "--name", lab.topology.name)
         assert restored(plain, "plain") == saved
 
-        old_steer("backup", "prune", "--keep=1", *flags)
-        assert statuses() == {incremental: "Complete"}
         old_steer("backup", "create", *flags)
-        old_steer("backup", "prune", "--keep=2", *flags)
+        old_steer("backup", "prune", "--keep=2", *flags, check=False)  # it refuses if it has to open a newer backup
         assert (statuses()[incremental], layers()) == ("Complete", stored)
         assert restored(incremental, "incremental") == changed
 
-        old_steer("backup", "prune", "--keep=1", *flags)
+        old_steer("backup", "prune", "--keep=1", *flags, check=False)
         assert set(statuses().values()) == {"Complete"}
+        assert layers() == stored
         lab.steer("backup", "verify", *flags)
 
 
