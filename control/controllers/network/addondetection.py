@@ -145,14 +145,15 @@ class AddOnDetector(Controller[str, View]):
         return await self._documents(kind)
 
     async def _candidates(self) -> list[Document]:
-        """Read the whole objects, because the cached views lack fields. One pod stands for all pods of its owner."""
-        names = {}
+        """Read the whole objects, because the cached views lack fields. One pod stands for those with its labels."""
+        names: dict[object, tuple[str, str, str]] = {}
         for cache in self._indexed:
             for obj in cache.by_index("add_ons", CANDIDATES):
                 owner = obj.metadata.controller if isinstance(obj, Pod) else None
-                names[obj.namespace, owner.uid if owner else obj.uid] = obj.KIND, obj.name, obj.namespace
+                group = (owner.uid, *sorted(obj.metadata.labels.items())) if owner else obj.uid
+                names[group] = obj.KIND, obj.name, obj.namespace
         for binding in self._bindings.list():
-            names["", binding.uid] = "ClusterRoleBinding", binding.name, ""
+            names[binding.uid] = "ClusterRoleBinding", binding.name, ""
         documents: list[Document] = [
             {
                 "kind": evidence.DEFINITION,

@@ -154,6 +154,21 @@ def test_node_addresses_are_withdrawn_before_kube_vip_has_a_pod_on_a_node(choice
     simulate(test)
 
 
+def test_service_mode_is_seen_in_the_template_before_a_pod_has_it():
+    async def test(cluster):
+        api_only = addons.kube_vip(svc_enable="false")
+        api_only["spec"]["updateStrategy"] = {"type": "OnDelete"}
+        api_only["spec"]["template"]["spec"]["tolerations"] = [{"operator": "Exists"}]
+        await cluster.create(addons.load_balancer("plain", 80), api_only)
+        assert await cluster.client.list("pods", "kube-system")
+        assert await cluster.served() == {"plain"}
+        await cluster.client.patch("DaemonSet", "add-on", {"spec": addons.kube_vip()["spec"]}, "kube-system")
+        await asyncio.sleep(1)
+        assert await cluster.served() == set()
+
+    simulate(test)
+
+
 def test_older_cluster_yields_only_after_it_adopts_the_detection():
     async def test(cluster):
         await cluster.annotate({switches.DETECT: None})
