@@ -438,6 +438,7 @@ async def _run(
     parts = agent.parts
     api_path = parts.data_plane.api_path
     runtime.use_cluster_images(lambda: member_addresses(api_path.slices().values()), enrolment.tls)
+    parts.failover_receiver.tls = enrolment.tls
     runtime.limit_pulls(parts.image_room.within_free_space, parts.room.keep_free)
     warn = partial(parts.events.node, "ImageSharingFailed", warning=True)
     sharing = runtime.share_images(parts.image_tracker, enrolment.tls, warn) if pulls.share else None

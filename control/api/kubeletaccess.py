@@ -7,6 +7,7 @@ from control.api.authorization.access import Access, Authorizer
 from control.api.authorization.kubelet import VERBS, kubelet_api_rights
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2
+from steersman_common.volumes import failover
 
 
 async def review(
@@ -23,7 +24,7 @@ async def review(
         return node_pb2.KubeletAccessResponse()
     if caller.is_anonymous:
         return node_pb2.KubeletAccessResponse()
-    if request.path == "images":  # only for other nodes, which no role can stand in for
+    if request.path in ("images", failover.PATH):  # only for other nodes, which no role can stand in for
         return node_pb2.KubeletAccessResponse(allowed=bool(caller.node), user=caller.user, verb="get")
     verb, subresources = VERBS.get(request.method, ""), kubelet_api_rights(request.path)
     accesses = (Access(verb, "", "nodes", "", node, subresource) for subresource in subresources)

@@ -58,6 +58,7 @@ CONTROLLERS: Final = (
     "storage.ephemeralvolumes:EphemeralVolumeController",
     "cleanup.eventexpiry:EventExpiryController",
     "workloads.exitedpods:ExitedPodController",
+    "storage.failovercopies:FailoverCopyController",
     "cleanup.garbagecollector:GarbageCollector",
     "workloads.job:JobController",
     "network.loadbalancer:LoadBalancerController",

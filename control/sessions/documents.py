@@ -24,11 +24,13 @@ from steersman_common.annotations import OBSERVED_ADDRESS
 from steersman_common.kubelet.admission import NodeLabels, needs_node_labels
 from steersman_common.network import podencryption, proxyhealth
 from steersman_common.network.externaladdresses import ExternalPorts
-from steersman_common.network.ipfamilies import Family, family_of, pod_cidrs
+from steersman_common.network.ipfamilies import Family, family_of, host_port, pod_cidrs
 from steersman_common.network.networkpolicies import NOBODY, ParsedNetworkPolicy, read
 from steersman_common.nodes import conditionfields
 from steersman_common.pods.containeroptions import HEALTHY
 from steersman_common.pods.references import Reference, pod_references
+from steersman_common.volumes import failover
+from steersman_common.volumes.failover import FailoverSource, SourceSpec
 from steersman_common.volumes.listing import hostname_of
 from steersman_common.volumes.local import JOURNAL, is_local, node_of
 from steersman_common.volumes.trash import TrashedVolume
@@ -190,6 +192,7 @@ class VolumeDocument(RawObject, frozen=True):
     Attributes:
         claim: the bound claim, as "namespace/name".
         node_name: the node, if the volume was provisioned as a local directory.
+        failover_node: the node that keeps its failover copy.
         secrets: the Secrets that the CSI driver needs on a node.
         hand_made_on: if a user has chosen a host path, the host name that the volume is tied to, or else ANY_HOST.
     """
@@ -198,6 +201,7 @@ class VolumeDocument(RawObject, frozen=True):
     node_name: str = ""
     secrets: tuple[str, ...] = ()
     hand_made_on: str = ""
+    failover_node: str = ""
 
     @classmethod
     def decode(cls, data: bytes | str) -> Self:
@@ -211,6 +215,7 @@ class VolumeDocument(RawObject, frozen=True):
             claim=f"{claim_ref.namespace}/{claim_ref.name}" if claim_ref is not None else "",
             node_name=node_of(volume),
             secrets=_secrets(volume),
+            failover_node=failover.node_of(volume),
             hand_made_on=_hand_made_on(volume, raw),
         )
 
@@ -345,6 +350,26 @@ class NodeLabelsDocument(RawObject, frozen=True):
             "labels": metadata.labels,
         }
         return cls.decode(msgspec.json.encode({"apiVersion": cls.API_VERSION, "kind": cls.KIND, "metadata": fields}))
+
+
+@of_kind(FailoverSource)
+class FailoverSourceDocument(RawObject, frozen=True):
+    """A replicated volume and the address of its node. Only the node with its failover copy gets it."""
+
+    @classmethod
+    def of(cls, volume: VolumeDocument, node: NodeDocument | None) -> Self:
+        document, address, is_ready = msgspec.json.decode(volume.raw), "", False
+        if node is not None:
+            endpoints = msgspec.json.decode(node.raw).get("status", {}).get("daemonEndpoints", {})
+            host, port = node.address("InternalIP"), endpoints.get("kubeletEndpoint", {}).get("Port")
+            address, is_ready = host_port(host, port) if host and port else "", _node.decode(node.raw).ready
+        spec = SourceSpec(document, address, failover.may_discard(document, is_node_ready=is_ready))
+        # An agent skips a document whose version it has, and the spec also changes with the node.
+        revision = max(volume.metadata.revision, node.metadata.revision if node else 0)
+        source = FailoverSource(
+            metadata=ObjectMeta(name=volume.name, uid=volume.uid, resource_version=str(revision)), spec=spec
+        )
+        return cls(metadata=source.metadata, raw=source.encode(), digest=hash(spec.encode()))
 
 
 @of_kind(Pod)

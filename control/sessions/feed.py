@@ -10,6 +10,7 @@ sent. A slow node therefore receives only the latest state, never a backlog, and
 Other kinds are routed as follows:
 - A claim goes to the nodes whose pods use it, with its PersistentVolume and the Secrets for the volume's driver.
 - A local PersistentVolume also goes to the node that hosts it, which removes the directory when the volume is deleted.
+- A replicated PersistentVolume goes to the node with its failover copy too, but as a FailoverSource.
 - A hand-made PersistentVolume with a host path goes to the nodes that may have its data, so that they never erase it.
 - A VolumeAttachment or TrashedVolume goes to its node.
 - A node gets all of its own labels with a pod that has bypassed the scheduler, to check the pod's selectors.
@@ -39,6 +40,7 @@ from control.sessions.documents import (
     ConfigMapDocument,
     CSIDriverDocument,
     EndpointSliceDocument,
+    FailoverSourceDocument,
     NamespaceDocument,
     NetworkPolicyDocument,
     NodeDocument,
@@ -90,6 +92,7 @@ KINDS: tuple[type[RawObject], ...] = (  # in the order in which they are sent
     ProxyPortsDocument,  # refers to the hosts, so it must come after them
     NetworkPolicyDocument,
     PodPeerDocument,
+    FailoverSourceDocument,  # before the volume, so that a node stops receiving a copy before it promotes it
     VolumeDocument,
     TrashedVolumeDocument,
     ClaimDocument,
@@ -98,7 +101,11 @@ KINDS: tuple[type[RawObject], ...] = (  # in the order in which they are sent
 RANK = {kind.KIND: rank for rank, kind in enumerate(KINDS)}
 OF_ONE_NODE: Final = (VolumeAttachmentDocument.KIND, TrashedVolumeDocument.KIND)
 PUBLISHED = (ProxyHostDocument.KIND, ProxyPortsDocument.KIND)
-DERIVED: Final = (PodPeerDocument.KIND, NodeLabelsDocument.KIND)  # made from the objects of other kinds
+DERIVED: Final = (
+    PodPeerDocument.KIND,
+    NodeLabelsDocument.KIND,
+    FailoverSourceDocument.KIND,
+)  # made from the objects of other kinds
 CUSTOM_DNS: Final = ("ConfigMap", corefile.KEY)  # every node needs it
 # The kinds that are watched by name only, and are not cached.
 NAMED: Final[dict[str, type[RawObject]]] = {"ConfigMap": ConfigMapDocument, "Secret": SecretDocument}
@@ -146,6 +153,7 @@ class Feeds:
             VolumeDocument,
             indexes={
                 "node": lambda volume: (volume.node_name,) if volume.node_name else (),
+                "failover": lambda volume: (volume.failover_node,) if volume.failover_node else (),
                 "Secret": lambda volume: volume.secrets,
                 "hand-made": lambda volume: (volume.hand_made_on,) if volume.hand_made_on else (),
             },
@@ -243,6 +251,9 @@ class Feeds:
         if kind == NodeLabelsDocument.KIND:
             node = self.nodes.get("", key)
             return None if node is None else NodeLabelsDocument.of(node)
+        if kind == FailoverSourceDocument.KIND:
+            volume = self.volumes.get("", key)
+            return None if volume is None else FailoverSourceDocument.of(volume, self.nodes.get("", volume.node_name))
         namespace, slash, name = key.rpartition("/")
         return self._caches[kind].get(namespace if slash else "", name)
 
@@ -261,6 +272,7 @@ class Feeds:
         for pod in self.pods.by_index("node", node):
             feed.mark(self._with_references(pod))
         feed.mark(("PersistentVolume", volume.name) for volume in self.volumes.by_index("node", node))
+        feed.mark((FailoverSourceDocument.KIND, volume.name) for volume in self.volumes.by_index("failover", node))
         for host in self._hosts(node):
             feed.mark(("PersistentVolume", volume.name) for volume in self.volumes.by_index("hand-made", host))
         for kind in OF_ONE_NODE:
@@ -326,6 +338,12 @@ class Feeds:
     def _node_changed(self, old: NodeDocument | None, new: NodeDocument | None) -> None:
         if _serves_ingresses(old) != _serves_ingresses(new):
             self._mark([(new or old).name], [*self.for_proxies])  # type: ignore[union-attr]
+        for volume in self.volumes.by_index("node", (new or old).name):  # type: ignore[union-attr]
+            self._mark_failover_source(volume)
+
+    def _mark_failover_source(self, volume: VolumeDocument) -> None:
+        if volume.failover_node:
+            self._mark([volume.failover_node], [(FailoverSourceDocument.KIND, volume.name)])
 
     def _mark_all(self, marks: Iterable[Mark]) -> None:
         for feeds in self._feeds.values():
@@ -357,6 +375,9 @@ class Feeds:
             return is_stored_here or self.needed("PersistentVolumeClaim", volume.claim, node)
         if kind == NodeLabelsDocument.KIND:
             return key == node
+        if kind == FailoverSourceDocument.KIND:
+            volume = self.volumes.get("", key)
+            return volume is not None and volume.failover_node == node
         if kind in OF_ONE_NODE:
             document = self._caches[kind].get("", key)
             return document is not None and document.node_name == node
@@ -458,6 +479,7 @@ class Feeds:
         for volume in (old, new):
             if volume is not None:
                 nodes |= {volume.node_name, *self._nodes_using(volume)}
+                self._mark_failover_source(volume)
                 if volume.hand_made_on:
                     nodes.update(node for node in self._feeds if volume.hand_made_on in self._hosts(node))
         secrets = {key for volume in (old, new) if volume is not None for key in volume.secrets}

@@ -19,7 +19,7 @@ from steersman.clock import Clock
 from steersman.errors import ApiError
 from steersman.quantity import parse
 from steersman.v1 import node_pb2
-from steersman_common.volumes import local
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.lineage import Ancestry
 from steersman_common.volumes.trash import TrashedVolume
 
@@ -40,6 +40,10 @@ def annotations_of(report: node_pb2.LocalVolume) -> dict[str, str | None]:
         local.PROBLEM_REASON: report.reason or None,
         local.LOSS_ACCEPTED: None,  # after an accepted loss, the agent reports only once the volume has data again
     }
+    if report.epoch or report.failover_problem:
+        annotations |= {failover.EPOCH: report.epoch or None, failover.PROBLEM: report.failover_problem or None}
+    if report.reason != local.DISK_UNAVAILABLE:  # without its disk, the node has not tried yet
+        annotations[failover.PROMOTE] = None
     if report.HasField("ancestry"):
         annotations |= Ancestry(tuple(report.ancestry.versions), tuple(report.ancestry.backups)).annotations
     return annotations

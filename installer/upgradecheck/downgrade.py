@@ -38,8 +38,10 @@ from steersman_common.notfound import ignoring
 from steersman_common.pods import exits
 from steersman_common.pods.agentfeatures import FEATURES, Feature, features_of
 from steersman_common.pods.containeroptions import RECENT_SINCE, valid_options_of
-from steersman_common.volumes import trash
+from steersman_common.volumes import failover, trash
+from steersman_common.volumes.builder import settings_of_class
 from steersman_common.volumes.data import HELD
+from steersman_common.volumes.local import PROVISIONER
 
 Find = Callable[[AsyncClient, Namespace], AsyncIterator[str]]  # describes the objects that depend on a feature
 Describe = Callable[[Pod], Iterator[str]]  # says what would happen to a pod, as the rest of a sentence
@@ -178,6 +180,21 @@ async def _incremental_backups(client: AsyncClient, _settings: Namespace) -> Asy
             yield "the backup schedule makes incremental backups, and could neither read nor free those that exist"
 
 
+async def _replicated_volumes(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+    for volume in await client.list(PersistentVolume):
+        if failover.is_replicated(volume):
+            yield f"{label('pv', volume)} is replicated, and could not be mounted"
+    for trashed in await client.list(trash.TrashedVolume):
+        if failover.is_replicated(trashed.volume):
+            yield f"the trashed volume {trashed.name} is replicated, and could not be used"
+
+
+async def _replicated_classes(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+    for storage_class in await client.list(StorageClass):
+        if storage_class.provisioner == PROVISIONER and settings_of_class(storage_class.to_dict()).is_replicated:
+            yield f"{label('storageclass', storage_class)} would give new claims no failover copy"
+
+
 async def _reopened(default: Default, _client: AsyncClient, settings: Namespace) -> AsyncIterator[str]:
     is_in_use = settings.metadata.annotations.get(default.annotation, "false") != "false"
     if is_in_use and (effect := default.loss or default.risk):
@@ -224,6 +241,11 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
             "counts. A schedule or a prune with only --keep would delete the older daily, weekly and monthly backups"
         ),
     ),
+    "replicated-volumes": (
+        _replicated_volumes,
+        "clone each claim into a claim of the class local, and delete the replicated claims and their trash",
+    ),
+    "replicated-classes": (_replicated_classes, "delete these classes after the rollback"),
     "incremental-backups": (
         _incremental_backups,
         "make a backup right after the rollback. Keep a `steer` of this version, to restore and prune the earlier ones",
@@ -244,6 +266,7 @@ WARNINGS: Final = frozenset(
         "envoy-sandbox",
         "stopped-targets",
         "nodes-behind-nat",
+        "replicated-classes",
         "backup-retention",
         "incremental-backups",
     )
@@ -265,6 +288,8 @@ SINCE: Final = {
     "stopped-targets": "0.8.0",
     "nodes-behind-nat": "0.8.0",
     "backup-retention": "0.8.0",
+    "replicated-volumes": failover.SINCE,
+    "replicated-classes": failover.SINCE,
     "incremental-backups": backups.INCREMENTAL_SINCE,
 }
 

@@ -157,6 +157,8 @@ class Agent:
             "local volumes": parts.local_volumes.run,
             "volume health": parts.volume_monitor.run,
             "mount points": parts.record_mount_points,
+            "volume snapshots": parts.failover_sender.run,
+            "failover copies": parts.failover_receiver.run,
             "volume trash": parts.trash.run,
             "volume cloning": parts.local_volumes.copy,
             "volume usage": parts.claim_usage.run,
@@ -287,6 +289,7 @@ class Agent:
             parts.workers.follow()
         parts.workers.surroundings_changed(difference)
         if difference.volumes:
+            parts.failover_receiver.wake()
             parts.local_volumes.wake()
         if difference.volumes or difference.pods:
             parts.volume_monitor.wake()

@@ -10,6 +10,7 @@ import shutil
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 
 import msgspec
 
@@ -67,8 +68,11 @@ from node.status.nodestatus import Observer, allocatable
 from node.status.updater import StatusUpdater
 from node.volumes import handmade, seenmounts
 from node.volumes.csi.manager import CSIManager
+from node.volumes.failover.receiver import Receiver
+from node.volumes.failover.sender import Sender
 from node.volumes.health import VolumeMonitor
 from node.volumes.inventory import unreadable_directories, volumes_on_disk
+from node.volumes.provisioned import path_of
 from node.volumes.provisioner import ProvisionedVolumes
 from node.volumes.reservations import Reservations
 from node.volumes.room import Room
@@ -77,6 +81,7 @@ from node.volumes.trash import Trash
 from node.volumes.volumes import PROVISIONED_RECORDS, Volumes
 from steersman.clock import Clock
 from steersman_common.kubelet.events import EventRecorder
+from steersman_common.volumes.local import node_of
 
 SPARE_STARTS = 2  # concurrent pod starts beyond one per core, to use the CPU while other starts wait
 CONCURRENT_PULLS = 32  # most pulls only wait for a registry and must not block the others; the runtime limits downloads
@@ -200,6 +205,26 @@ class Parts:
             copy_failed,
             self.room,
         )
+        self.failover_sender = Sender(
+            config.name,
+            assignments.volumes,
+            notes,
+            self._is_transferred,
+            self.metrics.failover_copy_ages,
+            self.clock,
+            self.sleep,
+        )
+        self.failover_receiver = Receiver(
+            config.name,
+            assignments.objects["FailoverSource"],
+            notes,
+            self.room,
+            self._has_volume_at,
+            lambda: assignments.synced,
+            self.status_changed,
+            self.clock,
+            self.sleep,
+        )
         self.claim_usage = ClaimUsage(assignments, self.volumes, self.events, in_thread, self.clock, self.sleep)
 
     def _build_devices(self) -> None:
@@ -278,6 +303,7 @@ class Parts:
             self.room.keep_free,
             self.room.is_low,
             self.reservations.trash_obstacle,
+            self.failover_sender.problem,
         )
 
     def _build_reclaiming(self) -> None:
@@ -340,7 +366,7 @@ class Parts:
         """The reports about the node itself: its status and its resource usage."""
 
         def volumes_in_use() -> list[str]:
-            return [*self.local_volumes.names(), *self.csi.in_use()]
+            return [*self.local_volumes.names(), *self.failover_receiver.names(), *self.csi.in_use()]
 
         self.status = StatusUpdater(
             self.pod_host,
@@ -394,11 +420,12 @@ class Parts:
             room=self.room.of_disk,
             spare=self.room.for_restore,
             stored=lambda parents: volumes_on_disk(self.volumes.notes, parents, self.trash.paths()),
+            failover_copies=self.failover_receiver.on_disk,
             hand_made=lambda: handmade.with_data(list(self.assignments.volumes.values())),
             unreadable=partial(unreadable_directories, self.volumes.notes),
         )
         self.pages = Pages(self.metrics, reader, sources)
-        volume_streams = VolumeStreams(
+        self.volume_streams = VolumeStreams(
             self.assignments, self.volumes.notes, config.cgroup_parent, self.trash, self.room
         )
         inspections = InspectionServer(
@@ -417,7 +444,7 @@ class Parts:
             config.logs_dir,
             self.clock,
             self.pages,
-            volume_streams,
+            self.volume_streams,
             inspections,
             self.pod_host.arrivals,
         )
@@ -432,6 +459,13 @@ class Parts:
 
     def _node_status_stored(self, status: bytes) -> None:
         self.csi.status_stored(status)
+
+    def _is_transferred(self, path: Path) -> bool:
+        return self.volume_streams.is_busy(path)
+
+    def _has_volume_at(self, path: Path) -> bool:
+        own = [volume for volume in list(self.assignments.volumes.values()) if node_of(volume) == self.config.name]
+        return path in map(path_of, own) or str(path) in self.trash.paths()
 
     def _csi_drivers_changed(self) -> None:
         self.workers.surroundings_changed(Difference(volumes=True))

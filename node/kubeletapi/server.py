@@ -9,16 +9,21 @@ from functools import partial
 from ipaddress import ip_address
 from typing import Final
 
+from cryptography import x509
+
 from node.agent.parts import Parts
 from node.kubeletapi.access import AccessControl
 from node.kubeletapi.certificate import ServingCertificate
 from node.metrics.pages import PUBLIC, Pages
 from node.runtime.images import peers
 from node.runtime.images.sharing import Sharing
+from node.volumes.failover.sender import Sender
 from steersman_common.transport import httpserver
 from steersman_common.transport.httpserver import NOT_FOUND, PLAIN, Request, Response
+from steersman_common.volumes import failover
 
 PATHS: Final = PUBLIC | {"pods", "configz"}
+NODE_USER_PREFIX: Final = "system:node:"
 READ_ONLY: Final = Response(
     405, PLAIN, b"This kubelet API is read-only. Use the API server for exec, attach and port forwarding.\n"
 )
@@ -45,14 +50,29 @@ async def run(
     access = AccessControl(parts.leader.kubelet_access, parts.clock)
     async with asyncio.TaskGroup() as group:
         group.create_task(certificate.run(parts.control))
-        await httpserver.serve(listener, partial(_handle, access, parts.pages, images), certificate.context)
+        await httpserver.serve(
+            listener, partial(_handle, access, parts.pages, images, parts.failover_sender), certificate.context
+        )
 
 
-async def _handle(access: AccessControl, pages: Pages, images: Sharing | None, request: Request) -> Response:
+def _node_of(certificate: bytes) -> str:
+    """Return the node that a verified client certificate names, or "" without one."""
+    if not certificate:
+        return ""
+    names = x509.load_der_x509_certificate(certificate).subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
+    name = str(names[0].value) if names else ""
+    return name.removeprefix(NODE_USER_PREFIX) if name.startswith(NODE_USER_PREFIX) else ""
+
+
+async def _handle(
+    access: AccessControl, pages: Pages, images: Sharing | None, volumes: Sender, request: Request
+) -> Response:
     if (refusal := await access.refusal(request)) is not None:
         return refusal
     if request.method not in ("GET", "HEAD"):
         return READ_ONLY
     if request.path == peers.PATH and images is not None:
         return await images.serve(request.query)
+    if request.path == failover.PATH:
+        return await volumes.serve(_node_of(request.certificate), request.query)
     return await pages.page(request.path, request.query) if request.path in PATHS else NOT_FOUND

@@ -34,6 +34,12 @@ class NodeMetrics:
         self.pods = Gauge(
             "steersman_node_pods", "Number of pods on this node, by state.", ("state",), registry=registry
         )
+        self.failover_copy_ages = Gauge(
+            "steersman_node_failover_copy_age_seconds",
+            "Age of the confirmed failover copy of each replicated volume on this node.",
+            ("namespace", "persistentvolumeclaim"),
+            registry=registry,
+        )
         self.restarts = Counter(
             "steersman_node_container_restarts_total", "Number of container restarts.", registry=registry
         )

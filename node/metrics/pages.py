@@ -68,6 +68,7 @@ class PageSources:
         room: what a backup's repository must leave free on the disk with an ID. It may wait for a disk.
         spare: the device of a directory, and the bytes that a restore may write there. It may wait for a disk.
         unreadable: by directory, why `stored` cannot search it.
+        failover_copies: the failover copies on those disks. It may wait for a disk.
         hand_made: the names of the hand-made volumes that have data on the node's disks. It may wait for a disk.
         readiness: what the agent knows about its node's health.
     """
@@ -80,6 +81,7 @@ class PageSources:
     claims: Callable[[], bytes] = bytes
     volumes: Callable[[str], Sequence[Mapping[str, Any]]] = lambda _pod: ()
     proxy: Callable[[], Awaitable[bytes]] = _empty_page
+    failover_copies: Callable[[], Sequence[object]] = lambda: ()
     stored: Callable[[Sequence[str]], Sequence[Mapping[str, Any]]] = lambda _parents: ()
     storage: Callable[[], Awaitable[bytes]] = _empty_page
     room: Callable[[str], Mapping[str, Any]] = lambda _disk: {}
@@ -124,9 +126,10 @@ class Pages:
                     volumes = await in_thread(sources.stored, parents)
                     unreadable = await in_thread(sources.unreadable, parents)
                     hand_made = await in_thread(sources.hand_made)
+                    copies = await in_thread(sources.failover_copies)
                 except OSError as error:
                     return Response(503, PLAIN, f"{error}\n".encode())
-                disks = {"volumes": volumes, "unreadable": unreadable, "handMade": hand_made}
+                disks = {"volumes": volumes, "unreadable": unreadable, "handMade": hand_made, "failoverCopies": copies}
                 return Response(200, JSON, msgspec.json.encode(disks))
             case "room":
                 room = await in_thread(sources.room, parse_qs(query).get("disk", [""])[0])

@@ -30,6 +30,7 @@ from steersman.v1 import objects_pb2 as pb
 from steersman_common.kubelet.admission import NodeLabels
 from steersman_common.pods.keptlogs import Owner
 from steersman_common.pods.references import claim_names, config_map_names, secret_names
+from steersman_common.volumes.failover import FailoverSource
 from steersman_common.volumes.trash import TrashedVolume
 
 log = logging.getLogger(__name__)
@@ -45,6 +46,7 @@ KINDS: dict[str, type[KubeObject]] = {
         PersistentVolumeClaim,
         PersistentVolume,
         TrashedVolume,
+        FailoverSource,
         CSIDriver,
         VolumeAttachment,
         Node,
@@ -84,7 +86,7 @@ class Difference:
                 self.secrets.add(key)
             case "PersistentVolumeClaim":
                 self.claims.add(key)
-            case "PersistentVolume" | "CSIDriver" | "VolumeAttachment":
+            case "PersistentVolume" | "CSIDriver" | "VolumeAttachment" | "FailoverSource":
                 self.volumes = True
             case "TrashedVolume":
                 pass  # the trash polls for changes

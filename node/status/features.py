@@ -6,6 +6,7 @@ from typing import Final
 
 from steersman.document import Document
 from steersman_common.cluster import versions
+from steersman_common.volumes import failover
 
 # Kubernetes' scheduler places a pod that uses one of these features only on a node that declares it.
 DECLARED: Final = (
@@ -18,7 +19,7 @@ RECURSIVE_READ_ONLY_KERNEL: Final = (5, 12)  # has mount_setattr
 USER_NAMESPACES_KERNEL: Final = (6, 3)  # has ID-mapped mounts of tmpfs, which holds every pod's token
 
 
-def feature_fields(kernel_release: str) -> Document:
+def feature_fields(kernel_release: str, *, has_btrfs: bool = False) -> Document:
     """Return `features`, `declaredFeatures` and `runtimeHandlers`."""
     kernel = versions.parse(kernel_release)
     handler_features = {
@@ -27,6 +28,6 @@ def feature_fields(kernel_release: str) -> Document:
     }
     return {
         "features": {"supplementalGroupsPolicy": True},
-        "declaredFeatures": list(DECLARED),
+        "declaredFeatures": [*DECLARED, *([failover.FEATURE] if has_btrfs else [])],
         "runtimeHandlers": [{"name": name, "features": handler_features} for name in HANDLERS],
     }

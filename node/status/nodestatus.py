@@ -19,6 +19,7 @@ from node.settings.agent import MAX_PODS
 from node.settings.pressure import MEMORY, STORAGE, PressureSettings
 from node.settings.registration import Registration
 from node.status.features import feature_fields
+from node.volumes import btrfs, diskimage
 from steersman import quantity
 from steersman.document import Document
 from steersman.version import KUBERNETES_VERSION, VERSION
@@ -52,6 +53,7 @@ class HostFacts:
     max_pods: int = MAX_PODS
     swap: int = 0
     in_user_namespace: bool = False
+    has_btrfs: bool = False
 
 
 class Observer:
@@ -76,6 +78,7 @@ class Observer:
             os_image=release.get("PRETTY_NAME", "Linux").strip('"'),
             architecture={"x86_64": "amd64", "aarch64": "arm64"}.get(machine, machine),
             swap=meminfo.get("SwapTotal", 0),
+            has_btrfs=not (btrfs.unsupported_reason() or diskimage.unsupported_reason()),
             in_user_namespace=read_text("/proc/self/uid_map").split() not in ([], INITIAL_UID_MAP),
         )
 
@@ -216,7 +219,7 @@ class NodeStatus:
                 "runningInUserNamespace": facts.in_user_namespace,
                 **({"swap": {"capacity": facts.swap}} if facts.swap else {}),
             },
-            **feature_fields(facts.kernel),
+            **feature_fields(facts.kernel, has_btrfs=facts.has_btrfs),
             "images": [{"names": [image.repo_digest, image.name], "sizeBytes": image.size_bytes} for image in largest],
             "volumesInUse": list(volumes),
         }

@@ -28,6 +28,7 @@ from node.volumes.interface import make_directory
 from node.volumes.room import Allowance, Room
 from steersman._files import sync_directory
 from steersman_common.kubelet.sources import ConfigError
+from steersman_common.volumes import failover
 from steersman_common.volumes.local import COPY_OF, SIZE, WATCHED, is_local
 from steersman_common.volumes.room import NoRoomError
 
@@ -89,7 +90,11 @@ def _copy(
     is_unlimited = _is_unlimited_like(volume, original, sources)
     is_plain = is_unlimited or shared.is_shared(volume) or volume.metadata.annotations.get(SIZE) == WATCHED
     image = staging.image_at(original)
-    suits_image = not is_plain and image.exists() and diskimage.can_grow_unmounted(image, provisioned.size_of(volume))
+    suits_image = (
+        not (is_plain or failover.is_replicated(volume))
+        and image.exists()
+        and diskimage.can_grow_unmounted(image, provisioned.size_of(volume))
+    )
     if provisioned.is_block(volume) or suits_image:
         may_share = not any(map(provisioned.requires_reservation, (volume, *sources)))
         _clone_image(volume, original, staging.image_at(temporary), notes, allowance, may_share=may_share)
@@ -103,7 +108,7 @@ def _copy(
 
 
 def _empty_volume_at(volume: PersistentVolume, path: Path) -> PersistentVolume:
-    metadata = replace(volume.metadata, name=path.name, annotations={})
+    metadata = replace(volume.metadata, name=path.name, annotations=provisioned.layout_annotations(volume))
     return replace(volume, metadata=metadata, spec={**volume.spec, "local": {"path": str(path)}})
 
 

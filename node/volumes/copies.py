@@ -71,9 +71,13 @@ def copy_directory(original: Path, fresh: Path, check: Check) -> None:
                 write(chunk)
 
 
+def ending_with_agent(*command: str) -> tuple[str, ...]:
+    """Return a command that is killed when the thread that starts it ends."""
+    return (*ENDS_WITH_AGENT, *command) if shutil.which(ENDS_WITH_AGENT[0]) else command
+
+
 def _copy(source: str, target: Path, check: Check) -> None:
-    wrapper = ENDS_WITH_AGENT if shutil.which(ENDS_WITH_AGENT[0]) else ()
-    command, errors = (*wrapper, *COPY, source, str(target)), None
+    command, errors = ending_with_agent(*COPY, source, str(target)), None
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, env=environment()) as process:
         try:
             while errors is None:

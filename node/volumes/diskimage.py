@@ -13,6 +13,8 @@ the file system if a synced file has reused the inode of a deleted directory. Le
 help: the feature is stored in the image, so an older agent would run e2fsck on it after a rollback.
 
 A mounted image grows at once only if the agent has CAP_SYS_RESOURCE. Otherwise it grows at its next mount.
+
+The image of a replicated volume has Btrfs instead of ext4 (`btrfs`). Its superblock says so, and not its volume.
 """
 
 from __future__ import annotations
@@ -24,15 +26,18 @@ import shutil
 import stat
 import struct
 import sys
+import tempfile
+import threading
+import zlib
 from bisect import bisect_right
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Generator, Iterable, Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple
 
 from node.host import mounts as kernel
 from node.host.commands import run
-from node.volumes import extents
+from node.volumes import btrfs, extents
 
 CONTROL: Final = Path("/dev/loop-control")
 MEBIBYTE: Final = 1 << 20
@@ -49,6 +54,7 @@ LOOP_FLAGS: Final = struct.Struct("=52sI176s")  # loop_info64: …, flags, …
 CLEAN, RECOVER = 1, 4
 CAP_SYS_RESOURCE: Final = 24
 LOST_AND_FOUND: Final = "lost+found"  # databases treat a non-empty directory as in use
+TEMPORARY_MOUNTS: Final = Path("/run")  # a mount point there needs no room on a disk
 EXT4_MAGIC: Final = 0xEF53
 SPARSE_INODES: Final = 8192  # inodes per block group in images from earlier versions: one per four blocks
 MINIMUM_ROOM: Final = 16 * MEBIBYTE  # a sparse image's disk counts as full if it has less free space
@@ -58,6 +64,8 @@ MIN_GROUP_BLOCKS: Final = 53  # resize2fs omits a last block group unless it has
 META_BG: Final = 0x10  # ext4 feature: the group descriptors are spread over the file system, and need no reserve
 # The mount options that ext4 shows after an error, depending on the kernel version.
 FAILED_OPTIONS: Final = frozenset(("ro", "emergency_ro", "shutdown"))
+_AGENT: Final = os.urandom(4).hex()  # tells this process from earlier ones, whose process ID may be the same
+_attaching = threading.Lock()
 
 
 class InUseError(OSError):
@@ -93,10 +101,7 @@ def unsupported_reason() -> str:
 
 def create(image: Path, size: int, *, formatted: bool) -> None:
     """Atomically create an image that holds `size` bytes, raw or with a file system. Raises OSError."""
-    temporary = image.with_name(f".{image.name}")
-    temporary.unlink(missing_ok=True)
-    with open(temporary, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
-        file.truncate(file_size(size, formatted=formatted))
+    temporary = _new_file(image, file_size(size, formatted=formatted))
     if formatted:
         journal = f"size={_journal(size) // MEBIBYTE}"
         zeroed = "lazy_itable_init=0,lazy_journal_init=1"  # what was never written reads as zeros already
@@ -122,6 +127,64 @@ def create(image: Path, size: int, *, formatted: bool) -> None:
     temporary.rename(image)
 
 
+def _new_file(image: Path, size: int) -> Path:
+    temporary = image.with_name(f".{image.name}")
+    temporary.unlink(missing_ok=True)
+    with open(temporary, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+        file.truncate(size)
+    return temporary
+
+
+def create_btrfs(image: Path, size: int, *, has_data: bool) -> None:
+    """Atomically create the image of a replicated volume or, without `has_data`, of a failover copy. Raises OSError."""
+    temporary = _new_file(image, btrfs.image_size(size))
+    btrfs.make(temporary)
+    if has_data:
+        with all_subvolumes(temporary) as top:
+            btrfs.initialize(top)
+    temporary.rename(image)
+
+
+def is_btrfs(image: Path) -> bool:
+    """Whether the image of a volume that is no block volume has Btrfs. Raises OSError."""
+    return btrfs.has_magic(image) and not _superblock(image).ext4
+
+
+@contextmanager
+def _held_device(image: Path) -> Iterator[str]:
+    """Yield an image's loop device, which is not freed during the block. An image must never get a second one."""
+    with ExitStack() as stack:
+        with _attaching:
+            existing = next(stack.enter_context(closing(_open_devices(image))), None)
+            device = existing.name if existing else stack.enter_context(_new_device(image))
+        yield device
+
+
+@contextmanager
+def all_subvolumes(image: Path) -> Iterator[Path]:
+    """Mount the top directory of a Btrfs image during a block. Raises OSError."""
+    top = Path(tempfile.mkdtemp(prefix=f"{_mount_prefix(image.parent)}{_AGENT}-", dir=TEMPORARY_MOUNTS))
+    try:
+        with _held_device(image) as device:
+            btrfs.mount_top(device, top)
+        yield top
+    finally:
+        _unmount(top)
+
+
+def _mount_prefix(directory: Path) -> str:
+    return f"steersman-subvolumes-{zlib.crc32(bytes(directory)):08x}-"
+
+
+def unmount_leftovers(directories: Iterable[Path]) -> None:
+    """Undo the calls of `all_subvolumes` in which an earlier agent was killed. Raises OSError."""
+    for directory in directories:
+        prefix = _mount_prefix(directory)
+        for top in kernel.mounts_below(TEMPORARY_MOUNTS):
+            if top.name.startswith(prefix) and not top.name.startswith(f"{prefix}{_AGENT}-"):
+                _unmount(top)
+
+
 def file_size(size: int, *, formatted: bool) -> int:
     """Return the size of a new image that holds `size` bytes."""
     return _with_overhead(size) if formatted else _in_blocks(size)
@@ -143,6 +206,8 @@ def _with_overhead(size: int, *, dense: bool = True) -> int:
 
 def capacity(image: Path) -> int:
     """How many bytes the file system in an image holds, in whole mebibytes. Raises OSError."""
+    if is_btrfs(image):
+        return btrfs.capacity(image)
     superblock = _superblock(image)
     sizes = range(MEBIBYTE, superblock.size, MEBIBYTE)
     fitting = bisect_right(sizes, False, key=lambda size: not superblock.holds(size))
@@ -151,6 +216,8 @@ def capacity(image: Path) -> int:
 
 def holds(image: Path, mount_point: Path, size: int) -> bool:
     """Whether the file system in an image has grown to hold `size` bytes. Raises OSError."""
+    if is_btrfs(image):
+        return btrfs.file_system_size(image) >= btrfs.image_size(size)
     if mount_point.is_mount():
         return _holds(os.statvfs(mount_point), size)
     return _superblock(image).holds(size)
@@ -158,9 +225,15 @@ def holds(image: Path, mount_point: Path, size: int) -> bool:
 
 def extend(image: Path, size: int, *, formatted: bool) -> None:
     """Make an image's file large enough to hold `size` bytes. Its file system grows at the next mount. Raises OSError."""
-    required_bytes = _with_overhead(size, dense=_superblock(image).dense) if formatted else _in_blocks(size)
-    if image.stat().st_size < required_bytes:
+    if image.stat().st_size < (required_bytes := grown_size(image, size, formatted=formatted)):
         os.truncate(image, required_bytes)
+
+
+def grown_size(image: Path, size: int, *, formatted: bool) -> int:
+    """Return the size that an existing image needs to hold `size` bytes. Raises OSError."""
+    if not formatted:
+        return _in_blocks(size)
+    return btrfs.image_size(size) if is_btrfs(image) else _with_overhead(size, dense=_superblock(image).dense)
 
 
 def reserve(image: Path) -> None:
@@ -209,6 +282,8 @@ def has_failed(image: Path) -> bool:
     """Whether an error has made the mounted file system of an image read-only. Raises OSError."""
     if not (device := Path(_device(image)).name):
         return False
+    if is_btrfs(image):
+        return any(btrfs.mounts_of(f"/dev/{device}").values())
     try:
         options = Path("/proc/fs/ext4", device, "options").read_text(encoding="utf-8").split()
         if not FAILED_OPTIONS.isdisjoint(options):
@@ -231,7 +306,10 @@ def mount(image: Path, mount_point: Path, size: int, *, discard: bool = True) ->
     """
     if has_failed(image):
         _release_failed(image, mount_point)
-    elif mount_point.is_mount():
+    if is_btrfs(image):
+        _mount_btrfs(image, mount_point, size)
+        return
+    if mount_point.is_mount():
         if _holds(os.statvfs(mount_point), size) or _may_grow_mounted():
             _finish(mount_point, new=True)  # the previous agent may have been killed after mounting
             return
@@ -251,6 +329,14 @@ def mount(image: Path, mount_point: Path, size: int, *, discard: bool = True) ->
     )
 
 
+def _mount_btrfs(image: Path, mount_point: Path, size: int) -> None:
+    if not mount_point.is_mount():
+        mount_point.mkdir(exist_ok=True)
+        with _held_device(image) as device:
+            btrfs.mount_data(device, mount_point)
+    grow(image, size, mount_point)
+
+
 def _unmount(mount_point: Path) -> None:
     kernel.unmount(mount_point)
     with suppress(OSError):
@@ -265,7 +351,7 @@ def _release_failed(image: Path, mount_point: Path) -> None:
             f"the disk that holds {image.parent} is full, and the volume is read-only until space is freed",
         )
     if device := _device(image):
-        for point in kernel.mounts_of(Path(device).stat().st_rdev):
+        for point in (*kernel.mounts_of(Path(device).stat().st_rdev), *btrfs.mounts_of(device)):
             _unmount(point)
     _unmount(mount_point)
     if has_failed(image):
@@ -299,7 +385,7 @@ def can_grow_unmounted(image: Path, size: int) -> bool:
     version 1.47.0 then fails on small file systems and leaves them damaged.
     """
     superblock = _superblock(image)
-    return _with_overhead(size, dense=superblock.dense) <= superblock.limit
+    return superblock.ext4 and _with_overhead(size, dense=superblock.dense) <= superblock.limit
 
 
 def check_and_grow(image: Path, size: int) -> None:
@@ -364,8 +450,8 @@ def _may_grow_mounted() -> bool:
 
 
 def is_formatted(image: Path) -> bool:
-    """Whether an image holds an ext4 file system. Raises OSError."""
-    return _superblock(image).ext4
+    """Whether an image holds one of our file systems. Raises OSError."""
+    return _superblock(image).ext4 or btrfs.has_magic(image)
 
 
 def is_clean(image: Path) -> bool:
@@ -424,7 +510,7 @@ def _device(image: Path) -> str:
     return next((device.name for device in _open_devices(image)), "")
 
 
-def _open_devices(image: Path) -> Iterator[BinaryIO]:
+def _open_devices(image: Path) -> Generator[BinaryIO, None, None]:
     """Yield an image's loop devices as open files. The kernel cannot reassign a device while it is open."""
     status = image.stat()
     for path in Path("/dev").glob("loop[0-9]*"):
@@ -449,13 +535,16 @@ def grow(image: Path, size: int, mount_point: Path | None) -> None:
 
     If online resizing is not allowed, the image is expanded at its next mount. Raises GrowthError, OSError.
     """
-    if mount_point is not None and (_holds(os.statvfs(mount_point), size) or not _may_grow_mounted()):
+    has_btrfs = mount_point is not None and is_btrfs(image)
+    if mount_point is not None and (holds(image, mount_point, size) or not (has_btrfs or _may_grow_mounted())):
         return
     try:
         extend(image, size, formatted=mount_point is not None)
         device = _device(image)
         run("losetup", "--set-capacity", device)
-        if mount_point is not None:
+        if mount_point is not None and has_btrfs:
+            btrfs.grow(mount_point)
+        elif mount_point is not None:
             run("resize2fs", device)
     except OSError as error:
         raise GrowthError(str(error)) from None

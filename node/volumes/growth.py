@@ -36,7 +36,7 @@ def image_obstacle(image: Path, size: int, *, formatted: bool, keep_free: int | 
         return reason
     free = shutil.disk_usage(image).free
     if keep_free is not None:
-        missing_bytes = diskimage.file_size(size, formatted=formatted) - image.stat().st_blocks * 512
+        missing_bytes = diskimage.grown_size(image, size, formatted=formatted) - image.stat().st_blocks * 512
         if free - missing_bytes < max(keep_free, diskimage.MINIMUM_ROOM):
             return f"the disk of {image.parent} has too little free space to reserve that size"
     if formatted and free < diskimage.MINIMUM_ROOM + size * METADATA_SHARE:

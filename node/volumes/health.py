@@ -18,10 +18,11 @@ from typing import Final
 from node.host.isolation import InThread, Sleep
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, inventory, lineage, provisioned, shared
+from node.volumes.failover import copies, snapshots
 from steersman.v1 import node_pb2
 from steersman_common.kubelet.claims import nodes_of
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.volumes import local
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.trash import RESTORED_FROM
 
 log = logging.getLogger(__name__)
@@ -39,12 +40,14 @@ class VolumeState:
     problem: str = ""
     message: str = ""
     reason: str = ""
+    epoch: str = ""
+    failover_problem: str = ""
 
 
 def recorded(volume: PersistentVolume) -> VolumeState:
     """The state that the control plane has."""
     keys = (local.LAYOUT, local.ACTUAL_CAPACITY, local.PROBLEM, local.PROBLEM_MESSAGE, local.PROBLEM_REASON)
-    return VolumeState(*(volume.metadata.annotations.get(key, "") for key in keys))
+    return VolumeState(*(volume.metadata.annotations.get(key, "") for key in (*keys, failover.EPOCH, failover.PROBLEM)))
 
 
 def observe(
@@ -60,6 +63,8 @@ def observe(
     with provisioned.volume_lock(volume):
         if reason := provisioned.disk_problem(volume, notes):
             return _without_disk(volume, notes, reason)
+        if failover.PROMOTE in volume.metadata.annotations:
+            copies.promote(volume, notes)
         if provisioned.is_missing(volume, notes):
             layout = provisioned.expected_layout(volume, notes)
             return VolumeState(
@@ -82,6 +87,8 @@ def observe(
         provisioned.reserve(volume, keep_free, trash_obstacle)
         capacity = requested if provisioned.has_grown(volume) else _smaller_capacity(volume)
         state = VolumeState(local.IMAGE, capacity, "", message, reason)
+        if failover.is_replicated(volume):
+            state = replace(state, epoch=_epoch_of(volume))
         if diskimage.lacks_room(image):
             message = (
                 f"The disk that holds {path.parent} on {local.node_of(volume)} is full, so writes may fail. Free "
@@ -94,6 +101,14 @@ def observe(
             )
             return replace(state, problem=local.READ_ONLY, message=message)
         return state
+
+
+def _epoch_of(volume: PersistentVolume) -> str:
+    """A file system that has failed cannot be mounted again, and must be reported all the same."""
+    try:
+        return snapshots.epoch_of(volume)
+    except OSError:
+        return recorded(volume).epoch
 
 
 def _without_disk(volume: PersistentVolume, notes: Path, reason: str) -> VolumeState | None:
@@ -117,6 +132,7 @@ class VolumeMonitor:
         send: sends a message to the control plane, if there is a session.
         restart_users: restarts the containers that mount a volume.
         is_low: whether a directory's disk may have no space for trash.
+        failover_problem: why a replicated volume's failover copy is missing or too old.
     """
 
     def __init__(
@@ -131,7 +147,9 @@ class VolumeMonitor:
         keep_free: provisioned.KeepFree = provisioned.keep_all,
         is_low: Callable[[Path], bool] = lambda _directory: False,
         trash_obstacle: provisioned.TrashObstacle = provisioned.no_trash,
+        failover_problem: Callable[[PersistentVolume], str] = lambda _volume: "",
     ) -> None:
+        self._failover_problem = failover_problem
         self._node = node
         self._volumes = volumes
         self._notes = notes
@@ -203,8 +221,13 @@ class VolumeMonitor:
         if not state.problem and volume.uid in self._repair_errors:
             message = f"The file system could not be repaired: {self._repair_errors[volume.uid]}"
             state = replace(state, problem=local.READ_ONLY, message=message)
+        if failover.is_replicated(volume):
+            state = replace(
+                state, epoch=state.epoch or recorded(volume).epoch, failover_problem=self._failover_problem(volume)
+            )
         requested = str(volume.spec["capacity"]["storage"])
-        if state != recorded(volume) or ancestry or local.LOSS_ACCEPTED in volume.metadata.annotations:
+        is_promoted = failover.PROMOTE in volume.metadata.annotations and state.reason != local.DISK_UNAVAILABLE
+        if state != recorded(volume) or ancestry or is_promoted or local.LOSS_ACCEPTED in volume.metadata.annotations:
             report = node_pb2.LocalVolume(
                 name=volume.name,
                 revision=volume.metadata.revision,
@@ -213,6 +236,8 @@ class VolumeMonitor:
                 problem=state.problem,
                 message=state.message,
                 reason=state.reason,
+                epoch=state.epoch,
+                failover_problem=state.failover_problem,
             )
             if ancestry:
                 report.ancestry.CopyFrom(report.Ancestry(versions=ancestry.versions, backups=ancestry.backups))

@@ -20,6 +20,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, provisioned, shared, staging
 from steersman import quantity
 from steersman._files import write_atomically
+from steersman_common.volumes import failover
 from steersman_common.volumes.data import data_id
 from steersman_common.volumes.local import DEFAULT_PARENT, DIRECTORY, IMAGE, LOSS_ACCEPTED, SIZE
 
@@ -29,9 +30,8 @@ PARENTS: Final = ".parents"  # a file in the agent's `notes` directory that list
 VOLUME_NAME: Final = re.compile(r"(pvc-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})(\.img)?")
 
 
-def describe(volume: PersistentVolume, notes: Path) -> None:
-    """Keep a volume's description up to date, if its disk has room for that."""
-    path = provisioned.path_of(volume)
+def description_of(volume: PersistentVolume) -> dict[str, Any]:
+    """Return what an orphan with a volume's data must record, besides its lineage."""
     claim = volume.spec.get("claimRef") or {}
     description: dict[str, Any] = {
         "uid": volume.uid,
@@ -43,18 +43,30 @@ def describe(volume: PersistentVolume, notes: Path) -> None:
         "volumeMode": volume.spec.get("volumeMode", "Filesystem"),
         "accessModes": volume.spec.get("accessModes", ["ReadWriteOnce"]),
     }
+    return description | ({"replicated": True} if failover.is_replicated(volume) else {})
+
+
+def describe(volume: PersistentVolume, notes: Path) -> None:
+    """Keep a volume's description up to date, if its disk has room for that."""
+    path, description = provisioned.path_of(volume), description_of(volume)
     try:
         recorded = provisioned.read_description(path)
         if "lineage" in recorded and LOSS_ACCEPTED not in volume.metadata.annotations:
             description["lineage"] = recorded["lineage"]
         if recorded != description:
             write_atomically(provisioned.description_of(path), msgspec.json.encode(description))
-        if not shared.is_shared(volume) and str(path.parent) not in _known_parents(notes):
-            notes.mkdir(parents=True, exist_ok=True)
-            with (notes / PARENTS).open("a", encoding="utf-8") as parents:
-                parents.write(f"{path.parent}\n")
+        if not shared.is_shared(volume):
+            remember_parent(path.parent, notes)
     except OSError as error:
         log.debug("cannot write the metadata of volume %s, will retry: %s", volume.name, error)
+
+
+def remember_parent(parent: Path, notes: Path) -> None:
+    """Record that a directory holds volumes. Raises OSError."""
+    if str(parent) not in _known_parents(notes):
+        notes.mkdir(parents=True, exist_ok=True)
+        with (notes / PARENTS).open("a", encoding="utf-8") as parents:
+            parents.write(f"{parent}\n")
 
 
 def is_volume_name(name: str) -> bool:
@@ -82,13 +94,14 @@ def image_capacity(image: Path, *, block: bool) -> str:
     return quantity.render("storage", image.stat().st_size if block else diskimage.capacity(image))
 
 
-def _directories(notes: Path, class_parents: Iterable[str]) -> list[Path]:
+def directories(notes: Path, class_parents: Iterable[str]) -> list[Path]:
+    """Return the directories that may hold volumes."""
     return sorted(map(Path, {DEFAULT_PARENT, *_known_parents(notes), *class_parents}))
 
 
 def unreadable_directories(notes: Path, class_parents: Iterable[str]) -> dict[str, str]:
     """Why some directories may have volumes that `volumes_on_disk` does not find. Raises OSError."""
-    problems = {str(parent): disks.problem(parent, notes) for parent in _directories(notes, class_parents)}
+    problems = {str(parent): disks.problem(parent, notes) for parent in directories(notes, class_parents)}
     return {parent: problem for parent, problem in problems.items() if problem}
 
 
@@ -98,7 +111,7 @@ def volumes_on_disk(notes: Path, class_parents: Iterable[str], trashed: Containe
     The paths in `trashed` are marked, because the reader may have no permission to list the trash.
     """
     paths: set[Path] = set()
-    for parent in _directories(notes, class_parents):
+    for parent in directories(notes, class_parents):
         with suppress(OSError):  # it does not exist, or `unreadable_directories` has it
             paths |= {parent / match[1] for entry in parent.iterdir() if (match := VOLUME_NAME.fullmatch(entry.name))}
     for parent in {path.parent for path in paths}:

@@ -33,7 +33,7 @@ import msgspec
 
 from node.host import mounts as kernel
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, extents, growth, quota, shared, staging
+from node.volumes import btrfs, diskimage, disks, extents, growth, quota, shared, staging
 from node.volumes.interface import make_directory
 from node.volumes.locks import KeyedLocks
 from node.volumes.plugin import VolumeUsage, of_file_system
@@ -43,6 +43,7 @@ from steersman._files import sync_directory, write_atomically
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Mount
 from steersman_common.kubelet.sources import ConfigError
+from steersman_common.volumes import failover
 from steersman_common.volumes.local import (
     ACTUAL_CAPACITY,
     ADOPTED,
@@ -121,6 +122,12 @@ def namespace_of(volume: PersistentVolume) -> str:
 def requires_reservation(volume: PersistentVolume) -> bool:
     """Whether a volume's class has `size: reserved`."""
     return volume.metadata.annotations.get(SIZE) == RESERVED
+
+
+def layout_annotations(volume: PersistentVolume) -> dict[str, str]:
+    """Return the annotations that give a temporary volume the same layout, without reserving its space."""
+    wanted = {SIZE: WATCHED, failover.REPLICATED: "true"}
+    return {key: value for key, value in wanted.items() if volume.metadata.annotations.get(key) == value}
 
 
 def size_of(volume: PersistentVolume) -> int:
@@ -310,6 +317,13 @@ def _make_device(volume: PersistentVolume) -> None:
 
 def _make_directory(volume: PersistentVolume) -> None:
     path = path_of(volume)
+    if failover.REPLICATED in volume.metadata.annotations:
+        if reason := btrfs.unsupported_reason() or diskimage.unsupported_reason():
+            raise ConfigError(
+                f"a replicated volume cannot be created on this node, because {reason}: {failover.NEEDS_BTRFS}"
+            )
+        diskimage.create_btrfs(image_of(volume), size_of(volume), has_data=True)
+        return
     enforce = volume.metadata.annotations.get(SIZE) != WATCHED
     by_quota = enforce and quota.available(path.parent)
     if enforce and not by_quota:
@@ -382,9 +396,11 @@ def resize_problem(volume: PersistentVolume, keep_free: KeepFree) -> str:
 def measure(volume: PersistentVolume, mount_point: Path) -> VolumeUsage:
     """Return a volume's usage. Without an enforced limit, its files are counted. Raises OSError."""
     path, usage = path_of(volume), of_file_system(mount_point)
+    size = size_of(volume)
+    if failover.is_replicated(volume):  # the rest of its file system is for snapshots
+        return dataclasses.replace(usage, capacity=size, available=max(0, min(size - usage.used, usage.available)))
     if path.is_mount() or quota.project_of(path):
         return usage
-    size = size_of(volume)
     used, inodes = tree_size(mount_point)
     left = max(0, min(size - used, usage.available))
     return dataclasses.replace(usage, capacity=size, used=used, available=left, inodes_used=inodes, enforced=False)

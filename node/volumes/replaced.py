@@ -12,8 +12,9 @@ from typing import Final
 
 import msgspec
 
+from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import lineage, provisioned, staging
+from node.volumes import diskimage, lineage, provisioned, staging
 from steersman._files import write_atomically
 from steersman.clock import SystemEntropy
 from steersman.v1 import node_pb2
@@ -33,6 +34,16 @@ def new_place(volume: PersistentVolume, notes: Path, *, goes_to_trash: bool = Tr
         write_atomically(notes / f"{NOTE_PREFIX}{uid}", msgspec.json.encode(volume.to_dict()), durable=True)
     lineage.record(volume, Lineage())  # the new data must not inherit it, even if the agent is killed
     return path
+
+
+def move_data(path: Path, new: Path) -> None:
+    """Rename a volume's directory and image. The caller holds the volume's lock."""
+    mounts.unmount(path)
+    if (image := staging.image_at(path)).exists():
+        diskimage.detach(image)
+        image.rename(staging.image_at(new))
+    if path.exists():
+        path.rename(new)
 
 
 def unreported(notes: Path, known_names: Container[str]) -> list[node_pb2.ReplacedData]:

@@ -58,7 +58,7 @@ class ServedVolumes:
         """Set up one volume of a pod through its plug-in. Raises ConfigError, OSError."""
         state = self._pods[pod.uid]
         if not surroundings.is_running and volume.name not in state.volumes:
-            check_usable(pod, surroundings.claims)
+            check_usable(pod, surroundings.claims, surroundings.persistent_volumes)
         plugin, use = claims.find(pod, volume, surroundings, self._plugins)
         if not surroundings.resumed:
             check_mode(pod, volume.name, is_block=use.is_block)

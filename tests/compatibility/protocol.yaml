@@ -533,6 +533,8 @@ steersman.v1.LocalVolume.Ancestry.backups: 2 repeated string
 steersman.v1.LocalVolume.Ancestry.versions: 1 repeated string
 steersman.v1.LocalVolume.ancestry: 8 steersman.v1.LocalVolume.Ancestry
 steersman.v1.LocalVolume.capacity: 4 string
+steersman.v1.LocalVolume.epoch: 9 string
+steersman.v1.LocalVolume.failover_problem: 10 string
 steersman.v1.LocalVolume.layout: 3 string
 steersman.v1.LocalVolume.message: 6 string
 steersman.v1.LocalVolume.name: 1 string
@@ -618,6 +620,7 @@ steersman.v1.NodeRecovery.steps: 1 repeated steersman.v1.NodeRecovery.Step
 steersman.v1.NodeRecoveryPlan.Claim.action: 2 string
 steersman.v1.NodeRecoveryPlan.Claim.backup: 4 string
 steersman.v1.NodeRecoveryPlan.Claim.backup_time: 5 string
+steersman.v1.NodeRecoveryPlan.Claim.failover_copy: 8 bool
 steersman.v1.NodeRecoveryPlan.Claim.live_reason: 6 string
 steersman.v1.NodeRecoveryPlan.Claim.name: 1 string
 steersman.v1.NodeRecoveryPlan.Claim.node: 3 string

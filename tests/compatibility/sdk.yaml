@@ -1278,7 +1278,7 @@ steersman.types.core.NodeSelector: class View (node_selector_terms=())
 steersman.types.core.NodeSelectorRequirement: 'class View (key, operator, values=())'
 steersman.types.core.NodeSelectorTerm: 'class View (match_expressions=(), match_fields=())'
 steersman.types.core.NodeSpec: 'class View (pod_cidr='''', pod_cidrs=(), provider_id='''', unschedulable=False, taints=())'
-steersman.types.core.NodeStatus: 'class View (capacity=..., allocatable=..., conditions=(), addresses=(), node_info=..., images=(), volumes_in_use=())'
+steersman.types.core.NodeStatus: 'class View (capacity=..., allocatable=..., conditions=(), addresses=(), node_info=..., images=(), volumes_in_use=(), declared_features=())'
 steersman.types.core.NodeSystemInfo: 'class View (machine_id='''', system_uuid='''', boot_id='''', kernel_version='''', os_image='''', container_runtime_version='''', kubelet_version='''', kube_proxy_version='''', operating_system='''', architecture='''')'
 steersman.types.core.ObjectFieldSelector: 'class View (field_path, api_version=''v1'')'
 steersman.types.core.ObjectReference: 'class View (api_version='''', kind='''', namespace='''', name='''', uid='''', resource_version='''', field_path='''')'

@@ -56,14 +56,16 @@ async def _set_hold(client: AsyncClient, volume: Document, value: str | None) ->
     return bool(before)
 
 
-async def leave_lost_node(client: AsyncClient, volume: Document, node: Node, layout: str) -> None:
+async def leave_lost_node(
+    client: AsyncClient, volume: Document, node: Node, layout: str, promoted_epoch: str = ""
+) -> None:
     """Point a held claim's volume to a node, on which it starts empty without a `layout`. Raises ApiError, VolumeError."""
 
     async def attempt() -> None:
         current: Document = await client.get(VOLUMES, volume["metadata"]["name"])
         if current["metadata"]["uid"] != volume["metadata"]["uid"]:
             raise VolumeError(MOVED_MEANWHILE)
-        await recovery.recreate_on(client, current, node, layout)
+        await recovery.recreate_on(client, current, node, layout, promoted_epoch=promoted_epoch)
 
     # A node that returns reports on the volume. The object is deleted and created again, so Ctrl-C must wait.
     switch = asyncio.ensure_future(retry_on_conflict(attempt, DEFAULT_TIMEOUT_S))

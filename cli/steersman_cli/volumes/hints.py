@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import datetime as dt
 from collections.abc import Iterator
 from typing import Any, Final
 
+from steersman.clock import parse_time
 from steersman.document import annotations_of
+from steersman.types import KubeObject
+from steersman_common.text.durations import human_duration
+from steersman_common.volumes import failover
 from steersman_common.volumes.copies import UNCLAIMED, advice_for, copies_of, relation_of
+from steersman_common.volumes.failover import FailoverCopy
 from steersman_common.volumes.listing import MISSING, ORPHANED, Listing, Presence, Volume
 from steersman_common.volumes.local import LEFT_ON
 from steersman_common.volumes.trash import TRASHED
@@ -16,11 +22,33 @@ UNCONFIRMED: Final = "Unconfirmed"
 
 def report(listing: Listing, volume: Volume) -> dict[str, Any]:
     """Return a volume for `-o json`. An unclaimed one has its relation to its claim's current data."""
+    if copy := _failover_copy(listing, volume):
+        return {
+            **volume.to_dict(),
+            "failoverCopy": {"node": annotations_of(volume.document)[failover.NODE], "time": copy.time},
+        }
     if volume.status not in (*UNCLAIMED, TRASHED):
         return volume.to_dict()
     copies = copies_of(listing, volume)
     relation = relation_of(volume, copies.current.volume) if copies.current else ""
     return {**volume.to_dict(), "relation": str(relation), "mayBeNewest": bool(copies.why_needed)}
+
+
+def _failover_copy(listing: Listing, volume: Volume) -> FailoverCopy | None:
+    is_stored = volume.status != ORPHANED and not volume.trashed
+    return failover.current_copy(volume.document, listing.failover_copies) if is_stored else None
+
+
+def failover_copy_of(listing: Listing, volume: Volume, now: dt.datetime) -> str:
+    """Return the node and the age of a replicated volume's failover copy, and "" for other volumes."""
+    annotations = annotations_of(volume.document)
+    if failover.REPLICATED not in annotations:
+        return ""
+    if not (node := annotations.get(failover.NODE, "")):
+        return "<none>"
+    if copy := _failover_copy(listing, volume):
+        return f"{node}, {human_duration(max(0.0, (now - parse_time(copy.time)).total_seconds()))} old"
+    return f"{node}, {'unknown' if node in listing.gaps else 'not complete'}"
 
 
 def doubt_about(listing: Listing, volume: Volume) -> str:
@@ -50,6 +78,9 @@ def for_listing(listing: Listing) -> Iterator[str]:
     for volume in listing.volumes:
         if volume.status == ORPHANED:
             yield f"Orphaned: {advice_for(listing, volume)}."
+    for volume in listing.volumes:
+        if "metadata" in volume.document and (problem := failover.problem_of(KubeObject.from_dict(volume.document))):
+            yield f"{volume.claim or volume.name}: {problem}."
     yield from _left_behind(listing)
     if any(volume.status == MISSING for volume in listing.volumes):
         yield (

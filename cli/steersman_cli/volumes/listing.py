@@ -10,9 +10,11 @@ from urllib.parse import urlencode
 import msgspec
 
 from steersman.client import AsyncClient
+from steersman.document import annotations_of
 from steersman.errors import ApiError
 from steersman_cli.machine import nodepages
 from steersman_common.notfound import ignoring
+from steersman_common.volumes import failover
 from steersman_common.volumes.copies import may_be_related
 from steersman_common.volumes.listing import NOT_IN_CLUSTER, Disks, Listing, Volume, class_directories, from_trash, join
 from steersman_common.volumes.trash import TrashedVolume
@@ -42,7 +44,8 @@ async def list_volumes(client: AsyncClient, node: str = "") -> Listing:
 def _related_nodes(listing: Listing, node: str) -> set[str]:
     """The other nodes on which the store places copies of a node's data."""
     own = [volume for volume in (*listing.volumes, *listing.trash) if volume.phase != "Bound"]
-    return {
+    keepers = {annotations_of(volume.document).get(failover.NODE, "") for volume in listing.volumes}
+    return keepers | {
         other.node
         for other in listing.elsewhere
         if node in other.seen_on or any(may_be_related(volume, other) for volume in own)

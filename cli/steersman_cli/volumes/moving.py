@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
+from typing import Final
 
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
@@ -27,10 +28,12 @@ from steersman_cli.volumes.recovery import VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import Progress
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import data as volumedata
-from steersman_common.volumes import local
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.copies import UNCLAIMED, Copy, advice_for, copies_of, relation_of
-from steersman_common.volumes.lineage import Relation
+from steersman_common.volumes.lineage import Lineage, Relation
 from steersman_common.volumes.listing import MISSING, ORPHANED, TERMINATING, Listing, Presence, Volume, compare
+
+DEMOTION_S: Final = 20.0
 
 
 def check_movable(volume: Volume) -> None:
@@ -57,6 +60,10 @@ async def move(client: AsyncClient, volume: Volume, target: Node, progress: Prog
     check_movable(volume)
     await _check_place(client, volume, target.name)
     origin = f"{volume.node}/{volume.document['metadata']['uid']}"
+    keeper = annotations_of(volume.document).get(failover.NODE, "")
+    if keeper == target.name:
+        await _swap_with_failover_copy(client, volume, target, origin, progress)
+        return
     async with placement.mounts_blocked(client, volume, target.name):
         try:
             layout = await _copy(client, volume, target.name, progress)
@@ -68,6 +75,42 @@ async def move(client: AsyncClient, volume: Volume, target: Node, progress: Prog
             advice = await advice_for_place(client, target.name, volume.path)
             raise VolumeError(f"{error}. {advice}. {_alternatives(volume, target.name)}") from None
         await placement.rehome(client, volume, target, layout, progress, moved_from=origin)
+    await _delete_original(client, volume, origin, progress)
+    if keeper:
+        progress.warn(
+            f"{keeper} makes a new failover copy of {volume.name}, and keeps the old one as an orphan. Delete that "
+            "when `steer volume list` shows the new copy"
+        )
+
+
+async def _swap_with_failover_copy(
+    client: AsyncClient, volume: Volume, target: Node, origin: str, progress: Progress
+) -> None:
+    """Wait until the failover copy has the volume's last version, and promote it. The old node then demotes its data."""
+    epoch = ""
+
+    async def is_copied() -> bool:
+        nonlocal epoch
+        copies = (await list_volumes(client, target.name)).failover_copies.get(target.name, ())
+        epoch = next((copy.epoch for copy in copies if (copy.volume, copy.lineage) == (volume.name, last)), "")
+        return bool(epoch)
+
+    async def is_promoted() -> bool:
+        return failover.PROMOTE not in annotations_of(await client.get(VOLUMES, volume.name))
+
+    async def is_demoted() -> bool:
+        listing = await list_volumes(client, volume.node)
+        return not any(copy.status == ORPHANED and copy.path == volume.path for copy in listing.volumes)
+
+    async with placement.mounts_blocked(client, volume, target.name):
+        await _own_copy(client, volume, target.name)
+        last = Lineage.parse(await transfer.new_version(client, volume.node, volume.document))
+        progress.begin(f"sending the last changes of {volume.claim or volume.name} from {volume.node} to {target.name}")
+        await recovery.until(is_copied, f"{volume.name} was not moved, because its failover copy is still behind")
+        await placement.rehome(client, volume, target, local.IMAGE, progress, moved_from=origin, promoted_epoch=epoch)
+    await recovery.until(is_promoted, f"{target.name} has not promoted its copy of {volume.name}")
+    with suppress(VolumeError):  # the old data is then deleted as after any move, and sent again
+        await recovery.until(is_demoted, "", DEMOTION_S)
     await _delete_original(client, volume, origin, progress)
 
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import Final
 
 from steersman.client import AsyncClient
-from steersman.document import Document
+from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
 from steersman_cli.volumes import recovery
@@ -20,7 +20,7 @@ from steersman_common.backups.savedobjects import controller_of, display_name, i
 from steersman_common.nodes.recovery import recover_command
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
-from steersman_common.volumes import local
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import claim_users
 from steersman_common.volumes.listing import MISSING, Volume
 
@@ -35,6 +35,12 @@ def schedulable(nodes: Mapping[str, Node]) -> list[str]:
     if not names:
         raise VolumeError("no other node is Ready, schedulable and without taints: name a node with --to")
     return names
+
+
+def default_target(volumes: Sequence[Volume], nodes: Mapping[str, Node]) -> str:
+    """Choose a node for volumes, preferably one with a failover copy. Raises VolumeError if there is none."""
+    keepers = [annotations_of(volume.document).get(failover.NODE) for volume in volumes]
+    return max(schedulable(nodes), key=keepers.count)
 
 
 def ready_node(nodes: Mapping[str, Node], name: str) -> Node:
@@ -129,6 +135,7 @@ async def rehome(
     progress: Progress,
     moved_from: str = "",
     data_id: str = "",
+    promoted_epoch: str = "",
 ) -> None:
     """Point a volume to the node that now has its data, and reschedule the pods that wait on the old node.
 
@@ -138,7 +145,9 @@ async def rehome(
     if document["metadata"]["annotations"].get(local.MOVING_TO) != node.name:
         raise VolumeError(f"the move of {volume.name} was cancelled; the copy on {node.name} is orphaned")
     # The object is deleted and created again, and Ctrl-C must not come between these steps.
-    recreating = asyncio.ensure_future(recovery.recreate_on(client, document, node, layout, moved_from, data_id))
+    recreating = asyncio.ensure_future(
+        recovery.recreate_on(client, document, node, layout, moved_from, data_id, promoted_epoch)
+    )
     try:
         await asyncio.shield(recreating)
     finally:

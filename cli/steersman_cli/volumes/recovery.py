@@ -23,7 +23,7 @@ from steersman_cli.updates import update_object
 from steersman_cli.volumes import replacement
 from steersman_common.notfound import or_none
 from steersman_common.text.shell import shell_command
-from steersman_common.volumes import local
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.builder import affinity, moved_volume
 from steersman_common.volumes.copies import UNCLAIMED
 from steersman_common.volumes.data import DATA_ID, RESTORING, deletion_claim, is_provisioned, unfinished_restore_advice
@@ -214,6 +214,8 @@ async def _document_for(client: AsyncClient, orphan: Volume) -> Document:
         annotations[DATA_ID] = data_id
     if size_mode := orphan.document.get("size"):
         annotations[local.SIZE] = size_mode
+    if orphan.document.get("replicated"):
+        annotations[failover.REPLICATED] = "true"
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolume",
@@ -279,18 +281,31 @@ def _starting_empty() -> Document:
 
 
 async def recreate_on(
-    client: AsyncClient, old: Document, node: Node, layout: str = "", moved_from: str = "", data_id: str = ""
+    client: AsyncClient,
+    old: Document,
+    node: Node,
+    layout: str = "",
+    moved_from: str = "",
+    data_id: str = "",
+    promoted_epoch: str = "",
 ) -> None:
     """Replace a PersistentVolume, whose node affinity cannot change, by one on another node. Its claim stays.
 
     `layout` is how that node stores the volume's data. Without it, the volume starts empty.
     `data_id` is the ID of the data there, if it differs from the volume's.
+    With `promoted_epoch`, the node turns its failover copy of that epoch into the volume.
     """
     new = moved_volume(old, node)
     annotations = new["metadata"]["annotations"]
     annotations |= {local.LAYOUT: layout} if layout else _starting_empty()
     if data_id:
         annotations[DATA_ID] = data_id
+    if annotations.get(failover.NODE) == node.name:
+        del annotations[failover.NODE]
+    if promoted_epoch:
+        annotations[failover.PROMOTE] = promoted_epoch
+    if promoted_epoch and moved_from:
+        annotations[failover.NODE] = annotations_of(old)[local.SELECTED_NODE]
     left_on = set(annotations_of(old).get(local.LEFT_ON, "").split()) - {node.name}
     if moved_from:
         annotations[local.MOVED_FROM] = moved_from

@@ -211,6 +211,18 @@ async def exported(
         call.stream.cancel()
 
 
+async def new_version(client: AsyncClient, node: str, volume: Document) -> str:
+    """Have a node give an unused volume a new version, and return its lineage. Raises ApiError, VolumeError."""
+    call = _Call(client, node)
+    try:
+        ready = await call.start(Start.EXPORT_UNUSED, [volume], wants_lineage=True)
+    finally:
+        call.stream.cancel()
+    if not any(ready.lineages):
+        raise VolumeError(f"{node} cannot record the volume's version: free space on its disk")
+    return str(ready.lineages[0])
+
+
 async def check_destination(client: AsyncClient, node: str, volume: Document) -> None:
     """Raise ApiError or VolumeError unless a node has the disk or shared storage of a new volume. This leaves no data."""
     call = _Call(client, node)

@@ -8,7 +8,7 @@ from pathlib import PurePath
 from steersman.document import annotations_of
 from steersman.types import KubeObject
 from steersman_common.text.shell import shell_command
-from steersman_common.volumes import local
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.copies import Copy, competing_copies
 from steersman_common.volumes.data import HELD, SWAPPING, State, swapping_message, volume_state
 from steersman_common.volumes.listing import Listing, Volume
@@ -49,6 +49,8 @@ class Mount:
             return local.moving_message(self.volume)
         if self.disk_problem:
             return self.disk_problem
+        if failover.PROMOTE in self.volume.metadata.annotations:
+            return failover.PROMOTING
         return local.missing_message(self.volume, self.path) if self.is_missing else ""
 
 

@@ -7,12 +7,14 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Protocol, TypeVar
 
 from steersman.types.core import Pod, Volume
+from steersman.types.meta import ObjectMeta
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.pods.intree import DRIVERS
 from steersman_common.pods.references import claim_name, claim_names
+from steersman_common.volumes import failover
 from steersman_common.wellknown import HOSTNAME
 
 SERVED_SOURCES: Final = ("csi", "hostPath", "local", "nfs")
@@ -35,6 +37,8 @@ class StoredVolume(Protocol):
     @property
     def name(self) -> str: ...
     @property
+    def metadata(self) -> ObjectMeta: ...
+    @property
     def spec(self) -> Mapping[str, Any]: ...
 
 
@@ -56,7 +60,7 @@ def check_volume(pod: Pod, volume: Volume, node: str, storage: Storage) -> None:
     """Make all the checks below for one of a pod's volumes, in the agent's order. Raises ConfigError."""
     csi = volume.csi
     if volume.persistent_volume_claim is not None or volume.ephemeral is not None:
-        check_usable(pod, storage.claims)
+        check_usable(pod, storage.claims, storage.volumes)
         stored = volume_of(pod, volume, storage.claims, storage.volumes)
         source_of(stored, node, SERVED_SOURCES)
         check_mode(pod, volume.name, is_block=stored.spec.get("volumeMode") == "Block")
@@ -70,12 +74,18 @@ def check_volume(pod: Pod, volume: Volume, node: str, storage: Storage) -> None:
         raise ConfigError(refusal)
 
 
-def check_usable(pod: Pod, claims: Claims) -> None:
-    """Raise ConfigError if the gate keeps new pods from any of a pod's claims."""
+def check_usable(pod: Pod, claims: Claims, volumes: Mapping[str, StoredVolume]) -> None:
+    """Raise ConfigError if the gate keeps new pods from any of a pod's claims, or the pod must not have them together."""
+    replicated = []
     for name in claim_names(pod):
         claim = claims.get(f"{pod.namespace}/{name}")
         if claim is not None and (refusal := decide(UseClaim(claim))):
             raise ConfigError(refusal)
+        stored = volumes.get(claim.spec.volume_name) if claim is not None else None
+        if stored is not None and failover.REPLICATED in stored.metadata.annotations:
+            replicated.append(name)
+    if len(replicated) > 1:
+        raise ConfigError(failover.two_claims_message(replicated))
 
 
 def volume_of(pod: Pod, volume: Volume, claims: Claims, volumes: Mapping[str, V]) -> V:

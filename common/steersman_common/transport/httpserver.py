@@ -60,9 +60,12 @@ class Request(NamedTuple):
 
 
 class Stream(NamedTuple):
-    """A body that is too large for memory. If `chunks` ends early, the client sees an incomplete response."""
+    """A body that is too large for memory. If `chunks` ends early, the client sees an incomplete response.
 
-    length: int
+    Without a `length`, the body ends with the connection, and must have its own end marker.
+    """
+
+    length: int | None
     chunks: AsyncGenerator[bytes, None]
 
 
@@ -74,10 +77,11 @@ class Response(NamedTuple):
     stream: Stream | None = None  # instead of `body`
 
     def encode(self, *, with_body: bool = True) -> bytes:
+        length = self.stream.length if self.stream else len(self.body)
         lines = (
             f"HTTP/1.1 {self.status} {_PHRASES.get(self.status, '')}",
             f"Content-Type: {self.content_type}",
-            f"Content-Length: {self.stream.length if self.stream else len(self.body)}",
+            *([] if length is None else [f"Content-Length: {length}"]),
             "X-Content-Type-Options: nosniff",
             "Connection: close",
         )

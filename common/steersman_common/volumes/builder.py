@@ -20,7 +20,7 @@ from typing import Any, Final
 from steersman import quantity
 from steersman.document import Document, annotations_of
 from steersman.types import Node
-from steersman_common.volumes import local
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.classes import class_name
 from steersman_common.volumes.trash import CLASS_PERIOD, PERIOD
 from steersman_common.wellknown import HOSTNAME
@@ -46,6 +46,9 @@ NODE_STATE: Final = (
     local.LOSS_ACCEPTED,
     local.OTHER_COPY,
     local.LEFT_ON,
+    failover.EPOCH,
+    failover.PROBLEM,
+    failover.PROMOTE,
 )
 
 
@@ -71,6 +74,7 @@ class Settings:
     mount_options: tuple[str, ...] = ()
     class_period: str = UNSET
     own_period: str = UNSET
+    is_replicated: bool = False
 
     @property
     def has_size_limit(self) -> bool:
@@ -79,10 +83,12 @@ class Settings:
 
 def settings_of_class(storage_class: Mapping[str, Any]) -> Settings:
     parameters = storage_class.get("parameters") or {}
+    is_replicated = parameters.get(failover.PARAMETER) == "true"
     return Settings(
+        is_replicated=is_replicated,
         parent=parameters.get("path", local.DEFAULT_PARENT),
         is_shared=parameters.get("shared") == "true",
-        size_mode=parameters.get("size", UNSET),
+        size_mode=local.RESERVED if is_replicated else parameters.get("size", UNSET),
         reclaim_policy=storage_class.get("reclaimPolicy") or "Delete",
         mount_options=tuple(storage_class.get("mountOptions") or ()),
         class_period=annotations_of(storage_class).get(PERIOD, UNSET),
@@ -99,6 +105,7 @@ def settings_of_volume(volume: Mapping[str, Any]) -> Settings:
         mount_options=tuple(spec.get("mountOptions") or ()),
         class_period=annotations.get(CLASS_PERIOD, UNSET),
         own_period=annotations.get(PERIOD, UNSET),
+        is_replicated=annotations.get(failover.REPLICATED) == "true",
     )
 
 
@@ -113,7 +120,12 @@ def class_problem(claim: Mapping[str, Any], storage_class: Mapping[str, Any] | N
         return "the class does not exist"
     if storage_class["provisioner"] != local.PROVISIONER:
         return f"its provisioner is {storage_class['provisioner']}, and not {local.PROVISIONER}"
-    if settings_of_class(storage_class).is_shared:
+    settings = settings_of_class(storage_class)
+    if settings.is_replicated and settings.is_shared:
+        return "a class cannot have both of the parameters shared and replicated"
+    if settings.is_replicated and spec.get("volumeMode") == "Block":
+        return "replicated volumes do not support volumeMode Block: use volumeMode Filesystem, or the class local"
+    if settings.is_shared:
         return "shared volumes do not support volumeMode Block" if spec.get("volumeMode") == "Block" else ""
     if not SINGLE_NODE_MODES.issuperset(spec["accessModes"]):
         return "local volumes only support the access modes ReadWriteOnce and ReadWriteOncePod"
@@ -187,6 +199,7 @@ def build_volume(name: str, request: Document, settings: Settings, node: Node, d
         local.SIZE: settings.size_mode,
         CLASS_PERIOD: settings.class_period,
         PERIOD: settings.own_period,
+        failover.REPLICATED: "true" if settings.is_replicated else "",
     }
     spec = {**request, "persistentVolumeReclaimPolicy": settings.reclaim_policy}
     if settings.is_shared:
@@ -241,16 +254,20 @@ def enlarged_capacity(capacity: str, data_bytes: int) -> str:
 
 
 def mismatch(volume: Mapping[str, Any], storage_class: Mapping[str, Any] | None) -> str:
-    """Return why a volume of a shared class is not usable on all nodes, or "". Versions up to 0.6.0 built such volumes."""
+    """Return why a volume lacks the protection that its shared or replicated class promises, or ""."""
     annotations, name = annotations_of(volume), volume["metadata"]["name"]
     node = annotations.get(local.SELECTED_NODE, "its node")
     if "hostPath" in volume["spec"]:
         return shared_image_message(name, node) if annotations.get(local.LAYOUT) == local.IMAGE else ""
     is_built_in = storage_class is not None and storage_class["provisioner"] == local.PROVISIONER
-    if storage_class is None or not is_built_in or not settings_of_class(storage_class).is_shared:
+    if storage_class is None or not is_built_in:
         return ""
+    settings = settings_of_class(storage_class)
+    if not (settings.is_shared or (settings.is_replicated and failover.REPLICATED not in annotations)):
+        return ""
+    kind = "shared" if settings.is_shared else "replicated"
     return (
-        f"The class {storage_class['metadata']['name']} is shared, but the volume {name} is on the disk of {node}, and "
+        f"The class {storage_class['metadata']['name']} is {kind}, but the volume {name} is on the disk of {node}, and "
         f"would be lost with that node. {CLONE_ADVICE}"
     )
 

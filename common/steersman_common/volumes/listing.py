@@ -13,6 +13,7 @@ import msgspec
 from steersman.document import Document, annotations_of
 from steersman_common.volumes import local
 from steersman_common.volumes.data import data_id, deletion_claim, is_provisioned
+from steersman_common.volumes.failover import FailoverCopy
 from steersman_common.volumes.lineage import Lineage
 from steersman_common.volumes.trash import TrashedVolume
 from steersman_common.wellknown import HOSTNAME, VOLUME_FINALIZER
@@ -44,6 +45,7 @@ class Disks(msgspec.Struct, frozen=True):
     volumes: list[dict[str, Any]]
     unreadable: dict[str, str] = {}
     hand_made: list[str] | None = msgspec.field(default=None, name="handMade")
+    failover_copies: list[FailoverCopy] = msgspec.field(default=[], name="failoverCopies")
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,6 +113,7 @@ class Listing:
         unreadable: by node, why it could not search all of its disks.
         elsewhere: in the listing of one node, the volumes of the others.
         nodes: the names of the cluster's nodes.
+        failover_copies: by node, of all nodes that have answered.
     """
 
     volumes: list[Volume]
@@ -119,6 +122,7 @@ class Listing:
     unreadable: dict[str, str] = field(default_factory=dict)
     elsewhere: list[Volume] = field(default_factory=list)
     nodes: frozenset[str] = frozenset()
+    failover_copies: Mapping[str, Sequence[FailoverCopy]] = field(default_factory=dict)
 
     @property
     def gaps(self) -> dict[str, str]:
@@ -134,6 +138,7 @@ class Listing:
             {name: reason for name, reason in self.unreadable.items() if name == node},
             [volume for volume in (*self.volumes, *self.trash) if volume.node != node],
             self.nodes,
+            self.failover_copies,
         )
 
 
@@ -194,7 +199,10 @@ def join(
         return replace(volume, presence=Presence.UNKNOWN) if is_doubtful else volume
 
     trash = [doubted(_observed(volume, by_place)) if volume.node in on_disk else volume for volume in trash]
-    return Listing([doubted(volume) for volume in volumes], unsearched, trash, unreadable, nodes=names)
+    copies = {node: answer.failover_copies for node, answer in disks.items()}
+    return Listing(
+        [doubted(volume) for volume in volumes], unsearched, trash, unreadable, nodes=names, failover_copies=copies
+    )
 
 
 def _with_holders(volume: Volume, disks: Mapping[str, Disks]) -> Volume:

@@ -34,6 +34,7 @@ from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_common.pods.nodeselector import selects
 from steersman_common.volumes import builder as volumebuilder
+from steersman_common.volumes import failover
 from steersman_common.volumes.classes import OLD_CLASS
 from steersman_common.volumes.local import (
     PROVISIONED_BY,
@@ -192,6 +193,9 @@ def _find_volume(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
         plan.add(change, f"{view.default_class} is now the default storage class")
     elif class_name := class_of(claim):
         text = f'storageclass.storage.k8s.io "{class_name}" not found'
+        if class_name == failover.CLASS:
+            text += f". It is created when every node has Btrfs and version {failover.SINCE}. "
+            text += f"If a node lacks Btrfs, {failover.NEEDS_BTRFS}"
         plan.add(RecordEvent(reference(claim), WARNING, "ProvisioningFailed", text))
     else:
         text = "no persistent volumes available for this claim and no storage class is set"

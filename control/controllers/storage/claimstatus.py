@@ -12,13 +12,13 @@ from steersman.clock import rfc3339
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.volumes import builder as volumebuilder
-from steersman_common.volumes import local
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.trash import RESTORED_FROM
 
 RESIZE_PENDING: Final = "FileSystemResizePending"
 # The conditions that also get an event.
 WARNINGS: Final = (local.RESIZE_ERROR, local.CLASS_MISMATCH, local.OTHER_COPY_FOUND, *local.PROBLEMS)
-OWN_CONDITIONS: Final = (RESIZE_PENDING, local.DATA_UNCONFIRMED, *WARNINGS)
+OWN_CONDITIONS: Final = (RESIZE_PENDING, local.DATA_UNCONFIRMED, failover.BEHIND, *WARNINGS)
 
 
 def sync_status(
@@ -36,6 +36,8 @@ def sync_status(
     messages = _problems(volume, node)
     if other_copy := volume.metadata.annotations.get(local.OTHER_COPY):
         messages[local.OTHER_COPY_FOUND] = other_copy
+    if behind := failover.problem_of(volume):
+        messages[failover.BEHIND] = behind
     if mismatch := volumebuilder.mismatch(volume.to_dict(), storage_class.to_dict() if storage_class else None):
         messages[local.CLASS_MISMATCH] = mismatch
     if volume.metadata.annotations.get(local.PROBLEM_REASON) == local.RESIZE_FAILED:

@@ -27,6 +27,7 @@ from steersman.types import Namespace, Node, core
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.notfound import or_none
 from steersman_common.pods.references import claim_names
+from steersman_common.volumes import failover
 from steersman_common.volumes.local import (
     COPY_OF,
     FINALIZER,
@@ -125,7 +126,11 @@ class PersistentVolumeController(Controller[Key, View]):
                         enqueue(
                             (volume.spec.claim_ref.namespace, volume.spec.claim_ref.name), self._nodes.change_revision
                         )
-            if new is None or old is None or old.status.volumes_in_use != new.status.volumes_in_use:
+            if (
+                new is None
+                or old is None
+                or (old.ready, old.status.volumes_in_use) != (new.ready, new.status.volumes_in_use)
+            ):
                 for volume in self._volumes.list():
                     if volume.deleting and is_local(volume):
                         enqueue(("", volume.name), self._nodes.change_revision)
@@ -180,6 +185,7 @@ class PersistentVolumeController(Controller[Key, View]):
                 namespace_uid=await self._unrecorded_namespace(volume, claim),
                 disposal=await self._disposal(volume),
                 is_moving=self._is_moving(volume),
+                awaits_failover_copy=self._awaits_failover_copy(volume),
             )
         claim = self._claims.get(namespace, name)
         if claim is None:
@@ -216,6 +222,13 @@ class PersistentVolumeController(Controller[Key, View]):
             original=original,
             has_agent=node is not None and not self._is_simulation and not _is_simulated(node),
         )
+
+    def _awaits_failover_copy(self, volume: PersistentVolume) -> bool:
+        """A node that is not Ready is not waited for. It keeps its copy as an orphan."""
+        keeper, own = self._nodes.get("", failover.node_of(volume)), self._nodes.get("", node_of(volume))
+        if keeper is None or not keeper.ready or failover.name_on_node(volume.name) not in keeper.status.volumes_in_use:
+            return False
+        return failover.may_discard(volume.to_dict(), is_node_ready=own is not None and own.ready)
 
     def _copier(self, original: PersistentVolume) -> str:
         """Return the node that clones a volume. Any node can read a shared directory, if the volume's node is gone."""

@@ -22,6 +22,7 @@ from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.cluster import versions
 from steersman_common.volumes import builder as volumebuilder
+from steersman_common.volumes import failover
 from steersman_common.volumes.local import (
     COPY_OF,
     IMAGE,
@@ -87,6 +88,8 @@ def _provision_local(
         problem = str(error)
     if not problem and original is not None:
         problem = _copier_problem(original, storage_class, node)
+    if not problem and settings.is_replicated and node and failover.FEATURE not in node.status.declared_features:
+        problem = f"{node.name} cannot keep replicated volumes: {failover.NEEDS_BTRFS}"
     if problem:
         text = f'failed to provision volume with StorageClass "{storage_class.name}": {problem}'
         plan.add(RecordEvent(reference(claim), WARNING, "ProvisioningFailed", text))

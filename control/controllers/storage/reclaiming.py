@@ -82,6 +82,8 @@ def _unbind(volume: PersistentVolume) -> Patch:
 
 def _finalize(volume: PersistentVolume, view: View, now: dt.datetime, plan: Plan) -> bool:
     """Take the next step in deleting an unbound volume. Return False if it only waits for a node or a driver."""
+    if view.awaits_failover_copy:
+        return False
     if view.disposal is not None:
         move_to_trash(volume, view.disposal, now, plan)
     elif VOLUME_FINALIZER in volume.metadata.finalizers:

@@ -36,7 +36,7 @@ from steersman.clock import parse_time, rfc3339
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_common.notfound import or_none
-from steersman_common.volumes import local
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import DATA_ID, awaited_backup
 from steersman_common.volumes.lineage import Ancestry
 from steersman_common.volumes.trash import (
@@ -63,6 +63,8 @@ TRANSIENT: Final = (
     local.PROBLEM,
     local.PROBLEM_MESSAGE,
     local.PROBLEM_REASON,
+    failover.NODE,
+    failover.PROBLEM,
 )
 
 

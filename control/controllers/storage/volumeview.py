@@ -28,6 +28,7 @@ class View:
         disposal: set if the volume is being deleted and goes to the trash.
         is_moving: whether `steer volume move` is replacing the volume, which needs it to have no finalizers.
         has_agent: whether a real agent reports on the volumes of `node`. Simulated nodes do not.
+        awaits_failover_copy: whether a node is about to delete the failover copy of the volume.
     """
 
     claim: PersistentVolumeClaim | None = None
@@ -45,3 +46,4 @@ class View:
     disposal: Disposal | None = None
     is_moving: bool = False
     has_agent: bool = True
+    awaits_failover_copy: bool = False

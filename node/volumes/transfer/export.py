@@ -20,8 +20,9 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import copies, diskimage, freezing, provisioned, shared, staging
 from node.volumes.room import Allowance, Room
 from node.volumes.transfer.changes import Layer
-from node.volumes.transfer.volumecopy import VolumeCopy
+from node.volumes.transfer.volumecopy import VolumeCopy, snapshot_place
 from steersman_common.kubelet.sources import ConfigError
+from steersman_common.volumes import failover
 from steersman_common.volumes.room import NoRoomError
 
 CgroupsOf = Callable[[PersistentVolume], Sequence[str]]  # returns the cgroups of the pods that have a volume now
@@ -54,6 +55,8 @@ def unused(volumes: Sequence[PersistentVolume], notes: Path) -> Sources:
 def _source(volume: PersistentVolume, notes: Path) -> Path:
     path, image = provisioned.path_of(volume), provisioned.image_of(volume)
     provisioned.check_disk(volume, notes)
+    if failover.PROMOTE in volume.metadata.annotations:
+        raise ConfigError(failover.PROMOTING)
     if not provisioned.has_data(volume, notes):
         raise DataMissingError(f"the data of {volume.name} is missing at {path}")
     if provisioned.is_block(volume):
@@ -97,15 +100,17 @@ class _TornError(Exception):
 def _copied(
     volumes: Sequence[PersistentVolume], pod_cgroups: CgroupsOf, notes: Path, limit_s: int, room: Room, known: Known
 ) -> Iterator[Sources]:
-    directories = [provisioned.path_of(volume).parent for volume in volumes]
-    with room.writing(directories) as allowance, ExitStack() as cleanup:
+    with ExitStack() as cleanup:
+        snapshots = {volume.name: cleanup.enter_context(snapshot_place(volume)) for volume in volumes}
+        directories = [provisioned.path_of(volume).parent for volume in volumes if snapshots[volume.name] is None]
+        allowance = cleanup.enter_context(room.writing(directories))
         with allowance.enforced():
             planned = []
             for volume in volumes:
                 original = provisioned.path_of(volume)
                 place = cleanup.enter_context(staging.staged(original, "backup", notes))
                 archive_place = cleanup.enter_context(staging.staged(original, "layer", notes))
-                planned.append(VolumeCopy(volume, place, archive_place, known.get(volume.name)))
+                planned.append(VolumeCopy(volume, place, archive_place, known.get(volume.name), snapshots[volume.name]))
             _prepare(planned, room)
             live_reason = _copy_frozen(planned, pod_cgroups, notes, limit_s, allowance)
             if live_reason and any(copy.is_archive for copy in planned):
@@ -113,7 +118,13 @@ def _copied(
             paths = [copy.open() for copy in planned]
         layers = {copy.volume.name: copy.layer for copy in planned if copy.layer and not live_reason}
         reasons = {copy.volume.name: copy.plain_reason for copy in planned if copy.plain_reason}
-        yield Sources(paths, live_reason, allowance.check, layers, reasons)
+
+        def check() -> None:
+            allowance.check()
+            for copy in planned:
+                copy.check()
+
+        yield Sources(paths, live_reason, check, layers, reasons)
 
 
 def _prepare(planned: Sequence[VolumeCopy], room: Room) -> None:

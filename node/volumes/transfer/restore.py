@@ -25,7 +25,7 @@ from steersman_common.gate import decide
 from steersman_common.gate.erasing import Overwrite
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.archives import BLOCK_FILE
-from steersman_common.volumes.local import DIRECTORY, IMAGE, SIZE, WATCHED
+from steersman_common.volumes.local import DIRECTORY, IMAGE
 from steersman_common.volumes.room import NoRoomError
 
 
@@ -152,7 +152,7 @@ class Restore:
 
     def _empty_volume_at(self, path: Path) -> PersistentVolume:
         volume = self._volume
-        annotations = {SIZE: WATCHED} if volume.metadata.annotations.get(SIZE) == WATCHED else {}  # `Target` reserves
+        annotations = provisioned.layout_annotations(volume)  # `Target` reserves
         metadata = replace(volume.metadata, name=path.name, annotations=annotations)
         return replace(volume, metadata=metadata, spec={**volume.spec, "local": {"path": str(path)}})
 
@@ -166,12 +166,7 @@ class Restore:
             elif self._has_data() and self._was_used():
                 old = replaced.new_place(self._volume, self._notes)
                 self.replaced = old.name
-            kernel.unmount(self._path)
-            if image.exists():
-                diskimage.detach(image)
-                image.rename(staging.image_at(old))
-            if self._path.exists():
-                self._path.rename(old)
+            replaced.move_data(self._path, old)
             sealed.rename(self._path if sealed.is_dir() else image)
             provisioned.record_layout(self._volume, self._notes)
             if not shared.is_shared(self._volume):

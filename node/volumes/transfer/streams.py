@@ -145,6 +145,10 @@ class VolumeStreams:
                 self._busy -= paths
                 self._busy_changed.notify_all()
 
+    def is_busy(self, path: Path) -> bool:
+        """Whether a transfer has the volume at a path."""
+        return path in self._busy
+
     def _pods_using(self, volume: PersistentVolume) -> list[Pod]:
         claim = volume.spec.get("claimRef") or {}
         return [

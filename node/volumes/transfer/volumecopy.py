@@ -4,6 +4,8 @@ The copy is a reflink where the disk supports them, which takes no time and no s
 volume's data. So does the copy of a reserved volume, which must keep its blocks to itself (`copies`).
 
 If an earlier backup has some of the files (`changes`), a copy that needs space is only an archive of the others.
+
+The copy of a replicated volume is a snapshot inside its own image, and needs no space on the disk.
 """
 
 from __future__ import annotations
@@ -11,24 +13,45 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
-from collections.abc import Container
+from collections.abc import Container, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import archives, copies, diskimage, imagedata, provisioned, staging
+from node.volumes import archives, btrfs, copies, diskimage, imagedata, provisioned, staging
 from node.volumes.transfer import changes
 from node.volumes.usage import tree_size
 
 ARCHIVE: Final = "layer.tar"
 
 
+def has_btrfs(volume: PersistentVolume) -> bool:
+    image = provisioned.image_of(volume)
+    return not provisioned.is_block(volume) and image.exists() and diskimage.is_btrfs(image)
+
+
+@contextmanager
+def snapshot_place(volume: PersistentVolume) -> Iterator[Path | None]:
+    """Yield the path for a volume's snapshot, which is deleted when the block ends. None: its files must be copied."""
+    if not has_btrfs(volume):
+        yield None
+        return
+    with diskimage.all_subvolumes(provisioned.image_of(volume)) as top:
+        try:
+            btrfs.delete(top, btrfs.subvolumes(top) & {btrfs.BACKUP})
+            is_possible = not (btrfs.has_nested_subvolume(top) or btrfs.is_too_full(top))
+            yield top / btrfs.BACKUP if is_possible else None
+        finally:
+            btrfs.delete(top, btrfs.subvolumes(top) & {btrfs.BACKUP})
+
+
 class VolumeCopy:
     """The steps of a copy, in the order of its methods. They block, and raise OSError.
 
     `place` and `archive_place` are unused temporary paths. `known` has the stamps of the files that the backup has
-    already, and is None if the backup wants a plain archive.
+    already, and is None if the backup wants a plain archive. `snapshot` is from `snapshot_place`.
 
     Attributes:
         layer: None if the copy has all files, and no stamps.
@@ -37,11 +60,19 @@ class VolumeCopy:
     """
 
     def __init__(
-        self, volume: PersistentVolume, place: Path, archive_place: Path, known: Container[bytes] | None
+        self,
+        volume: PersistentVolume,
+        place: Path,
+        archive_place: Path,
+        known: Container[bytes] | None,
+        snapshot: Path | None,
     ) -> None:
         self.volume = volume
         self.original = provisioned.path_of(volume)
-        self.has_file_system = provisioned.image_of(volume).exists() and not provisioned.is_block(volume)
+        # Btrfs takes no snapshot while it is frozen, so such a volume is treated like a directory.
+        self._has_image = provisioned.image_of(volume).exists() and not has_btrfs(volume)
+        self.has_file_system = self._has_image and not provisioned.is_block(volume)
+        self._snapshot = snapshot
         self.layer: changes.Layer | None = None
         self.plain_reason = ""
         self.is_torn = False
@@ -49,10 +80,10 @@ class VolumeCopy:
         self._place = place
         self._archive = archive_place / ARCHIVE
         self._known = None if provisioned.is_block(volume) else known
-        self._has_reflinks = _supports_reflinks(place)
+        self._has_reflinks = snapshot is not None or (not has_btrfs(volume) and _supports_reflinks(place))
         self._needs_own_blocks = (
             provisioned.requires_reservation(volume)
-            and self._image.exists()
+            and self._has_image
             and diskimage.sharing_ends_reservations(self._image.parent)
         )
 
@@ -71,7 +102,7 @@ class VolumeCopy:
             return 0
         if self.layer is not None and self.is_archive:
             return self.layer.size
-        if not self._image.exists():
+        if not self._has_image:
             return tree_size(self.original)[0]
         written = imagedata.written_bytes(self._image)
         return min(written, shutil.disk_usage(self.original).used) if self.has_file_system else written
@@ -95,9 +126,11 @@ class VolumeCopy:
         """Copy the volume, whose writes must be stopped."""
         fingerprint = self._compare(may_change=False)
         try:
-            if self.is_archive and not self._has_reflinks:
+            if self._snapshot is not None:
+                btrfs.snapshot(self._snapshot.with_name(btrfs.DATA), self._snapshot)
+            elif self.is_archive and not self._has_reflinks:
                 self._pack(self.original, check)
-            elif self._image.exists():
+            elif self._has_image:
                 with copies.flushed(diskimage.attach(self._image)):
                     copies.copy_image(self._image, staging.image_at(self._place), check, formatted=self.has_file_system)
             else:
@@ -136,6 +169,8 @@ class VolumeCopy:
     def open(self) -> Path:
         """Return the archive, the copied directory, or the image of a block volume."""
         image = staging.image_at(self._place)
+        if self._snapshot is not None:
+            return self._snapshot
         if self.is_archive:
             return self._archive
         if provisioned.is_block(self.volume):
@@ -143,6 +178,11 @@ class VolumeCopy:
         if image.exists():
             diskimage.mount(image, self._place, 0, discard=False)
         return self._place
+
+    def check(self) -> None:
+        """Fail if the copy is gone. tar may take a deleted snapshot for an empty one."""
+        if self._snapshot is not None and not self._snapshot.exists():
+            raise OSError("the backup's snapshot was deleted, because the volume was nearly full: expand the claim")
 
     def _pack(self, directory: Path, check: copies.Check) -> None:
         assert self.layer is not None

@@ -100,6 +100,7 @@ class NodeStatus(View, frozen=True):
     node_info: NodeSystemInfo = field(default_factory=NodeSystemInfo)
     images: tuple[ContainerImage, ...] = ()
     volumes_in_use: tuple[str, ...] = ()
+    declared_features: tuple[str, ...] = ()
 
 
 class Node(KubeObject, frozen=True):

@@ -41,6 +41,8 @@ def _describe_claim(plan: GroupPlan, claim: Claim) -> Plan.Claim:
     if plan.backup and (saved := plan.copies.get(claim.key)):
         described.backup, described.backup_time = plan.backup.manifest.id, plan.backup.manifest.time
         described.live_reason = saved.live_reason
+    if plan.promotion and plan.promotion.claim == claim.key:
+        described.failover_copy, described.backup_time = True, plan.promotion.copy.time
     if plan.problems:
         described.action, described.node = BLOCKED, ""
         described.problem = plan.problems.get(claim.key, f"a pod uses it together with {min(plan.problems)}")

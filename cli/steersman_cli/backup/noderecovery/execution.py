@@ -35,6 +35,7 @@ from steersman_cli.volumes.recovery import VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import Progress
 from steersman_common.notfound import ignoring, or_none
 from steersman_common.volumes.data import data_id
+from steersman_common.volumes.local import IMAGE
 
 ATTACHMENTS: Final = "storage.k8s.io/v1/VolumeAttachment"
 READ_ATTEMPTS: Final = 3  # a prune that does not see our lock may repack the files that restic is reading
@@ -140,7 +141,7 @@ class Executor:
                 await stack.enter_async_context(restorer.prepared(targets, hold=False))
             except DamagedError as error:
                 self._repository.pass_over(error)
-                other = await choose_data(plan.group, self._repository, self._request)
+                other = await choose_data(plan.group, self._repository, self._request, plan.promotion)
                 plan.backup, plan.copies, plan.problems = other.backup, other.copies, other.problems
                 for warning in other.warnings:
                     self._progress.warn(warning)
@@ -169,6 +170,10 @@ class Executor:
             try:
                 if restorer is not None and claim.key in plan.copies:
                     await restorer.into_volume(plan.copies[claim.key], claim.volume)
+                elif plan.promotion is not None and claim.key == plan.promotion.claim:
+                    self._progress.begin(f"promoting the failover copy of claim {claim.key} on {plan.node}")
+                    node, epoch = await self._client.get(Node, plan.node), plan.promotion.copy.epoch
+                    await switching.leave_lost_node(self._client, claim.volume, node, IMAGE, epoch)
                 else:
                     assert claim.key in plan.empty
                     self._progress.begin(f"creating an empty volume for claim {claim.key} on {plan.node}")

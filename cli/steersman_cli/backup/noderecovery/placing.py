@@ -56,9 +56,12 @@ class Placer:
         self._assumed: list[scheduling_pb2.FitRequest.Assumed] = []
         self._promised = Counter[tuple[str, int]]()  # bytes, by node and device
 
-    async def place(self, group: Group, sizes: Mapping[str, int]) -> str:
-        """Return a group's node. `sizes` has the bytes that each claim needs. Raises ApiError, BackupError."""
-        pods, nodes = await self._schedulable(group)
+    async def place(self, group: Group, sizes: Mapping[str, int], required: str = "") -> str:
+        """Return a group's node. `sizes` has the bytes that each claim needs. Raises ApiError, BackupError.
+
+        The `required` node has a failover copy. That is promoted even if the pod must then wait for room.
+        """
+        pods, nodes = ([], [required]) if required else await self._schedulable(group)
         if started := next((claim.moved_to for claim in group.claims if claim.moved_to), ""):
             if started not in nodes:
                 raise BackupError(f"its pod's other volumes are on {started} already, where the pod does not fit")

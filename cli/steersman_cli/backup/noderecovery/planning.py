@@ -18,8 +18,10 @@ from steersman.types import KubeObject, Node, Pod
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.backup.catalog import Backup, SavedVolume
 from steersman_cli.backup.newerdata import newer_data
+from steersman_cli.backup.noderecovery import promotion
 from steersman_cli.backup.noderecovery import survey as surveying
 from steersman_cli.backup.noderecovery.placing import Placer
+from steersman_cli.backup.noderecovery.promotion import Promotion
 from steersman_cli.backup.noderecovery.repository import Repository
 from steersman_cli.backup.noderecovery.survey import Claim, Group, Objects, Survey, begun_with, claims_of
 from steersman_cli.backup.restic import BackupError
@@ -42,6 +44,7 @@ class GroupPlan:
 
     Attributes:
         copies: by claim, its data in `backup`.
+        promotion: the claim that gets its failover copy.
         empty: the claims that start empty.
         problems: by claim, why the group is blocked.
     """
@@ -49,6 +52,7 @@ class GroupPlan:
     group: Group
     node: str = ""
     backup: Backup | None = None
+    promotion: Promotion | None = None
     copies: dict[str, SavedVolume] = field(default_factory=dict)
     empty: set[str] = field(default_factory=set)
     problems: dict[str, str] = field(default_factory=dict)
@@ -58,6 +62,11 @@ class GroupPlan:
     def waiting(self) -> list[Claim]:
         """The claims that are still on the dead node."""
         return [claim for claim in self.group.claims if not claim.moved_to]
+
+    @property
+    def unpromoted(self) -> list[Claim]:
+        """The waiting claims that get no failover copy."""
+        return [claim for claim in self.waiting if self.promotion is None or claim.key != self.promotion.claim]
 
     def block(self, problem: str) -> None:
         self.problems = dict.fromkeys((claim.key for claim in self.waiting or self.group.claims), problem)
@@ -148,13 +157,16 @@ async def make_plan(client: AsyncClient, repository: Repository, request: pb.Rec
     placer = Placer(client, listing, name, bound, set(request.start_empty))
     holds = {claim_key(claim): decide(UseClaim(KubeObject.from_dict(claim))) for claim in objects.claims}
     for group in survey.groups:
-        plan = await choose_data(group, repository, request)
+        decision = await promotion.decide(group, listing, repository, request)
+        plan = await choose_data(group, repository, request, decision.promotion)
+        plan.problems |= decision.problems
+        plan.warnings += decision.warnings
         for claim in plan.waiting:
             if holds[claim.key] and not claim.is_held:
                 plan.problems[claim.key] = holds[claim.key]
         if not plan.problems and any(not claim.is_unpinned for claim in plan.waiting):
             try:
-                plan.node = await placer.place(group, _sizes(plan))
+                plan.node = await placer.place(group, _sizes(plan), plan.promotion.node if plan.promotion else "")
             except BackupError as error:
                 plan.block(str(error))
         recovery.groups.append(plan)
@@ -220,9 +232,11 @@ def _check_flags(request: pb.RecoverNodeRequest, objects: Objects, survey: Surve
             yield f"the claim {key} is not on {request.node}, so it keeps its data despite {flag}"
 
 
-async def choose_data(group: Group, repository: Repository, request: pb.RecoverNodeRequest) -> GroupPlan:
-    plan, wanted = GroupPlan(group), []
-    for claim in plan.waiting:
+async def choose_data(
+    group: Group, repository: Repository, request: pb.RecoverNodeRequest, promoted: Promotion | None
+) -> GroupPlan:
+    plan, wanted = GroupPlan(group, promotion=promoted), []
+    for claim in plan.unpromoted:
         if not is_provisioned(claim.volume) and not (claim.is_unpinned and claim.key in request.start_empty):
             plan.problems[claim.key] = _foreign_volume_problem(claim, request.node)
         elif claim.key in request.start_empty:
@@ -268,7 +282,7 @@ def _foreign_volume_problem(claim: Claim, node: str) -> str:
 def _sizes(plan: GroupPlan) -> dict[str, int]:
     """Return the disk space that each claim needs at once."""
     sizes = {}
-    for claim in plan.waiting:
+    for claim in plan.unpromoted:
         if annotations_of(claim.volume).get(local.SIZE) == local.RESERVED:
             sizes[claim.key] = quantity.units(str(claim.volume["spec"]["capacity"]["storage"]))
         elif claim.key in plan.copies:

@@ -94,7 +94,8 @@ def recover(
 ) -> None:
     """Bring a dead node's applications back on other nodes. The machine must be off.
 
-    The node's pods are replaced, and its local volumes are restored from the backup schedule's repository. You need no
+    The node's pods are replaced, and its local volumes are restored from the backup schedule's repository. A
+    replicated volume gets its failover copy, unless a backup is newer. You need no
     repository or password, but the permission to set the schedule. The command shows its plan and asks first. It can be
     interrupted and repeated. Nothing on the node's disks is erased.
 
@@ -237,7 +238,12 @@ def _plan_lines(plan: Plan) -> Iterator[str]:
     rows = [["CLAIM", "ACTION", "TO NODE", "BACKUP", "AGE", "COPY"]]
     for claim in plan.claims:
         copy = [_age(claim), "live" if claim.live_reason else "consistent"] if claim.backup_time else ["-", "-"]
-        rows.append([claim.name, CLAIM_ACTIONS[claim.action], claim.node or "-", claim.backup or "-", *copy])
+        action = (
+            "promote its failover copy"
+            if claim.failover_copy and claim.action == RESTORE
+            else CLAIM_ACTIONS[claim.action]
+        )
+        rows.append([claim.name, action, claim.node or "-", claim.backup or "-", *copy])
     if plan.claims:
         yield from (*aligned(rows), "")
     if plan.pods:
@@ -256,7 +262,9 @@ def _question(name: str, plan: Plan) -> str:
     if plan.node_has_returned:
         return f"Finish the interrupted recovery of {name}?"
     lines = [f"If {name} still runs, for example without its network, its applications will run twice."]
-    if any(claim.action == RESTORE for claim in plan.claims):
+    if any(claim.action == RESTORE and claim.failover_copy for claim in plan.claims):
+        lines.append("The promoted claims will lack everything that was written after their failover copy's time.")
+    if any(claim.action == RESTORE and not claim.failover_copy for claim in plan.claims):
         lines.append("The restored claims will lack everything that was written after their backup.")
     return "\n".join([*lines, f"Is {name} switched off?"])
 
@@ -289,7 +297,9 @@ async def _is_back(client: AsyncClient, workload: Plan.Workload) -> bool:
 
 def _outcome(plan: Plan) -> Iterator[str]:
     for claim in plan.claims:
-        if claim.action == RESTORE:
+        if claim.action == RESTORE and claim.failover_copy:
+            yield f"claim {claim.name} has its failover copy on {claim.node}, from {claim.backup_time}, {_age(claim)} old"
+        elif claim.action == RESTORE:
             copy = "a live copy in " if claim.live_reason else ""
             yield f"claim {claim.name} restored on {claim.node} from {copy}backup {claim.backup}, {_age(claim)} old"
         elif claim.action == START_EMPTY:

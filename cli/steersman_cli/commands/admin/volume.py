@@ -8,6 +8,7 @@ from typing import Final
 import click
 
 from steersman.client import AsyncClient
+from steersman.clock import SystemClock
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Namespace, Node
@@ -123,9 +124,13 @@ def list_(session: Session, node: str, output: str) -> None:
         click.echo(f"No local volumes found{f' on {node}' if node else ''}.", err=True)
         return
     columns = ["name", "status", "claim", "node", "capacity", *(("deleted", "expires") if listing.trash else ())]
-    records = [entry.to_dict() | {"data": hints.doubt_about(listing, entry)} for entry in volumes]
-    if any(record["data"] for record in records):
-        columns.append("data")
+    records, now = [entry.to_dict() for entry in volumes], SystemClock().now()
+    for entry, record in zip(volumes, records, strict=True):
+        record |= {
+            "data": hints.doubt_about(listing, entry),
+            "failover-copy": hints.failover_copy_of(listing, entry, now),
+        }
+    columns += [column for column in ("data", "failover-copy") if any(record[column] for record in records)]
     rows = [[record.get(column) or "-" for column in columns] for record in records]
     print_rows([[column.upper() for column in columns], *rows])
     for hint in hints.for_listing(listing):
@@ -335,7 +340,8 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
     """Move volumes with their data to another node. The claims stay as they are.
 
     No pod may use the volumes meanwhile. If one does, the command says how to stop it without deleting its claim. Move
-    all claims of a pod to the same node.
+    all claims of a pod to the same node. A replicated volume moves to its failover copy's node by default, and that
+    sends only the last changes.
 
     \b
     Examples:
@@ -363,7 +369,7 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
             selected = [entry for entry in volumes if not entry.is_being_deleted]
         sources = {entry.node for entry in selected}
         others = {name: node for name, node in nodes.items() if name not in sources}
-        node = placement.ready_node(nodes, target or placement.schedulable(others)[0])
+        node = placement.ready_node(nodes, target or placement.default_target(selected, others))
         result: dict[str, list[dict[str, str]]] = {"moved": [], "unchanged": [], "failed": []}
         for entry in resumed:
             origin = moving.moved_from(entry.document)

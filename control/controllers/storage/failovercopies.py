@@ -1,0 +1,143 @@
+"""Chooses the node that keeps a replicated volume's failover copy, and offers the class `replicated`.
+
+A copy stays on its node while that node is in the cluster, even if it is off, because the node may return with it. It
+goes elsewhere only if the node was deleted, or had no room for a first copy.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from msgspec.structs import replace
+
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
+from control.controllers.workloads.daemonset_nodes import Eligibility, Placement
+from control.scheduler.pod import claims_of
+from control.views.kinds import Pod, PodSpec
+from steersman._reconciliation.intents import NOTHING, Create, Failure, Patch, Plan, Result
+from steersman.types import Node
+from steersman.types.storage import PersistentVolume, StorageClass
+from steersman_common.volumes import failover, local
+
+NAME: Final = "failover-copy-controller"
+CLASS_KEY: Final = ""  # any other key is a volume's name
+RETRY_S: Final = 30.0  # for a volume without a node, whose pod may change
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """A replicated volume with the pods that use it, or None to create the class. `loads` counts each node's copies."""
+
+    volume: PersistentVolume | None
+    nodes: Sequence[Node] = ()
+    pods: Sequence[Pod] = ()
+    loads: Mapping[str, int] = field(default_factory=dict)
+
+
+def _supports(node: Node) -> bool:
+    return failover.FEATURE in node.status.declared_features
+
+
+def _could_run(pods: Sequence[Pod], node: Node) -> bool:
+    """Whether the pods' selectors and tolerations allow a node. Without pods, it must have no taint."""
+    specs = [replace(pod.spec, node_name="") for pod in pods] or [PodSpec()]
+    return all(Placement(spec, spec.tolerations).decide(node).eligibility == Eligibility.ELIGIBLE for spec in specs)
+
+
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001
+    """Give a volume with data a node for its failover copy."""
+    volume, plan = view.volume, Plan()
+    if volume is None:
+        plan.add(Create(failover.storage_class()), "all nodes support replicated volumes")
+        return plan.result()
+    annotations, present = volume.metadata.annotations, failover.node_of(volume)
+    is_busy = volume.deleting or not annotations.keys().isdisjoint((local.MOVING_TO, failover.PROMOTE))
+    if is_busy or local.LAYOUT not in annotations or annotations.get(local.PROBLEM) == local.DATA_MISSING:
+        return NOTHING
+    exists = any(node.name == present for node in view.nodes)
+    if exists and f"{present} {failover.NO_ROOM}" not in annotations.get(failover.PROBLEM, ""):
+        return NOTHING
+    candidates = [
+        node.name
+        for node in view.nodes
+        if node.name not in (present, local.node_of(volume))
+        and node.ready
+        and not node.spec.unschedulable
+        and _supports(node)
+        and _could_run(view.pods, node)
+    ]
+    if exists:  # try the nodes in turn
+        chosen = min(candidates, key=lambda name: (name < present, name), default=present)
+    else:
+        chosen = min(candidates, key=lambda name: (view.loads.get(name, 0), name), default="")
+    if chosen != annotations.get(failover.NODE, ""):
+        problem = failover.unconfirmed_message(chosen) if chosen else None
+        patch = {"metadata": {"annotations": {failover.NODE: chosen or None, failover.PROBLEM: problem}}}
+        plan.add(
+            Patch.of(volume, patch, if_unchanged=True), f"{volume.name} gets a failover copy on {chosen or 'no node'}"
+        )
+    if not candidates:
+        plan.again(RETRY_S)
+    return plan.result()
+
+
+def _relevant(node: Node | None) -> object:
+    return node and (node.ready, _supports(node), node.spec.unschedulable, node.spec.taints, node.metadata.labels)
+
+
+class FailoverCopyController(Controller[str, View]):
+    """Reconciles a replicated volume when it or a node changes. The class is offered at most once by each leader."""
+
+    name = NAME
+    reconcile = staticmethod(reconcile)
+
+    def __init__(self, context: ControllerContext) -> None:
+        self._volumes = context.cache(PersistentVolume)
+        self._classes = context.cache(StorageClass)
+        self._nodes = context.cache(Node)
+        self._pods = context.cache(Pod)
+        self._replicated: set[str] = set()
+        self._has_seen_class = False
+
+    def watch(self, enqueue: Enqueue) -> None:
+        def volume_changed(old: PersistentVolume | None, new: PersistentVolume | None) -> None:
+            if new is not None and failover.is_replicated(new):
+                self._replicated.add(new.name)
+                enqueue(new.name, self._volumes.change_revision)
+            elif old is not None:
+                self._replicated.discard(old.name)
+
+        def class_changed(_old: StorageClass | None, new: StorageClass | None) -> None:
+            self._has_seen_class |= new is not None and new.name == failover.CLASS
+
+        def node_changed(old: Node | None, new: Node | None) -> None:
+            if _relevant(old) == _relevant(new):
+                return
+            if not self._has_seen_class and (new is None or _supports(new)):
+                enqueue(CLASS_KEY, self._nodes.change_revision)
+            for name in self._replicated:
+                enqueue(name, self._nodes.change_revision)
+
+        self._volumes.subscribe(volume_changed)
+        self._classes.subscribe(class_changed)
+        self._nodes.subscribe(node_changed)
+
+    async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
+        nodes = self._nodes.list()
+        if key == CLASS_KEY:
+            is_due = not self._has_seen_class and self._classes.get("", failover.CLASS) is None
+            return View(None) if is_due and nodes and all(map(_supports, nodes)) else None
+        volume = self._volumes.get("", key)
+        if volume is None or not failover.is_replicated(volume):
+            return None
+        claim = volume.spec.claim_ref
+        pods = [
+            pod
+            for pod in (self._pods.list(claim.namespace) if claim else ())
+            if claim and not pod.finished and any(used.name == claim.name for used in claims_of(pod))
+        ]
+        return View(volume, nodes, pods, Counter(map(failover.node_of, self._volumes.list())))

@@ -1,0 +1,199 @@
+"""The Btrfs file system in the disk image of a replicated volume (`steersman_common.volumes.failover`).
+
+    data/           the subvolume that pods mount; a failover copy has none
+    1/, 2/, …       read-only snapshots, which pods cannot see
+    backup/         the snapshot that a backup reads
+    history.json    the epoch, and the number of the last snapshot
+
+The image has room for the volume's capacity twice, because a snapshot keeps whatever is overwritten. Data and metadata
+share their block groups, so that neither runs out while the other has room. Files are overwritten in place unless a
+snapshot has them, as on ext4, which keeps a database's commits fast.
+
+Btrfs needs no check after a crash. All functions block, and raise OSError.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import math
+import os
+import shutil
+import struct
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from node.host import mounts
+from node.host.commands import run
+from steersman._files import write_atomically
+from steersman.clock import SystemEntropy
+from steersman_common.volumes.mountpoints import unescaped
+
+DATA: Final = "data"
+BACKUP: Final = "backup"
+HISTORY: Final = "history.json"
+OPTIONS: Final = "nodatacow,nodiscard"  # a discard would end the image's reservation
+MS_NOATIME: Final = 1024  # or reading would count as a change
+MEBIBYTE: Final = 1 << 20
+IMAGE_FACTOR: Final = 2.25  # the data, a snapshot of it, and their metadata
+OVERHEAD_BYTES: Final = 64 * MEBIBYTE
+FREE_SHARE: Final = 0.2
+MAGIC, SUPERBLOCK = b"_BHRfS_M", 64 << 10
+SUBVOLUME_INODE: Final = 256
+# From linux/btrfs.h: the flags and the ID of the last transaction that changed a file, in btrfs_ioctl_get_subvol_info_args.
+GET_SUBVOL_INFO: Final = 0x81F8943C
+SUBVOL_INFO: Final = struct.Struct("=288xQ48xQ152x")
+READ_ONLY: Final = 1
+
+
+class History(msgspec.Struct, frozen=True):
+    epoch: str
+    number: int = 0
+
+
+def new_epoch() -> str:
+    return SystemEntropy().token(12)
+
+
+def unsupported_reason() -> str:
+    """Return why this host cannot use Btrfs, or "" if it can."""
+    if missing := [program for program in ("btrfs", "mkfs.btrfs") if not shutil.which(program)]:
+        return f"the program {missing[0]} is not installed"
+    if "btrfs" not in Path("/proc/filesystems").read_text(encoding="utf-8").split():
+        try:
+            run("modprobe", "--dry-run", "btrfs")  # the first mount loads it
+        except OSError:
+            return "the kernel has no Btrfs"
+    return ""
+
+
+def image_size(size: int) -> int:
+    """Return the size of an image for a volume of `size` bytes, in whole mebibytes."""
+    return math.ceil(size * IMAGE_FACTOR / MEBIBYTE) * MEBIBYTE + OVERHEAD_BYTES
+
+
+def _superblock(image: Path) -> bytes:
+    with image.open("rb") as file:
+        return os.pread(file.fileno(), 4096, SUPERBLOCK).ljust(4096, b"\0")
+
+
+def has_magic(image: Path) -> bool:
+    return _superblock(image)[64:72] == MAGIC
+
+
+def file_system_size(image: Path) -> int:
+    return int.from_bytes(_superblock(image)[112:120], "little")
+
+
+def capacity(image: Path) -> int:
+    """Return the capacity that an image was made for, in whole mebibytes."""
+    return max(1, int((file_system_size(image) - OVERHEAD_BYTES) / IMAGE_FACTOR / MEBIBYTE)) * MEBIBYTE
+
+
+def make(image: Path) -> None:
+    run("mkfs.btrfs", "--quiet", "--nodiscard", "--mixed", "--data=single", "--metadata=single", str(image))
+
+
+def initialize(top: Path) -> None:
+    """Create an empty volume in a new file system."""
+    run("btrfs", "subvolume", "create", str(top / DATA))
+    (top / DATA).chmod(0o777)
+    write_history(top, History(new_epoch()))
+    sync(top)
+
+
+def mount_data(device: str, mount_point: Path) -> None:
+    mounts.mount(device, mount_point, "btrfs", MS_NOATIME, f"{OPTIONS},subvol={DATA}")
+
+
+def mount_top(device: str, mount_point: Path) -> None:
+    """Mount all subvolumes. A received stream can create a device file, but cannot open it."""
+    flags = MS_NOATIME | mounts.MS_NODEV | mounts.MS_NOSUID | mounts.MS_NOEXEC
+    mounts.mount(device, mount_point, "btrfs", flags, f"{OPTIONS},subvolid=5")
+
+
+def mounts_of(device: str) -> dict[Path, bool]:
+    """Return each mount point of a device, and whether an error has made its file system read-only."""
+    found = {}
+    for fields in mounts.table():
+        kind, source, options = fields[fields.index("-") + 1 :][:3]
+        if (kind, source) == ("btrfs", device):
+            found[Path(unescaped(fields[4]))] = "ro" in options.split(",")
+    return found
+
+
+def is_too_full(mount_point: Path) -> bool:
+    """Whether the application needs the space that snapshots could take."""
+    usage = shutil.disk_usage(mount_point)
+    return usage.free < FREE_SHARE * usage.total
+
+
+def grow(mount_point: Path) -> None:
+    """Expand a mounted file system to the size of its device."""
+    run("btrfs", "filesystem", "resize", "max", str(mount_point))
+    sync(mount_point)  # this writes the size to the superblock
+
+
+def sync(mount_point: Path) -> None:
+    run("sync", "--file-system", str(mount_point))
+
+
+def read_history(top: Path) -> History:
+    try:
+        return msgspec.json.decode((top / HISTORY).read_bytes(), type=History)
+    except msgspec.DecodeError as error:
+        raise OSError(f"the file {HISTORY} in the volume's image is damaged: {error}") from None
+
+
+def write_history(top: Path, history: History) -> None:
+    write_atomically(top / HISTORY, msgspec.json.encode(history), durable=True)
+
+
+def snapshot(original: Path, new: Path, *, read_only: bool = True) -> None:
+    """Create a snapshot, which has at least everything that was synced."""
+    run("btrfs", "subvolume", "snapshot", *(["-r"] if read_only else []), str(original), str(new))
+
+
+def subvolumes(top: Path) -> set[str]:
+    """Return the names of the top directory's subvolumes."""
+    found = set()
+    for entry in top.iterdir():
+        with suppress(FileNotFoundError):
+            if entry.lstat().st_ino == SUBVOLUME_INODE:
+                found.add(entry.name)
+    return found
+
+
+def delete(top: Path, names: set[str]) -> None:
+    """Delete subvolumes. Their space is freed in the background."""
+    if names:
+        run("btrfs", "subvolume", "delete", "--commit-after", *(str(top / name) for name in sorted(names)))
+
+
+def has_nested_subvolume(top: Path) -> bool:
+    """Whether a pod has created a subvolume of its own. A snapshot has an empty directory in its place."""
+    return bool(run("btrfs", "subvolume", "list", "-o", str(top / DATA)))
+
+
+def _info(subvolume: Path) -> tuple[int, int]:
+    handle = os.open(subvolume, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+    try:
+        flags, changed_in = SUBVOL_INFO.unpack(fcntl.ioctl(handle, GET_SUBVOL_INFO, bytes(SUBVOL_INFO.size)))
+    finally:
+        os.close(handle)
+    return flags, changed_in
+
+
+def is_complete(received: Path) -> bool:
+    """Whether `btrfs receive` has reached the end of a snapshot's stream."""
+    return received.name in subvolumes(received.parent) and bool(_info(received)[0] & READ_ONLY)
+
+
+def is_unchanged(top: Path, name: str) -> bool:
+    """Whether the data is still what it was when this snapshot was taken of it."""
+    if _info(top / DATA)[1] != _info(top / name)[1]:
+        return False
+    sync(top)  # a write may only be in the cache
+    return _info(top / DATA)[1] == _info(top / name)[1]

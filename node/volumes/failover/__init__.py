@@ -1,0 +1,11 @@
+"""Keeps the failover copies of replicated volumes (`steersman_common.volumes.failover`).
+
+The copy's node asks the volume's node for the next snapshot, and names the one that it has. That confirms it, so neither
+side keeps a connection or any other state that a restart could lose. The body is the output of `btrfs send`.
+
+protocol.py     the request and its responses
+snapshots.py    takes and deletes the snapshots of a volume on this node
+sender.py       serves them, keeps them from filling the volume, and says when a copy is behind
+copies.py       stores a failover copy on this node, and turns it into a volume or an orphan, or a volume into one
+receiver.py     keeps this node's copies up to date
+"""

@@ -1,0 +1,248 @@
+"""Stores the failover copies of other nodes' volumes, and changes their role. All functions block, and raise OSError.
+
+    PARENT/.pvc-….failover.img     a reserved Btrfs image with the received snapshot
+    PARENT/.pvc-….failover.json    the `Record`, which names that snapshot
+
+The record is written when a snapshot is complete and synced, and the previous snapshot is deleted only afterwards. So
+the record always names a whole moment. Whatever else is in the image is left over, and is deleted before the next use.
+
+Every function holds the lock of the volume's path, and can be repeated after the agent was killed in it.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+import logging
+import subprocess
+import tempfile
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from node.host import mounts
+from node.host.commands import run
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import btrfs, diskimage, disks, inventory, provisioned, replaced, staging
+from node.volumes.copies import ending_with_agent
+from node.volumes.failover.protocol import Offer
+from node.volumes.interface import make_directory
+from node.volumes.room import Room
+from steersman._files import sync_directory, write_atomically
+from steersman.clock import SystemEntropy, rfc3339
+from steersman_common.volumes import failover, local
+from steersman_common.volumes.failover import FailoverCopy
+from steersman_common.volumes.listing import lineage_in
+
+log = logging.getLogger(__name__)
+
+SUFFIX: Final = ".failover"
+
+
+class Record(msgspec.Struct, frozen=True):
+    """`description` is what an orphan needs (`inventory`)."""
+
+    copy: FailoverCopy
+    description: dict[str, Any]
+
+
+def _place(path: Path) -> Path:
+    return path.with_name(f".{path.name}{SUFFIX}")
+
+
+def _image(path: Path) -> Path:
+    return staging.image_at(_place(path))
+
+
+def _record_file(path: Path) -> Path:
+    return path.with_name(f".{path.name}{SUFFIX}.json")
+
+
+def read(path: Path) -> Record | None:
+    """Return the record of the failover copy for a volume's path, or None if there is no complete copy."""
+    try:
+        return msgspec.json.decode(_record_file(path).read_bytes(), type=Record) if _image(path).exists() else None
+    except FileNotFoundError:
+        return None
+    except msgspec.DecodeError as error:
+        raise OSError(f"{_record_file(path)} is damaged: {error}") from None
+
+
+def _write(path: Path, record: Record) -> None:
+    write_atomically(_record_file(path), msgspec.json.encode(record), durable=True)
+
+
+def paths(notes: Path) -> Iterator[Path]:
+    """Yield the volume's path for each failover copy on this node's disks, complete or not."""
+    for parent in inventory.directories(notes, ()):
+        for image in parent.glob(f".pvc-*{SUFFIX}.img"):
+            yield parent / image.name[1:].removesuffix(f"{SUFFIX}.img")
+
+
+# --- receiving ---
+
+
+def make_room(volume: PersistentVolume, notes: Path, room: Room) -> None:
+    """Create the image for a volume's copy, or expand it to the volume's capacity. Raises ConfigError, NoRoomError."""
+    path, size = provisioned.path_of(volume), provisioned.size_of(volume)
+    image = _image(path)
+    with provisioned.lock_at(path):
+        if image.exists() and not diskimage.unallocated(image) and diskimage.holds(image, _place(path), size):
+            return
+        disks.check(path.parent, notes)
+        make_directory(path.parent, Path(path.anchor))
+        inventory.remember_parent(path.parent, notes)
+        with room.writing([path.parent], namespace=provisioned.namespace_of(volume)) as allowance:
+            allowance.check(btrfs.image_size(size) - (image.stat().st_blocks * 512 if image.exists() else 0))
+            if not image.exists():
+                _record_file(path).unlink(missing_ok=True)
+                sync_directory(path.parent)
+                diskimage.create_btrfs(image, size, has_data=False)
+            diskimage.extend(image, size, formatted=True)
+            allowance.reserve(image)
+            with diskimage.all_subvolumes(image) as top:
+                diskimage.grow(image, size, top)
+
+
+def receive(volume: PersistentVolume, offer: Offer, time: str, chunks: Iterable[bytes]) -> Record:
+    """Store a snapshot's stream. If this fails, the copy stays as it was."""
+    path, name = provisioned.path_of(volume), str(offer.number)
+    with provisioned.lock_at(path), diskimage.all_subvolumes(_image(path)) as top:
+        previous = read(path)
+        if previous and (offer.epoch != previous.copy.epoch or offer.number <= previous.copy.number):
+            raise OSError("the volume's node has sent a snapshot that does not follow the copy")
+        if leftovers := btrfs.subvolumes(top) - ({str(previous.copy.number)} if previous else set()):
+            btrfs.delete(top, leftovers)
+            run("btrfs", "subvolume", "sync", str(top))  # the stream may need their space
+        _run_receive(top, chunks)
+        if not btrfs.is_complete(top / name):
+            raise OSError("the stream did not hold the announced snapshot")
+        btrfs.sync(top)
+        copy = FailoverCopy(volume.name, str(path), offer.epoch, offer.number, time, offer.lineage)
+        _write(path, record := Record(copy, inventory.description_of(volume)))
+        btrfs.delete(top, btrfs.subvolumes(top) - {name})
+        return record
+
+
+def _run_receive(top: Path, chunks: Iterable[bytes]) -> None:
+    """`btrfs receive` trusts its stream, so it can see only the image."""
+    command = ending_with_agent("btrfs", "--quiet", "receive", "--chroot", "-e", str(top))
+    with tempfile.TemporaryFile() as messages:
+        process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=messages, stderr=messages)
+        assert process.stdin is not None
+        try:
+            with suppress(BrokenPipeError):  # its exit code and its message say why
+                process.stdin.writelines(chunks)
+        finally:
+            with suppress(BrokenPipeError):
+                process.stdin.close()
+            process.wait()
+        if process.returncode:
+            messages.seek(0)
+            last_line = messages.read(1 << 16).decode(errors="replace").strip().rpartition("\n")[2]
+            raise OSError(f"btrfs receive failed: {last_line or f'exit code {process.returncode}'}")
+
+
+def confirm(volume: PersistentVolume, offer: Offer, time: str) -> Record:
+    """Return the record of a copy that still had all of its volume's data at `time`.
+
+    A new time alone is not stored, so that an idle volume causes no writes.
+    """
+    path = provisioned.path_of(volume)
+    with provisioned.lock_at(path):
+        stored = read(path)
+        if stored is None or (stored.copy.epoch, stored.copy.number) != (offer.epoch, offer.number):
+            raise OSError("the volume's node has confirmed another snapshot than the copy's")
+        copy = replace(stored.copy, volume=volume.name, lineage=offer.lineage)
+        record = Record(replace(copy, time=time), inventory.description_of(volume))
+        if Record(copy, record.description) != stored:
+            _write(path, record)
+        return record
+
+
+# --- changing roles ---
+
+
+def promote(volume: PersistentVolume, notes: Path) -> None:
+    """Make the failover copy the data of a volume that now belongs to this node. Other data at its path becomes an orphan.
+
+    Without such a copy, the volume's data is then missing.
+    """
+    path, annotations = provisioned.path_of(volume), volume.metadata.annotations
+    with provisioned.lock_at(path):
+        if provisioned.image_of(volume).exists() and provisioned.read_description(path).get("uid") == volume.uid:
+            return
+        if provisioned.image_of(volume).exists() or (path.is_dir() and any(path.iterdir())):
+            replaced.move_data(path, replaced.new_place(volume, notes, goes_to_trash=False))
+        record = read(path)
+        if record is not None and record.copy.epoch == annotations[failover.PROMOTE]:
+            epoch = record.copy.epoch if local.MOVED_FROM in annotations else btrfs.new_epoch()
+            _make_volume(path, record, epoch, path, inventory.description_of(volume))
+            log.info("promoted the failover copy of volume %s, which is from %s", volume.name, record.copy.time)
+
+
+def keep_as_orphan(path: Path) -> None:
+    """Turn a copy that no volume continues into an orphan with a new name. An image without a complete copy is deleted."""
+    with provisioned.lock_at(path):
+        if (record := read(path)) is None:
+            discard(path)
+            return
+        uid = SystemEntropy().uid()
+        _make_volume(path, record, btrfs.new_epoch(), path.with_name(f"pvc-{uid}"), record.description | {"uid": uid})
+        log.warning("the failover copy of volume %s is kept as the orphan pvc-%s", record.copy.volume, uid)
+
+
+def _make_volume(path: Path, record: Record, epoch: str, destination: Path, description: dict[str, Any]) -> None:
+    name = str(record.copy.number)
+    with diskimage.all_subvolumes(_image(path)) as top:
+        btrfs.delete(top, btrfs.subvolumes(top) - {name})
+        btrfs.snapshot(top / name, top / btrfs.DATA, read_only=False)
+        btrfs.write_history(top, btrfs.History(epoch, record.copy.number))
+        btrfs.sync(top)
+    content = msgspec.json.encode(description | {"lineage": record.copy.lineage})
+    write_atomically(provisioned.description_of(destination), content, durable=True)
+    destination.mkdir(exist_ok=True)
+    _image(path).rename(staging.image_at(destination))
+    sync_directory(path.parent)
+    _record_file(path).unlink()
+
+
+def demote(volume: PersistentVolume, old_uid: str) -> None:
+    """Turn what a move has left of a volume into its failover copy, if the last snapshot has all of its data."""
+    path, image = provisioned.path_of(volume), provisioned.image_of(volume)
+    with provisioned.lock_at(path):
+        description = provisioned.read_description(path)
+        if (
+            _image(path).exists()
+            or description.get("uid") != old_uid
+            or not (image.exists() and diskimage.is_btrfs(image))
+        ):
+            return
+        with diskimage.all_subvolumes(image) as top:
+            history = btrfs.read_history(top)
+            name = str(history.number)
+            if (
+                name not in btrfs.subvolumes(top)
+                or not btrfs.is_unchanged(top, name)
+                or btrfs.has_nested_subvolume(top)
+            ):
+                return
+            time = rfc3339(dt.datetime.fromtimestamp((top / btrfs.HISTORY).stat().st_mtime, dt.UTC))
+        copy = FailoverCopy(volume.name, str(path), history.epoch, history.number, time, lineage_in(description))
+        _write(path, Record(copy, inventory.description_of(volume)))
+        mounts.unmount(path)
+        with suppress(FileNotFoundError):
+            path.rmdir()
+        image.rename(_image(path))
+        provisioned.description_of(path).unlink()
+        sync_directory(path.parent)
+
+
+def discard(path: Path) -> None:
+    """Delete a copy that is incomplete, or whose volume was deleted (`failover.may_discard`)."""
+    with provisioned.lock_at(path):
+        _record_file(path).unlink(missing_ok=True)
+        staging.remove(_place(path))

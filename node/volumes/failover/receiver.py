@@ -1,0 +1,273 @@
+"""Keeps the failover copies on this node up to date. Each has a task of its own, so a slow link delays no other."""
+
+from __future__ import annotations
+
+import asyncio
+import http.client
+import logging
+import socket
+import ssl
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
+from pathlib import Path
+from typing import Final
+from urllib.parse import urlencode
+
+import msgspec
+
+from node.host.isolation import Sleep, in_thread
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import btrfs, provisioned
+from node.volumes.failover import copies, protocol
+from node.volumes.failover.protocol import Offer, Question
+from node.volumes.room import Room
+from steersman.clock import Clock, parse_time, rfc3339
+from steersman_common.kubelet.sources import ConfigError
+from steersman_common.volumes import failover, local
+from steersman_common.volumes.failover import FailoverCopy, FailoverSource
+from steersman_common.volumes.room import NoRoomError
+
+log = logging.getLogger(__name__)
+
+CHUNK: Final = 1 << 20
+CONNECT_S, READ_S = 5.0, 60.0
+RETRY_S: Final = 5.0
+MOVING_PERIOD_S: Final = 0.5  # a move waits for the next round
+TICK_S: Final = 10.0
+UNASSIGNED_TICKS: Final = 6  # a volume that moves has no PersistentVolume for a moment
+
+
+class _Rounds:
+    """Fetches one volume from one node. `round` blocks, and `stop` may be called meanwhile."""
+
+    def __init__(self, source: FailoverSource, receiver: Receiver) -> None:
+        self.source = source
+        self.latest: FailoverCopy | None = None  # may have a later time than the record
+        self.woken = asyncio.Event()
+        self._receiver = receiver
+        self._problem = ""
+        self._copied_at: float | None = None  # monotonic
+        self._socket: socket.socket | None = None
+        self._is_stopped = False
+
+    def stop(self) -> None:
+        self._is_stopped = True
+        with suppress(OSError):
+            if self._socket is not None:
+                socket.socket.shutdown(self._socket, socket.SHUT_RDWR)  # below TLS, which another thread is using
+
+    def round(self) -> float:
+        """Bring the copy up to date, and return the seconds from the start of this round to that of the next."""
+        volume = PersistentVolume.from_dict(self.source.spec.volume)
+        try:
+            has_news = self._fetch(volume)
+        except (ConfigError, OSError, http.client.HTTPException, msgspec.MsgspecError) as error:
+            problem = f"{self._receiver.node}: {error or type(error).__name__}"
+            if isinstance(error, NoRoomError) and self.latest is None:
+                problem = f"{self._receiver.node} {failover.NO_ROOM}: {error}"
+            if problem != self._problem and not self._is_stopped:
+                log.warning("cannot update the failover copy of volume %s: %s", volume.name, error)
+            self._problem, has_news = problem, True
+        else:
+            self._problem = ""
+        if has_news:
+            with suppress(OSError, http.client.HTTPException), self._request(volume, only_reports=True):
+                pass
+        if local.MOVING_TO in volume.metadata.annotations:
+            return MOVING_PERIOD_S
+        return RETRY_S if self._problem or self.latest is None else failover.PERIOD_S
+
+    def _fetch(self, volume: PersistentVolume) -> bool:
+        """Returns whether the copy has changed."""
+        receiver, path = self._receiver, provisioned.path_of(volume)
+        if reason := btrfs.unsupported_reason():
+            raise OSError(f"{reason}: {failover.NEEDS_BTRFS}")
+        with self._locked(path):
+            old_node, _, old_uid = volume.metadata.annotations.get(local.MOVED_FROM, "").partition("/")
+            if old_node == receiver.node and not receiver.is_in_use(path):
+                copies.demote(volume, old_uid)
+            self._load(path)
+            copies.make_room(volume, receiver.notes, receiver.room)
+        asked_at, time = receiver.clock.monotonic(), rfc3339(receiver.clock.now())
+        with self._request(volume, only_reports=False) as response, self._locked(path):
+            if response.status == protocol.DIVERGED:
+                copies.keep_as_orphan(path)
+                self.latest = self._copied_at = None
+                return True
+            if response.status not in (protocol.STREAM, protocol.NOTHING):
+                raise OSError(
+                    f"{local.node_of(volume)} refuses: {response.read(1000).decode(errors='replace').strip()}"
+                )
+            offer = msgspec.json.decode(response.headers.get(protocol.OFFER, ""), type=Offer)
+            if response.status == protocol.NOTHING:
+                record = copies.confirm(volume, offer, time)
+            else:
+                record = copies.receive(volume, offer, time, iter(lambda: response.read1(CHUNK), b""))
+            self.latest, self._copied_at = record.copy, asked_at
+            return response.status == protocol.STREAM
+
+    @contextmanager
+    def _locked(self, path: Path) -> Iterator[None]:
+        with provisioned.lock_at(path):
+            if self._is_stopped:  # the copy may have been promoted
+                raise OSError("the volume has left that node")
+            yield
+
+    def _load(self, path: Path) -> None:
+        record, latest = copies.read(path), self.latest
+        if record is None:
+            self.latest = self._copied_at = None
+        elif latest is None or (latest.epoch, latest.number) != (record.copy.epoch, record.copy.number):
+            clock = self._receiver.clock
+            age_s = max(0.0, (clock.now() - parse_time(record.copy.time)).total_seconds())
+            self.latest, self._copied_at = record.copy, clock.monotonic() - age_s
+
+    @contextmanager
+    def _request(self, volume: PersistentVolume, *, only_reports: bool) -> Iterator[http.client.HTTPResponse]:
+        """Ask the volume's node, whose certificate must have its address."""
+        question = Question(
+            volume.name, volume.uid, problem=self._problem[: protocol.MAX_PROBLEM], only_reports=only_reports
+        )
+        if (copy := self.latest) is not None and self._copied_at is not None:
+            age_s = self._receiver.clock.monotonic() - self._copied_at
+            question = msgspec.structs.replace(
+                question, epoch=copy.epoch, number=copy.number, time=copy.time, age_s=age_s
+            )
+        if self._is_stopped or not self.source.spec.address:
+            raise OSError(f"{local.node_of(volume)} serves no kubelet API")
+        connection = http.client.HTTPSConnection(
+            self.source.spec.address, timeout=CONNECT_S, context=self._receiver.tls()
+        )
+        with closing(connection):
+            connection.connect()
+            self._socket = connection.sock
+            connection.sock.settimeout(READ_S)
+            connection.request("GET", f"/{failover.PATH}?{urlencode(msgspec.structs.asdict(question))}")
+            with connection.getresponse() as response:
+                yield response
+
+
+class Receiver:
+    """The failover copies of the node `node`.
+
+    Args:
+        is_in_use: whether a volume of this node, or one in its trash, has a path.
+        is_synced: whether `sources` is complete.
+        changed: is called when `names` has changed.
+
+    Attributes:
+        tls: returns a context with the node's certificate. The agent sets it.
+    """
+
+    def __init__(
+        self,
+        node: str,
+        sources: Mapping[str, FailoverSource],
+        notes: Path,
+        room: Room,
+        is_in_use: Callable[[Path], bool],
+        is_synced: Callable[[], bool],
+        changed: Callable[[], None],
+        clock: Clock,
+        sleep: Sleep,
+    ) -> None:
+        self.node = node
+        self.notes = notes
+        self.room = room
+        self.is_in_use = is_in_use
+        self.clock = clock
+        self.tls: Callable[[], ssl.SSLContext] = ssl.create_default_context
+        self._sources = sources
+        self._is_synced = is_synced
+        self._changed = changed
+        self._sleep = sleep
+        self._rounds: dict[str, _Rounds] = {}  # by the volume's UID
+        self._discarded: set[str] = set()  # UIDs
+        self._woken = asyncio.Event()
+
+    def names(self) -> list[str]:
+        """Return the names for the node's `status.volumesInUse`, which keeps a deleted volume until its copy is gone."""
+        return sorted(
+            failover.name_on_node(each.name) for each in self._sources.values() if each.uid not in self._discarded
+        )
+
+    def on_disk(self) -> list[FailoverCopy]:
+        """List the complete copies. Blocks."""
+        latest = {(copy.epoch, copy.number): copy for each in list(self._rounds.values()) if (copy := each.latest)}
+        found = []
+        for path in copies.paths(self.notes):
+            with suppress(OSError):  # its rounds report that
+                if record := copies.read(path):
+                    found.append(latest.get((record.copy.epoch, record.copy.number), record.copy))
+        return found
+
+    def wake(self) -> None:
+        """Follow a change of the sources. Rounds that have lost theirs stop at once, before any promotion can start."""
+        current = {source.uid: source for source in self._sources.values()}
+        for uid, rounds in list(self._rounds.items()):
+            source = current.get(uid)
+            if source is None or source.spec.discard:
+                self._rounds.pop(uid).stop()
+                rounds.woken.set()
+            elif source != rounds.source:
+                if local.MOVING_TO in source.spec.volume["metadata"]["annotations"]:
+                    rounds.woken.set()
+                rounds.source = source
+        self._changed()
+        self._woken.set()
+
+    async def run(self) -> None:
+        """Run until cancelled."""
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(self._keep_unassigned_as_orphans())
+                while True:
+                    self._woken.clear()
+                    self._discarded &= {source.uid for source in self._sources.values() if source.spec.discard}
+                    for source in list(self._sources.values()):
+                        if source.spec.discard:
+                            await self._discard(source)
+                        elif source.uid not in self._rounds and self._sources.get(source.name) is source:
+                            rounds = self._rounds[source.uid] = _Rounds(source, self)
+                            group.create_task(self._repeat(rounds))
+                    await self._woken.wait()
+        finally:
+            while self._rounds:
+                self._rounds.popitem()[1].stop()
+
+    async def _repeat(self, rounds: _Rounds) -> None:
+        while self._rounds.get(rounds.source.uid) is rounds:
+            rounds.woken.clear()
+            started_at = self.clock.monotonic()
+            period_s = await in_thread(rounds.round)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(started_at + period_s - self.clock.monotonic()):
+                    await rounds.woken.wait()
+
+    async def _discard(self, source: FailoverSource) -> None:
+        if source.uid in self._discarded:
+            return
+        try:
+            await in_thread(copies.discard, _path_of(source))
+        except OSError as error:  # it becomes an orphan, so that the deletion need not wait for a bad disk
+            log.warning("cannot delete the failover copy of volume %s: %s", source.name, error)
+        self._discarded.add(source.uid)
+        self._changed()
+
+    async def _keep_unassigned_as_orphans(self) -> None:
+        """A copy that the control plane no longer names may be the last one, so it is never deleted."""
+        ticks: dict[Path, int] = {}
+        while True:
+            await self._sleep(TICK_S)
+            present = await in_thread(lambda: set(copies.paths(self.notes)))
+            unassigned = present - set(map(_path_of, self._sources.values())) if self._is_synced() else set()
+            ticks = {path: ticks.get(path, 0) + 1 for path in unassigned}
+            for path in [path for path, count in ticks.items() if count > UNASSIGNED_TICKS]:
+                try:
+                    await in_thread(copies.keep_as_orphan, path)
+                except OSError as error:
+                    log.warning("cannot turn the unused failover copy of %s into an orphan: %s", path.name, error)
+
+
+def _path_of(source: FailoverSource) -> Path:
+    return provisioned.path_of(PersistentVolume.from_dict(source.spec.volume))

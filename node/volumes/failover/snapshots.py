@@ -1,0 +1,80 @@
+"""Takes and deletes the snapshots of a replicated volume on this node. All functions block, and raise OSError.
+
+The volume keeps the snapshot that its failover copy has confirmed, because the next stream has only the changes since.
+If that snapshot is gone, the next stream has everything.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import btrfs, diskimage, provisioned
+from node.volumes.failover.protocol import Offer, Question
+from steersman_common.volumes.lineage import Lineage
+from steersman_common.volumes.listing import lineage_in
+
+TOO_FULL: Final = (
+    "the volume has no room for a snapshot, because it has more data than its capacity, or too much has changed at once. "
+    "Delete files, or expand the claim"
+)
+
+
+class DivergedError(Exception):
+    """The failover copy is no earlier moment of the volume."""
+
+
+class Round(NamedTuple):
+    """The snapshot to send, and the one that the copy has too. `is_new` is false if there is nothing to send."""
+
+    offer: Offer
+    parent: str
+    is_new: bool
+
+
+def _image_of(volume: PersistentVolume) -> Path:
+    image = provisioned.image_of(volume)
+    if not image.exists():
+        raise OSError("the volume's data is missing")
+    if not diskimage.is_btrfs(image):
+        raise OSError("the volume's image was not made for the class. Clone the claim into a new claim of that class")
+    return image
+
+
+def epoch_of(volume: PersistentVolume) -> str:
+    with provisioned.volume_lock(volume), diskimage.all_subvolumes(_image_of(volume)) as top:
+        return btrfs.read_history(top).epoch
+
+
+def delete_all(volume: PersistentVolume) -> None:
+    """Give the space of all snapshots back to the application. This takes no lock, which a slow step may be holding."""
+    with diskimage.all_subvolumes(_image_of(volume)) as top:
+        btrfs.delete(top, btrfs.subvolumes(top) - {btrfs.DATA})
+
+
+def next_round(volume: PersistentVolume, question: Question, is_exported: Callable[[], bool]) -> Round | None:
+    """Delete the superseded snapshots, and take a new one unless the question `only_reports`. Raises DivergedError."""
+    with provisioned.volume_lock(volume), diskimage.all_subvolumes(_image_of(volume)) as top:
+        history, confirmed = btrfs.read_history(top), str(question.number)
+        if question.number and (question.epoch != history.epoch or question.number > history.number):
+            raise DivergedError
+        existing = btrfs.subvolumes(top)
+        btrfs.delete(top, existing - {btrfs.DATA, confirmed, *([btrfs.BACKUP] if is_exported() else [])})
+        if question.only_reports:
+            return None
+        lineage = lineage_in(provisioned.read_description(provisioned.path_of(volume)))
+        if is_exported():  # a backup gets its version before it takes its copy
+            lineage = Lineage(lineage.versions[:-1], changed=True)
+        if btrfs.has_nested_subvolume(top):
+            raise OSError("a pod has created a Btrfs subvolume in the volume, which a snapshot would lack. Delete it")
+        parent = confirmed if confirmed in existing else ""
+        if parent and btrfs.is_unchanged(top, parent):
+            return Round(Offer(history.epoch, question.number, lineage), parent, is_new=False)
+        if btrfs.is_too_full(top):
+            raise OSError(TOO_FULL)
+        history = btrfs.History(history.epoch, history.number + 1)
+        btrfs.write_history(top, history)  # first, so that no number is used twice
+        btrfs.snapshot(top / btrfs.DATA, top / str(history.number))
+        return Round(Offer(history.epoch, history.number, lineage), parent, is_new=True)
