@@ -1,0 +1,233 @@
+"""A failover copy is always a whole earlier moment, and nothing replaces it except a later moment of the same data."""
+
+from __future__ import annotations
+
+import mmap
+import os
+import random
+import struct
+import subprocess
+from itertools import count
+from pathlib import Path
+
+import pytest
+
+from node.host.commands import run
+from node.volumes import btrfs, diskimage, provisioned
+from node.volumes.failover import copies, snapshots
+from node.volumes.failover.protocol import Question
+from node.volumes.transfer import export
+from steersman_common.kubelet.sources import ConfigError
+from steersman_common.volumes import failover
+from tests.integration.volumes.conftest import MIB, Disk
+from tests.integration.volumes.failoverhosts import NAME, TIME, Side, killed_at, needs_btrfs, next_stream, run_round
+from tests.integration.volumes.transfers import room_without_trash
+
+pytestmark = needs_btrfs
+
+ROWS = random.Random(1).randbytes(MIB)
+STREAM_HEADER = 17  # bytes. Each command then has a length, a type, a checksum and its data
+
+
+def pair_in(directory: Path) -> tuple[Side, Side]:
+    """A volume with a complete failover copy."""
+    source, keeper = Side(directory, "a"), Side(directory, "b")
+    (source.mount() / "rows").write_bytes(ROWS)
+    assert run_round(source, keeper) > len(ROWS)
+    return source, keeper
+
+
+@pytest.fixture
+def pair(disk: Disk) -> tuple[Side, Side]:
+    return pair_in(disk.folder)
+
+
+def append(side: Side, text: bytes) -> bytes:
+    with (side.path / "rows").open("ab") as file:
+        file.write(text)
+    return (side.path / "rows").read_bytes()
+
+
+def epoch(side: Side) -> str:
+    return copies.read(side.path).copy.epoch
+
+
+def test_a_round_sends_only_changes_and_an_idle_volume_nothing(pair: tuple[Side, Side]) -> None:
+    source, keeper = pair
+    (source.path / "rows").read_bytes()
+    assert run_round(source, keeper) == 0
+    with (source.path / "rows").open("r+b") as file, mmap.mmap(file.fileno(), 0) as page:
+        for value in (1, 2):
+            page[0] = value
+            assert 0 < run_round(source, keeper) < len(ROWS) / 2
+            assert keeper.copied_rows() == bytes([value]) + ROWS[1:]
+    assert not diskimage.unallocated(keeper.path.with_name(f".{NAME}.failover.img"))
+
+
+def test_a_stream_that_is_cut_anywhere_changes_nothing(pair: tuple[Side, Side]) -> None:
+    source, keeper = pair
+    rows = append(source, b"more")
+    offer, stream = next_stream(source, keeper)
+    cuts = [0, STREAM_HEADER]
+    while cuts[-1] < len(stream):
+        cuts.append(cuts[-1] + 10 + struct.unpack_from("<I", stream, cuts[-1])[0])
+    for cut in (*cuts[:-1], len(stream) - 1):
+        with pytest.raises(OSError, match=r"btrfs receive failed|did not hold"):
+            copies.receive(keeper.volume(), offer, TIME, [stream[:cut]])
+        assert keeper.copied_rows() == ROWS
+    copies.receive(keeper.volume(), offer, TIME, [stream])
+    assert keeper.copied_rows() == rows
+    with pytest.raises(OSError, match="does not follow"):
+        copies.receive(keeper.volume(), offer, TIME, [stream])
+
+
+@pytest.mark.slow
+def test_either_node_is_killed_at_each_step_of_a_round(
+    pair: tuple[Side, Side], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    source, keeper = pair
+    for step in count():
+        before, after = keeper.copied_rows(), append(source, b"more")
+        with killed_at(step, monkeypatch) as was_killed:
+            run_round(source, keeper)
+        assert keeper.copied_rows() in (before, after)
+        assert run_round(source, keeper) < len(ROWS) / 4, "the next round continues"
+        assert keeper.copied_rows() == after
+        if not was_killed:
+            break
+    assert step > 5
+
+
+@pytest.mark.slow
+def test_a_node_is_killed_at_each_step_of_a_promotion(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+    for step in count():
+        source, keeper = pair_in(disk.folder / str(step))
+        (keeper.mount("earlier") / "rows").write_bytes(b"an orphan")
+        old_epoch = epoch(keeper)
+        with killed_at(step, monkeypatch) as was_killed:
+            keeper.promote("second", old_epoch)
+        keeper.promote("second", old_epoch)
+        assert (keeper.mount("second") / "rows").read_bytes() == ROWS
+        rows = append(keeper, b"newer")
+        keeper.promote("second", old_epoch)
+        assert (keeper.path / "rows").read_bytes() == rows, "a repeat keeps what was written since"
+        assert keeper.orphans() == [b"an orphan"]
+        assert snapshots.epoch_of(keeper.volume()) != snapshots.epoch_of(source.volume())
+        if not was_killed:
+            break
+    assert step > 5
+
+
+@pytest.mark.slow
+def test_a_move_swaps_the_roles_although_the_old_node_is_killed(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+    for step in count():
+        source, keeper = pair_in(disk.folder / str(step))
+        keeper.promote("second", epoch(keeper), moved_from="a/first")
+        keeper.mount("second")
+        with killed_at(step, monkeypatch) as was_killed:
+            copies.demote(source.volume("second"), "first")
+        copies.demote(source.volume("second"), "first")
+        rows = append(keeper, b"newer")
+        assert 0 < run_round(keeper, source) < len(ROWS) / 4
+        assert source.copied_rows() == rows
+        assert not provisioned.image_of(source.volume()).exists()
+        if not was_killed:
+            break
+    assert step > 2
+
+
+def test_data_with_later_writes_is_never_demoted(pair: tuple[Side, Side]) -> None:
+    source, _ = pair
+    rows = append(source, b"unsent")
+    copies.demote(source.volume("second"), "first")
+    assert (source.path / "rows").read_bytes() == rows
+    assert copies.read(source.path) is None
+
+
+def test_no_pod_gets_other_data_than_the_promoted_copy(pair: tuple[Side, Side]) -> None:
+    _, keeper = pair
+    (keeper.mount("earlier") / "rows").write_bytes(b"an orphan")
+    waiting = keeper.volume("second", annotations={failover.PROMOTE: "another epoch"})
+    with pytest.raises(ConfigError, match="is becoming the volume"):
+        provisioned.prepare(waiting, keeper.notes)
+    copies.promote(waiting, keeper.notes)
+    assert provisioned.is_missing(waiting, keeper.notes)
+    assert (keeper.orphans(), keeper.copied_rows()) == ([b"an orphan"], ROWS)
+
+
+@pytest.mark.parametrize("event", ["starts empty", "goes back in time"])
+def test_a_copy_is_kept_if_its_volume(disk: Disk, pair: tuple[Side, Side], event: str) -> None:
+    source, keeper = pair
+    rows = append(source, b"newest")
+    run_round(source, keeper)
+    if event == "starts empty":
+        source = Side(disk.folder, "c")
+        source.mount()
+    else:
+        with diskimage.all_subvolumes(provisioned.image_of(source.volume())) as top:
+            btrfs.write_history(top, btrfs.History(epoch(keeper), 1))
+    (source.path / "rows").write_bytes(b"older")
+    with pytest.raises(snapshots.DivergedError):
+        run_round(source, keeper)
+    copies.keep_as_orphan(keeper.path)
+    run_round(source, keeper)
+    assert (keeper.orphans(), keeper.copied_rows()) == ([rows], b"older")
+
+
+@pytest.mark.slow
+def test_a_volume_can_be_rewritten_whole_beside_its_snapshot(disk: Disk) -> None:
+    source, keeper = Side(disk.folder, "a"), Side(disk.folder, "b")
+    (source.mount(size="128Mi") / "rows").touch()
+    for value in range(3):
+        with (source.path / "rows").open("r+b") as file:
+            file.write(bytes([value]) * 128 * MIB)
+            os.fsync(file.fileno())
+        if btrfs.is_too_full(source.path):  # as the sender does
+            snapshots.delete_all(source.volume())
+            run("btrfs", "subvolume", "sync", str(source.path))
+        run_round(source, keeper, "128Mi")
+        snapshots.next_round(source.volume(), Question(NAME, "", epoch(keeper), value + 1, only_reports=True), bool)
+        assert keeper.copied_rows()[-1] == value
+
+
+def test_both_images_grow(pair: tuple[Side, Side]) -> None:
+    source, keeper = pair
+    provisioned.grow(source.volume(size="200Mi"), lambda _: 0)
+    assert provisioned.has_grown(source.volume(size="200Mi"))
+    (source.path / "rows").write_bytes(bytes(150 * MIB))
+    run_round(source, keeper, "200Mi")
+    assert len(keeper.copied_rows()) == 150 * MIB
+    assert diskimage.capacity(provisioned.image_of(source.volume())) == 200 * MIB
+
+
+def test_a_subvolume_of_a_pod_stops_the_rounds_and_is_in_the_backup(pair: tuple[Side, Side]) -> None:
+    source, keeper = pair
+    subprocess.run(["btrfs", "-q", "subvolume", "create", source.path / "inner"], check=True)
+    (source.path / "inner" / "file").write_text("rows")
+    with pytest.raises(OSError, match="a pod has created a Btrfs subvolume"):
+        run_round(source, keeper)
+    with export.captured([source.volume()], lambda _: [], source.notes, 0, room_without_trash()) as sources:
+        assert (sources.paths[0] / "inner" / "file").read_text() == "rows"
+
+
+def test_a_backup_reads_a_snapshot_without_room_on_the_disk(pair: tuple[Side, Side]) -> None:
+    source, _ = pair
+    room = room_without_trash()
+    room._thresholds = lambda _: (1 << 60, 0)
+    with export.captured([source.volume()], lambda _: [], source.notes, 0, room, {NAME: ()}) as sources:
+        append(source, b"later")
+        assert ((sources.paths[0] / "rows").read_bytes(), sources.live_reason) == (ROWS, "")
+        sources.check()
+        snapshots.delete_all(source.volume())
+        with pytest.raises(OSError, match="snapshot was deleted"):
+            sources.check()
+
+
+def test_an_older_agent_neither_formats_nor_repairs_the_image(
+    pair: tuple[Side, Side], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It takes every image for ext4. Up to 0.7.0, `check_and_grow` comes before any mount."""
+    source, _ = pair
+    monkeypatch.setattr(diskimage, "run", lambda *command, **_: pytest.fail(f"it runs {command}"))
+    with pytest.raises(diskimage.GrowthError):
+        diskimage.check_and_grow(provisioned.image_of(source.volume()), 0)

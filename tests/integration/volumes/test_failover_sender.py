@@ -1,0 +1,87 @@
+"""The volume's node serves only its failover copy's node, says when the copy is behind, and puts the application first."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from unittest.mock import Mock
+from urllib.parse import urlencode
+
+import pytest
+
+from node.volumes import btrfs, diskimage, provisioned
+from node.volumes.failover import protocol
+from node.volumes.failover.sender import Sender
+from steersman.clock import ManualClock
+from steersman_common.process.cancellation import cancel_all
+from steersman_common.transport.httpserver import Response
+from steersman_common.volumes import failover, local
+from tests.integration.volumes.conftest import MIB, Disk
+from tests.integration.volumes.failoverhosts import NAME, TIME, Side, needs_btrfs
+from tests.support.patience import until
+
+pytestmark = needs_btrfs
+
+
+class Node:
+    def __init__(self, disk: Disk) -> None:
+        self.side, self.clock = Side(disk.folder, "a"), ManualClock()
+        self.volume = self.side.volume(annotations={local.SELECTED_NODE: "a", failover.NODE: "b"})
+        (self.side.mount() / "rows").write_bytes(os.urandom(8 * MIB))
+        self.sender = Sender("a", {NAME: self.volume}, self.side.notes, lambda _: False, Mock(), self.clock, self.sleep)
+
+    async def sleep(self, seconds: float) -> None:
+        await asyncio.sleep(seconds / 20)
+
+    async def ask(self, node: str = "b", **query: object) -> Response:
+        return await self.sender.serve(node, urlencode({"volume": NAME, "uid": "first", **query}))
+
+    def snapshots(self) -> set[str]:
+        with diskimage.all_subvolumes(provisioned.image_of(self.volume)) as top:
+            return btrfs.subvolumes(top) - {btrfs.DATA}
+
+    @property
+    def problem(self) -> str:
+        return self.sender.problem(self.volume)
+
+
+@pytest.mark.parametrize(
+    ("asking", "query"), [("c", {}), ("", {}), ("b", {"uid": "earlier"}), ("b", {"volume": "other"})]
+)
+async def test_other_requests_are_refused(disk: Disk, asking: str, query: dict[str, str]) -> None:
+    node = Node(disk)
+    assert (await node.ask(asking, **query)).status == 403
+    assert not node.snapshots()
+
+
+async def test_a_copy_is_behind_after_a_minute_with_its_reason(disk: Disk) -> None:
+    node = Node(disk)
+    assert (await node.ask()).status == protocol.STREAM
+    assert "The first one is being made" in node.problem
+    with diskimage.all_subvolumes(provisioned.image_of(node.volume)) as top:
+        copy = {"epoch": btrfs.read_history(top).epoch, "number": 1, "time": TIME}
+    await node.ask(**copy, age_s=5, only_reports=True)
+    node.clock.advance(55)
+    assert not node.problem
+    await node.ask(**copy, age_s=61, problem="b: its disk fails", only_reports=True)
+    assert f"is from {TIME}, more than a minute ago. b: its disk fails" in node.problem
+    node.clock.advance(61)
+    assert "b is off, or cannot reach" in node.problem
+    assert (await node.ask(**copy, age_s=122)).status == protocol.NOTHING
+    assert not node.problem
+
+
+async def test_a_stalled_stream_gives_its_space_to_the_application(disk: Disk) -> None:
+    node = Node(disk)
+    chunks = (await node.ask()).stream.chunks
+    assert await anext(chunks)
+    watching = asyncio.create_task(node.sender.run())
+    try:
+        with (node.side.path / "rows").open("wb") as file:
+            file.write(os.urandom(75 * MIB))
+            os.fsync(file.fileno())
+        await until(lambda: not node.snapshots(), "the deletion of the snapshot")
+    finally:
+        await cancel_all(watching)
+        await chunks.aclose()
+    assert "no room for a snapshot" in node.problem

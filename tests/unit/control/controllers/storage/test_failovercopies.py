@@ -1,0 +1,86 @@
+"""Which node keeps a failover copy, and when it may delete it."""
+
+import datetime as dt
+
+import pytest
+
+from control.controllers.storage.failovercopies import View, reconcile
+from control.views.kinds import Pod
+from steersman.types import Node
+from steersman.types.storage import PersistentVolume
+from steersman_common.volumes import failover, local
+
+NOW = dt.datetime(2027, 1, 1, tzinfo=dt.UTC)
+UNCHANGED = "unchanged"
+TAINT = {"key": "gpu", "effect": "NoSchedule"}
+
+
+def node(name, *, ready=True, btrfs=True, **spec):
+    status = {
+        "conditions": [{"type": "Ready", "status": "True" if ready else "Unknown"}],
+        "declaredFeatures": [failover.FEATURE] * btrfs,
+    }
+    return Node.from_dict({"metadata": {"name": name, "labels": {"name": name}}, "spec": spec, "status": status})
+
+
+def chosen(nodes, annotations=None, pod_spec=None, loads=None):
+    own = {
+        local.PROVISIONED_BY: local.PROVISIONER,
+        local.SELECTED_NODE: "a",
+        local.LAYOUT: "image",
+        failover.REPLICATED: "true",
+    }
+    volume = PersistentVolume.from_dict({"metadata": {"name": "pvc", "annotations": own | (annotations or {})}})
+    pods = [Pod.from_dict({"metadata": {"name": "db"}, "spec": {"nodeName": "a", **pod_spec}})] if pod_spec else []
+    intents = reconcile(View(volume, [node("a"), *nodes], pods, loads or {}), NOW).intents
+    return intents[0].patch["metadata"]["annotations"][failover.NODE] if intents else UNCHANGED
+
+
+@pytest.mark.parametrize("options", [{"ready": False}, {"btrfs": False}, {"unschedulable": True}, {"taints": [TAINT]}])
+def test_an_unsuitable_node_gets_no_copy(options):
+    assert chosen([node("b", **options), node("c")]) == "c"
+    assert chosen([node("b", **options)]) == UNCHANGED
+
+
+def test_the_copy_goes_where_the_pod_could_run_and_fewest_copies_are():
+    assert chosen([node("b"), node("c")], pod_spec={"nodeSelector": {"name": "c"}}) == "c"
+    assert chosen([node("b", taints=[TAINT])], pod_spec={"tolerations": [{"key": "gpu", "operator": "Exists"}]}) == "b"
+    assert chosen([node("b"), node("c")], loads={"b": 1}) == "c"
+
+
+def test_a_copy_leaves_only_a_node_that_was_deleted_or_has_no_room():
+    on_c = {failover.NODE: "c"}
+    assert chosen([node("b"), node("c", ready=False)], on_c) == UNCHANGED
+    assert chosen([node("b")], on_c) == "b"
+    assert chosen([], on_c) is None
+    no_room = on_c | {failover.PROBLEM: failover.unconfirmed_message("c", f"c {failover.NO_ROOM}")}
+    assert chosen([node("b"), node("c"), node("d")], no_room) == "d"
+    assert chosen([node("c")], no_room) == UNCHANGED
+
+
+@pytest.mark.parametrize(
+    "state", [{local.PROBLEM: local.DATA_MISSING}, {local.MOVING_TO: "b"}, {failover.PROMOTE: "e"}]
+)
+def test_a_volume_that_cannot_be_read_now_gets_no_new_copy(state):
+    assert chosen([node("b")], state) == UNCHANGED
+
+
+@pytest.mark.parametrize(
+    ("metadata", "phase", "policy", "is_ready", "expected"),
+    [
+        ({}, "Released", "Delete", True, True),
+        ({}, "Released", "Delete", False, False),
+        ({}, "Released", "Retain", True, False),
+        ({}, "Bound", "Delete", True, False),
+        ({"deletionTimestamp": None}, "Released", "Delete", True, False),
+        ({"finalizers": []}, "Released", "Delete", True, False),
+        ({"annotations": {local.PROBLEM: local.DATA_MISSING}}, "Released", "Delete", True, False),
+    ],
+)
+def test_a_copy_is_deleted_only_if_the_deleted_volume_still_has_its_data(metadata, phase, policy, is_ready, expected):
+    volume = {
+        "metadata": {"deletionTimestamp": "now", "finalizers": [local.FINALIZER], **metadata},
+        "spec": {"persistentVolumeReclaimPolicy": policy},
+        "status": {"phase": phase},
+    }
+    assert failover.may_discard(volume, is_node_ready=is_ready) == expected
