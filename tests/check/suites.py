@@ -320,6 +320,13 @@ _SOAK = (
         needs=("root", "postgresql", "glusterfs"),
     ),
     Suite(
+        "failover-histories",
+        "Generated histories of replicated volumes, with PostgreSQL",
+        ("tests/e2e/volumes/test_data_histories.py",),
+        {"DATA_STEPS": "120", "DATA_SEED": SEED, "DATA_THEMES": "failover"},
+        needs=("root", "postgresql"),
+    ),
+    Suite(
         "ageing",
         "A lab through suspends, clock jumps, reboots and renewals",
         ("tests/e2e/cluster/test_ageing.py",),

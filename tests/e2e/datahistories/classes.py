@@ -9,6 +9,7 @@ from steersman_common.volumes import local
 
 SAFE_PARENT = f"{local.DEFAULT_PARENT}/safe"
 RESERVED, SAFE, SHARED, HAND_MADE = "reserved", "safe", "shared", "hand-made"
+REPLICATED = "replicated"
 
 
 class Kind(NamedTuple):
@@ -24,11 +25,13 @@ KINDS = {
     SAFE: Kind(SAFE),
     SHARED: Kind(SHARED),
     HAND_MADE: Kind(HAND_MADE),
+    REPLICATED: Kind(REPLICATED),
 }
 PARENTS = {
     "local": local.DEFAULT_PARENT,
     "local-path": local.DEFAULT_PARENT,
     RESERVED: local.DEFAULT_PARENT,
+    REPLICATED: local.DEFAULT_PARENT,
     SAFE: SAFE_PARENT,
     SHARED: local.SHARED_PATH,
 }

@@ -22,7 +22,7 @@ from steersman_common.volumes.trash import TRASHED, TrashedVolume
 from tests.e2e.datahistories import classes, contents
 from tests.e2e.datahistories.contents import DAMAGED, EMPTY, FILE_BYTES, WAITING
 from tests.e2e.datahistories.copies import ORPHANED, STORAGE_HOST, Copy, Observation, copy_of, read_volumes
-from tests.e2e.datahistories.disks import Disk, Thresholds, installed_thresholds
+from tests.e2e.datahistories.disks import DISK_MIB, Disk, Thresholds, installed_thresholds
 from tests.e2e.raised import Lab, eventually, pod
 from tests.support.patience import PATIENCE_S
 
@@ -34,11 +34,12 @@ LAB_FLAGS = (EVICTION.flag,)
 class SmallDiskLab:
     """A lab whose nodes keep their volumes on small disks. Taking the lab down frees the disks."""
 
-    def __init__(self, lab: Lab, eviction: Thresholds = EVICTION) -> None:
+    def __init__(self, lab: Lab, eviction: Thresholds = EVICTION, disk_mib: int = DISK_MIB) -> None:
         self.lab, self.client = lab, lab.client
         self.disks: dict[str, Disk] = {}
         self.written_at = 0.0  # by `time.monotonic`: when a pod has last written
         self._eviction = eviction
+        self._disk_mib = disk_mib
         self._memory = lab.topology.directory / "disks"
         self._memory.mkdir()
         subprocess.run(["mount", "-t", "tmpfs", "tmpfs", self._memory], check=True)
@@ -49,7 +50,7 @@ class SmallDiskLab:
     def new_disk(self, node: str) -> None:
         if node in self.disks:
             self.disks[node].destroy()
-        self.disks[node] = Disk(self._memory / node, self._eviction)
+        self.disks[node] = Disk(self._memory / node, self._eviction, self._disk_mib)
 
     def mount(self, node: str) -> None:
         self.lab.on(node, f"mkdir -p {local.DEFAULT_PARENT} && mount {self.disks[node].device} {local.DEFAULT_PARENT}")

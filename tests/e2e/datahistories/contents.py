@@ -10,10 +10,13 @@ import io
 import os
 import subprocess
 import tarfile
+import tempfile
 from contextlib import suppress
 from functools import cache
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
+
+from tests.e2e.datahistories import btrfsimages
 
 # The contents of a claim or a volume are the label of the last write, or one of these.
 GONE = "(no claim)"
@@ -111,6 +114,10 @@ def _of_image(image: Path, _changed_at: int) -> str:
     def debugfs(request: str) -> bytes:
         return subprocess.run(["/sbin/debugfs", "-R", request, image], capture_output=True, check=False).stdout
 
+    if btrfsimages.is_btrfs(image):
+        with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
+            btrfsimages.extract(image, ("rows", "more"), Path(directory))
+            return of_directory(Path(directory))
     with image.open("rb") as file:
         start = file.read(FILE_BYTES)
     if not start.startswith(EXT4_MAGIC, EXT4_MAGIC_OFFSET):

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from steersman.document import Document, annotations_of
 from steersman_common.volumes import local
-from tests.e2e.datahistories import classes, contents
+from tests.e2e.datahistories import btrfsimages, classes, contents
 from tests.e2e.datahistories.contents import EMPTY, NO_DATA, WAITING
 
 ORPHANED = "Orphaned"
@@ -43,6 +43,7 @@ class Copy(NamedTuple):
     parent: str = local.DEFAULT_PARENT
     source: Path | None = None
     is_image: bool = False
+    is_btrfs: bool = False
     is_sparse: bool = True
     is_hand_made: bool = False
     is_retained: bool = False
@@ -63,6 +64,8 @@ class Copy(NamedTuple):
             return "is a disk image, which only one node can mount"
         if self.storage_class == classes.SAFE and not self.is_retained:
             return "lacks the policy Retain"
+        if self.storage_class == classes.REPLICATED and not self.is_btrfs:
+            return "has no Btrfs, so it can have no failover copy"
         if self.storage_class == classes.RESERVED and self.is_sparse:
             return "has not reserved its space"
         return ""
@@ -122,6 +125,7 @@ def read_volumes(node: str, parent: str, stored: Path, live: Path | None) -> Ite
             size=status.st_blocks * 512,
             source=live / name if is_mounted else image,
             is_image=True,
+            is_btrfs=btrfsimages.is_btrfs(image),
             is_sparse=status.st_blocks * 512 < status.st_size,
         )
 

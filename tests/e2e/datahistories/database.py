@@ -12,14 +12,16 @@ import subprocess
 import tarfile
 import tempfile
 import threading
+import time
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import cache
 from itertools import count
 from pathlib import Path
 
 from steersman.document import Document
+from tests.e2e.datahistories import btrfsimages
 from tests.e2e.raised import BUSYBOX, Lab, eventually
 from tests.support.patience import PATIENCE_S
 
@@ -61,13 +63,13 @@ WRITE_PAUSE_S = 0.1  # leaves CPU time for the backup
 ALL_ROWS = "select string_agg(n::text, ' ') from rows;"
 
 
-def _program(name: str) -> str:
+def program(name: str) -> str:
     return str(max(Path("/usr/lib/postgresql").glob("*/bin/postgres")).with_name(name))
 
 
 def _run(name: str, *arguments: str | Path, stdin: str = "") -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [_program(name), *arguments],
+        [program(name), *arguments],
         input=stdin,
         capture_output=True,
         text=True,
@@ -90,7 +92,7 @@ def _server(directory: Path) -> Iterator[list[str]]:
     (data / "postmaster.pid").unlink(missing_ok=True)
     subprocess.run(["chown", "-R", str(USER_ID), data], check=True)
     data.chmod(0o700)
-    command = [_program("postgres"), "-D", data, "-k", directory, "-F", "-h", ""]
+    command = [program("postgres"), "-D", data, "-k", directory, "-F", "-h", ""]
     with subprocess.Popen(command, user=USER_ID, cwd="/", stderr=subprocess.PIPE, text=True) as server:
         try:
             log = []
@@ -114,7 +116,7 @@ def _new_database() -> bytes:
         data = directory / DIRECTORY
         directory.chmod(0o777)  # initdb needs a user with an account
         flags = ["--no-sync", "--data-checksums", "--auth=trust", "--wal-segsize=1", "--no-locale", "-U", "postgres"]
-        subprocess.run([_program("initdb"), *flags, data], user="nobody", cwd="/", capture_output=True, check=True)
+        subprocess.run([program("initdb"), *flags, data], user="nobody", cwd="/", capture_output=True, check=True)
         (data / "postgresql.conf").write_text(SETTINGS)
         (data / "pg_hba.conf").write_text("local all all trust\nhost all all all trust\n")
         with _server(directory) as client:
@@ -133,7 +135,7 @@ def sidecar(directory: Path, *, is_new: bool) -> Document:
     (archive := directory / "new-database.tar").write_bytes(_new_database())
     paths = {"/new.tar": str(archive)} | {path: path for path in PROGRAM_PATHS if Path(path).exists()}
     create = "tar xf /new.tar; sync -f .; " if is_new else ""
-    script = f"cd /data; {create}rm -f {DIRECTORY}/postmaster.pid; exec {_program('postgres')} -D {DIRECTORY}"
+    script = f"cd /data; {create}rm -f {DIRECTORY}/postmaster.pid; exec {program('postgres')} -D {DIRECTORY}"
     volumes, mounts = [], [{"name": "data", "mountPath": "/data"}]
     for number, (mount_path, path) in enumerate(paths.items()):
         volumes.append({"name": f"host-{number}", "hostPath": {"path": path}})
@@ -162,6 +164,8 @@ def _extract(source: Path | bytes, directory: Path) -> None:
         subprocess.run(["tar", "-x", "-C", directory], input=source, capture_output=True, check=False)
     elif source.is_dir():
         subprocess.run(["cp", "-r", source / DIRECTORY, directory], capture_output=True, check=False)
+    elif btrfsimages.is_btrfs(source):
+        btrfsimages.extract(source, [DIRECTORY], directory)
     else:
         request = f"rdump /{DIRECTORY} {directory}"
         subprocess.run(["/sbin/debugfs", "-R", request, source], capture_output=True, check=False)
@@ -190,9 +194,10 @@ class Client:
     """Writes rows from a host of the lab, until it is closed. `acknowledged` also has the rows that it found."""
 
     def __init__(self, lab: Lab, host: str, address: str) -> None:
-        psql = f"{_program('psql')} -h {address} -U postgres -qAt -v ON_ERROR_STOP=1"
+        psql = f"{program('psql')} -h {address} -U postgres -qAt -v ON_ERROR_STOP=1"
         rows = eventually(lambda: lab.on(host, f'{psql} -c "{ALL_ROWS}"'), "PostgreSQL answers", PATIENCE_S / 3)
         self.acknowledged = [*map(int, rows.split())]
+        self._acknowledged_at: dict[int, float] = {}
         self._psql = subprocess.Popen(
             lab.shell_argv(host, f"exec {psql}"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1
         )
@@ -203,13 +208,24 @@ class Client:
 
     def _write(self) -> None:
         for number in count(max(self.acknowledged) + 1):
-            self._psql.stdin.write(WRITE.format(n=number))
+            with suppress(BrokenPipeError):  # its host has lost its power
+                self._psql.stdin.write(WRITE.format(n=number))
             if self._psql.stdout.readline().strip() != str(number):
                 return
+            self._acknowledged_at[number] = time.time()
             self.acknowledged.append(number)
             self._has_written.set()
             if self._closing.wait(WRITE_PAUSE_S):
                 return
+
+    def acknowledged_before(self, moment: float) -> list[int]:
+        """The rows that it found, and those that were acknowledged before a time of the machine's clock."""
+        return [row for row in self.acknowledged if self._acknowledged_at.get(row, 0) < moment]
+
+    def is_writing(self) -> bool:
+        """Whether the database acknowledges another row."""
+        self._has_written.clear()
+        return self._writer.is_alive() and self._has_written.wait(PATIENCE_S / 10)
 
     def close(self) -> None:
         self._closing.set()

@@ -19,6 +19,7 @@ from node.volumes import diskimage
 from steersman_common.volumes.local import DEFAULT_PARENT
 
 DISK_MIB, DISK_INODES = 400, 24_000
+LARGE_DISK_MIB = 1600  # for replicated volumes, whose images are several times as large as their capacity
 FULL_SHARE = 0.955  # of its bytes or inodes. Less than 18 MiB are then free, so writes are about to fail
 # Only for setting up situations. No invariant may use it.
 MARGIN_SHARE = 0.01  # of a disk: a node's own writes leave about this much free above its eviction threshold
@@ -51,7 +52,7 @@ def installed_thresholds(*, has_images: bool) -> Thresholds:
 class Disk:
     """A new disk, which is mounted at `directory`."""
 
-    def __init__(self, directory: Path, eviction: Thresholds) -> None:
+    def __init__(self, directory: Path, eviction: Thresholds, size_mib: int = DISK_MIB) -> None:
         self.directory = directory
         self.is_mounted = True  # by its node, while that is running
         self.is_crowded = False
@@ -59,7 +60,7 @@ class Disk:
         directory.mkdir()
         image = directory.with_suffix(".img")
         features = ("-O", "^has_journal", "-b", "4096", "-m", "0", "-N", str(DISK_INODES))
-        subprocess.run(["/sbin/mkfs.ext4", "-q", *features, image, f"{DISK_MIB}m"], check=True, capture_output=True)
+        subprocess.run(["/sbin/mkfs.ext4", "-q", *features, image, f"{size_mib}m"], check=True, capture_output=True)
         subprocess.run(["mount", "-o", "loop,discard", image, directory], check=True)
         image.unlink()  # its memory is freed with the last mount
         self.device = f"/dev/loop{os.minor(directory.stat().st_dev)}"
@@ -111,7 +112,7 @@ class Disk:
             self.crowd(free_bytes - self._eviction.size - int(MARGIN_SHARE * self.size))
         self._measure()
 
-    def crowd(self, spare_bytes: int = DISK_MIB << 20, spare_inodes: int = DISK_INODES) -> None:
+    def crowd(self, spare_bytes: int = LARGE_DISK_MIB << 20, spare_inodes: int = DISK_INODES) -> None:
         """Add other files until only this much is spare."""
         self.make_room()
         self.is_crowded = True

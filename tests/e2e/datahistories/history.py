@@ -112,6 +112,8 @@ class History:
         cluster.lab.apply(*classes.storage_classes())
         if themes.get("classes"):
             self.kinds += ["block", classes.RESERVED, classes.SAFE, classes.HAND_MADE]
+        if themes.get("failover"):
+            self.kinds += [classes.REPLICATED] * 2
         if cluster.lab.topology.storage:
             self.kinds += [classes.SHARED] * 2
 

@@ -17,6 +17,8 @@ STEERSMAN_DATA_FULL=1 adds the themes that take longer or need PostgreSQL or Glu
 - `dead-nodes`: A dead node's claims are recovered, created again, restored elsewhere or salvaged from its disk.
 - `schedules`: The cluster makes and prunes its own backups. Nodes are recovered after live backups, restores, a
   rehearsal in a second cluster, damage and a restore of the state. A node returns during its recovery.
+- `failover`: PostgreSQL writes to a replicated volume. Either node dies during rounds, promotions and planned moves,
+  and the volume and the disks fill. The other actions also use replicated volumes.
 - `operators`: A custom resource that has its primary in its status is deleted, and the deletion is undone.
 
 Nodes have the eviction thresholds of an installed host. A fault names its seed, and the run continues. Each further
@@ -42,7 +44,7 @@ import pytest
 from lab.restrictions import BACKUP_DIRECTORY
 from tests.e2e.datahistories import steps
 from tests.e2e.datahistories.cluster import SmallDiskLab
-from tests.e2e.datahistories.disks import installed_thresholds
+from tests.e2e.datahistories.disks import DISK_MIB, LARGE_DISK_MIB, installed_thresholds
 from tests.e2e.datahistories.history import ACTIONS, History
 from tests.e2e.datahistories.model import Report
 from tests.e2e.labs import raised
@@ -60,6 +62,7 @@ FULL_THEMES = {
     "classes",
     "database",
     "dead-nodes",
+    "failover",
     "full-disks",
     "hand-made",
     "levels",
@@ -78,6 +81,7 @@ def choose_themes(draw: Random) -> dict[str, float]:
     # A clock that jumps would start scheduled backups between the steps, and GlusterFS does not run with a fake one.
     for theme in draw.choice([["clocks"], ["clocks"], ["schedules", SHARED]]) if IS_FULL and factors["clocks"] else ():
         factors[theme] = 0
+    factors["failover"] = 0  # it has a suite of its own, because it needs larger disks and true clocks
     return factors
 
 
@@ -90,7 +94,8 @@ def run_history(seed: int, length: int, directory: Path, report: Report) -> None
     with raised("j", 1, 2, directory, *flags, store="embedded") as lab:
         lab.steer("image", "remove", *(f"registry.lab/guestbook/{image}" for image in SAMPLE_IMAGES))
         repository = BACKUP_DIRECTORY / lab.topology.name if themes.get("schedules") else directory / "repository"
-        user = History(SmallDiskLab(lab, eviction), directory, repository, seed, themes, report)
+        cluster = SmallDiskLab(lab, eviction, LARGE_DISK_MIB if themes.get("failover") else DISK_MIB)
+        user = History(cluster, directory, repository, seed, themes, report)
         try:
             steps.claims.reinstall(user)
             if draw.random() < 0.7:

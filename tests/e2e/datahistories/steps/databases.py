@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 
 from steersman.types import Pod
 from tests.e2e.datahistories import classes, database
@@ -41,15 +42,17 @@ def _back_up_under_load(user: History, label: str, client: database.Client) -> N
             model.require(label in backup.live, f"{backup.id} passes for consistent, but {problem}")
 
 
-@action(0.8, "database", urgent_if=lambda user: not _with_database(user))
-def back_up_database(user: History) -> None:
+def can_run(user: History, key: str) -> bool:
+    """Whether a claim has an intact database or is empty, and nothing keeps its pod waiting."""
+    contents = user.model.contents(key)
+    return claims.must_start(user, key) and (contents == EMPTY or user.model.ledger.rows(contents) is not None)
+
+
+@contextmanager
+def writing(user: History, key: str) -> Iterator[tuple[str, database.Client]]:
+    """Start PostgreSQL, and write rows during the block. Yields the claim's new label too. The pod keeps running."""
     model = user.model
-    hosts.make_room(user)
-    if not user.is_calm() or not claims.must_start(user, key := _choose_claim(user)):
-        return
     rows = model.ledger.rows(model.contents(key))
-    if rows is None and model.contents(key) != EMPTY:
-        return
     model.begin(f"start PostgreSQL on {key}")
     assert user.cluster.start(key, sidecar=database.sidecar(user.directory, is_new=rows is None)), (
         "PostgreSQL does not start"
@@ -58,10 +61,24 @@ def back_up_database(user: History) -> None:
     with closing(database.Client(user.cluster.lab, pod.spec.node_name, pod.status.pod_ip)) as client:
         problem = database.compare(client.acknowledged, rows or ())
         model.require(not problem, problem)
-        label = claims.overwrite(user, key, {model.contents(key)}, stop=False)
-        _back_up_under_load(user, label, client)
+        yield claims.overwrite(user, key, {model.contents(key)}, stop=False), client
+
+
+def stop(user: History, key: str, client: database.Client) -> None:
+    """Delete the pod after `writing`. The claim gets a label that stands for all rows."""
+    model = user.model
     model.begin(f"stop PostgreSQL on {key}")
     model.ledger.record(claims.overwrite(user, key, {model.contents(key)}, stop=True), client.acknowledged)
+
+
+@action(0.8, "database", urgent_if=lambda user: not _with_database(user))
+def back_up_database(user: History) -> None:
+    hosts.make_room(user)
+    if not user.is_calm() or not can_run(user, key := _choose_claim(user)):
+        return
+    with writing(user, key) as (label, client):
+        _back_up_under_load(user, label, client)
+    stop(user, key, client)
     user.focus = key
     saved = [backup for backup in user.repository.backups.values() if backup.claims.get(key) == label]
     if saved and user.chance(0.7):

@@ -35,7 +35,7 @@ def _erase_trash(user: History, key: str) -> None:
             volumes.erase_copy(user, copy, f"volume delete {copy.name} --node {copy.node}")
 
 
-def _wait_until_relieved(user: History) -> None:
+def wait_until_relieved(user: History) -> None:
     def is_relieved() -> bool:
         taints = [taint.key for node in user.client.list(Node) if node.ready for taint in node.spec.taints]
         return "node.kubernetes.io/disk-pressure" not in taints
@@ -64,7 +64,7 @@ def fill_disk_briefly(user: History) -> None:
     if user.chance(0.5):
         user.random.choice([backups.back_up, claims.delete])(user)
     hosts.make_room(user)
-    _wait_until_relieved(user)
+    wait_until_relieved(user)
     _erase_trash(user, large)
 
 
