@@ -16,6 +16,7 @@ from steersman._testing.protocol import UNSAFE_SYSCTLS
 from steersman.document import Document
 from steersman.types import Node
 from steersman.types.core import ConfigMap, Container, Namespace, Pod, Secret, Service
+from steersman.types.meta import ObjectMeta
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim
 from steersman_common.kubelet.admission import NODE_OS, NodeState, Port
 from steersman_common.kubelet.claims import Storage
@@ -129,11 +130,13 @@ class _Stored(Mapping[str, T], Generic[T]):
 
 class _Volume(NamedTuple):
     name: str
+    metadata: ObjectMeta
     spec: Document
 
 
 def _volume(document: Document) -> _Volume:
-    return _Volume(document["metadata"]["name"], document["spec"])
+    metadata = ObjectMeta.from_dict(document["metadata"])
+    return _Volume(metadata.name, metadata, document["spec"])
 
 
 def _allocatable(node: Node) -> dict[str, str]:
