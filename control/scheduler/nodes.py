@@ -29,6 +29,7 @@ from steersman import quantity
 from steersman.types import Namespace, Node
 from steersman.types.core import Taint
 from steersman_common.newdefaults import KUBE_SCHEDULER_RULES, is_on
+from steersman_common.volumes import failover
 from steersman_common.volumes.trash import SETTINGS_NAMESPACE
 from steersman_common.wellknown import HOSTNAME, UNREACHABLE_TAINT
 
@@ -55,6 +56,7 @@ class NodeTable:
         self.alive: Mask = np.zeros(FIRST_ROWS, np.bool_)
         self.unschedulable: Mask = np.zeros(FIRST_ROWS, np.bool_)
         self.unreachable: Mask = np.zeros(FIRST_ROWS, np.bool_)
+        self.has_btrfs: Mask = np.zeros(FIRST_ROWS, np.bool_)
         self.marks: Marks = np.zeros(FIRST_ROWS, np.uint32)  # a hash of each node's name, to break ties
         self.labels: list[dict[str, str]] = []
         self.taints: list[tuple[Taint, ...]] = []
@@ -109,6 +111,7 @@ class NodeTable:
             if name not in node.status.allocatable:
                 self.allocatable[index, row] = 0
         self.images.replace(row, node.status.images)
+        self.has_btrfs[row] = failover.FEATURE in node.status.declared_features
         if changed:
             self.alive[row] = True
             self.unschedulable[row] = node.spec.unschedulable
@@ -161,6 +164,7 @@ class NodeTable:
         self.nonzero_requested = np.pad(self.nonzero_requested, ((0, 0), (0, added_rows)))
         self.alive = np.pad(self.alive, (0, added_rows))
         self.unschedulable = np.pad(self.unschedulable, (0, added_rows))
+        self.has_btrfs = np.pad(self.has_btrfs, (0, added_rows))
         self.marks = np.pad(self.marks, (0, added_rows))
         self.unreachable = np.pad(self.unreachable, (0, added_rows))
         self._counts.resize(self.size)

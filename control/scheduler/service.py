@@ -584,4 +584,6 @@ def _node_event(old: Node | None, new: Node) -> ClusterEvent:
         change |= ClusterEvent.NODE_TAINTS
     if old.status.allocatable != new.status.allocatable:
         change |= ClusterEvent.NODE_ALLOCATABLE
+    if old.status.declared_features != new.status.declared_features:
+        change |= ClusterEvent.VOLUMES
     return change

@@ -19,12 +19,14 @@ from steersman import quantity
 from steersman.types.core import NodeSelectorRequirement, NodeSelectorTerm
 from steersman.types.meta import LabelSelector
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman_common.volumes import failover
 from steersman_common.wellknown import NO_PROVISIONER
 
 NAME: Final = "VolumeBinding"
 CONFLICT: Final = "node(s) didn't match PersistentVolume's node affinity"
 NO_VOLUME: Final = "node(s) didn't find available persistent volumes to bind"
 NO_CAPACITY: Final = "node(s) did not have enough free storage"
+NO_BTRFS: Final = "node(s) had no Btrfs for a replicated volume"
 IMMEDIATE: Final = "pod has unbound immediate PersistentVolumeClaims"
 
 
@@ -42,6 +44,8 @@ def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
         elif storage_class := _provisioning_class(claim, nodes):
             refusals.append(Refusal(NO_VOLUME, ~_in_topologies(storage_class, nodes)))
             refusals.append(Refusal(NO_CAPACITY, ~_has_capacity(claim, nodes)))
+            if failover.is_replicated_class(storage_class.to_dict()):
+                refusals.append(Refusal(NO_BTRFS, ~nodes.has_btrfs))
         elif claim not in static_claims:
             static_claims.append(claim)
     if static_claims:

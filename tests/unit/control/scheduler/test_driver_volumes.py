@@ -9,6 +9,7 @@ import pytest
 
 from control.scheduler.filters import node_volume_limits, volume_binding
 from control.scheduler.volumes import VolumeLookup
+from steersman.types import Node
 from steersman.types.storage import (
     CSIDriver,
     CSINode,
@@ -18,6 +19,7 @@ from steersman.types.storage import (
     StorageClass,
     VolumeAttachment,
 )
+from steersman_common.volumes import failover
 
 
 def claim(name: str, volume: str = "") -> PersistentVolumeClaim:
@@ -123,3 +125,12 @@ def test_a_claim_that_names_a_missing_volume_gets_no_node(node: Any, pod: Any, t
     nodes.volumes = replace(lookup(claim("one", "absent")), volume=lambda _name: None)
     refusals = volume_binding.refuse(pod("p", **uses("one")), nodes)
     assert [refusal.reason for refusal in refusals] == [volume_binding.IMMEDIATE]
+
+
+def test_a_new_replicated_volume_goes_only_to_a_node_with_btrfs(node: Any, pod: Any, table: Any) -> None:
+    debian = Node.from_dict({"metadata": {"name": "debian"}, "status": {"declaredFeatures": [failover.FEATURE]}})
+    nodes = table(debian, node("rocky"))
+    nodes.volumes = lookup(claim("new"), storage_class=failover.storage_class())
+    refusals = volume_binding.refuse(pod("p", **uses("new")), nodes)
+    refused = [(refusal.reason, name) for refusal in refusals for name in nodes.named(refusal.nodes & nodes.alive)]
+    assert refused == [(volume_binding.NO_BTRFS, "rocky")]
