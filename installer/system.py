@@ -47,7 +47,12 @@ NEEDRESTART_FILE: Final = "needrestart/conf.d/steersman.conf"
 NEEDRESTART_HOOK: Final = "needrestart/restart.d/steersman-node.service"
 KERNEL: Final = "kernel-settings"  # marked like a unit that needs a restart
 SYSTEMD_PROGRAMS: Final = "/usr/lib/systemd:/lib/systemd"
-OPTIONAL_ON_NODES: Final = {"catatonit": "catatonit", "mkfs.ext4": "e2fsprogs", "unpigz": "pigz"}
+OPTIONAL_ON_NODES: Final = {
+    "catatonit": "catatonit",
+    "mkfs.btrfs": "btrfs-progs",  # RHEL and Rocky Linux have no such package
+    "mkfs.ext4": "e2fsprogs",
+    "unpigz": "pigz",
+}
 USED_PACKAGES: Final = ("ca-certificates", "iproute2", "restic", http2library.APT_PACKAGE)
 USED_ON_NODES: Final = (
     "apparmor",
@@ -88,6 +93,12 @@ def _missing_http2_library() -> list[str]:
 def install_http2_library(host: Host) -> None:
     """Try to add the library to a control host that an earlier release has prepared."""
     _install(host, [], _missing_http2_library())
+
+
+def install_btrfs(host: Host) -> None:
+    """Try to add the programs for replicated volumes to a node that an earlier release has prepared."""
+    if not packages.find("mkfs.btrfs"):
+        _install(host, [], [OPTIONAL_ON_NODES["mkfs.btrfs"]])
 
 
 def prepare(

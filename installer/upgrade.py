@@ -195,6 +195,7 @@ def _write_units(host: Host, servers: dict[str, Flags]) -> None:
             cluster = host.layout.cluster_file.read_text().strip()
             Settings.of(cluster, servers[MEMBER], servers.get(AGENT, Flags()), []).write(host, member.USER)
     if AGENT in servers:
+        system.install_btrfs(host)
         agent.write_unit(host, servers[AGENT])
         if (
             servers[AGENT].get("--cgroup-parent") == units.PODS_CGROUP

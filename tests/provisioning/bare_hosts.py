@@ -25,7 +25,7 @@ from steersman._files import write_atomically
 LAYERS = Path("/var/cache/steersman/bare")
 DPKG_LOCK = Path("/var/lib/dpkg/lock-frontend")  # apt's and dpkg's own
 PACKAGES = (
-    "ca-certificates", "catatonit", "chrony", "conntrack", "containerd", "crun", "curl", "dbus",
+    "btrfs-progs", "ca-certificates", "catatonit", "chrony", "conntrack", "containerd", "crun", "curl", "dbus",
     "iproute2", "kmod", "libfaketime", "libnftables1", "libnghttp2-14", "nftables", "pigz",
     "openssh-server", "prometheus", "prometheus-alertmanager", "python3-apt", "runc", "systemd-sysv",
 )  # fmt: skip

@@ -15,6 +15,7 @@ from tests.world import names
 SUITE, PYTHON = "trixie", "3.13"
 ARCHIVE = "debian-13-generic-amd64.tar.xz"
 HOST_PACKAGES = (
+    "btrfs-progs",
     "catatonit",
     "containerd",
     "crun",

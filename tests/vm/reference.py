@@ -45,6 +45,7 @@ MACHINE = Machine(
     script=REPACKAGE_CONTAINERD,
     # What scripts/setup and the installer may ask for. Debian's containerd and runc would replace containerd.io.
     offered=(
+        "btrfs-progs",
         "busybox-static",
         "catatonit",
         "conntrack",

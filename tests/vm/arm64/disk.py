@@ -35,7 +35,8 @@ SYSTEM_PACKAGES = """
 """
 # The installer would get these with apt.
 STEERSMAN_PACKAGES = """
-    apparmor ca-certificates catatonit containerd e2fsprogs iproute2 libnghttp2-14 libstdc++6 nftables pigz restic runc
+    apparmor btrfs-progs ca-certificates catatonit containerd e2fsprogs iproute2 libnghttp2-14 libstdc++6 nftables pigz
+    restic runc
 """
 # These would only slow down the boot.
 MASKED_UNITS = (
