@@ -20,7 +20,7 @@
         paths:
           - "{{ steersman_data }}/volumes"
           - "{{ steersman_data }}/node/claimvolumes"
-        patterns: [pvc-*, .parents]
+        patterns: [pvc-*, .pvc-*.failover.img, .parents]
         hidden: true
         file_type: any
       register: volumes_on_disk

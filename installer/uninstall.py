@@ -25,6 +25,7 @@ from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.commands.admin.drain import drain_node
 from steersman_cli.errors import OperationError
+from steersman_common.volumes import failover
 
 
 class Effect(StrEnum):
@@ -64,9 +65,12 @@ def is_installed(host: Host) -> bool:
 
 
 def volumes(host: Host) -> list[str]:
-    """The names of the local volumes on this host's disk."""
+    """The names of the local volumes and failover copies on this host's disk. Either may be the last copy."""
     entries = host.layout.volumes.iterdir() if host.layout.volumes.is_dir() else ()
-    return sorted({entry.name.partition(".")[0] for entry in entries if entry.name != "lost+found"} - {""})
+    names = {entry.name.partition(".")[0] for entry in entries if entry.name != "lost+found"} - {""}
+    for image in host.layout.volumes.glob(f".pvc-*{failover.SUFFIX}.img"):
+        names.add(f"{image.name.split('.')[1]} (failover copy)")
+    return sorted(names)
 
 
 def effect_on_cluster(host: Host, *, force: bool) -> Effect:

@@ -17,6 +17,7 @@ from steersman.errors import ApiError
 from steersman_cli.machine.progress import Progress
 from steersman_cli.volumes import removal
 from steersman_cli.volumes.listing import list_volumes
+from steersman_common.volumes import failover
 
 CATCH_UP_S = 0.2  # interval between checks of a member that is catching up
 
@@ -106,7 +107,8 @@ async def check_no_volumes(node: str, client: AsyncClient, *, host_has_no_volume
 def _never_had_volumes(topology: Topology, host: Host) -> bool:
     """Whether a host's disk shows no trace of a volume. Such a host can be removed while it is off."""
     state = topology.host_directory(host) / "state"
-    return not any(any(state.glob(pattern)) for pattern in ("*/pvc-*", "node/claimvolumes/*"))
+    patterns = ("*/pvc-*", f"*/.pvc-*{failover.SUFFIX}.img", "node/claimvolumes/*")
+    return not any(any(state.glob(pattern)) for pattern in patterns)
 
 
 async def remove_host(

@@ -33,6 +33,7 @@ from control.admission import (
     podsecurity,
     priority,
     proxysettings,
+    replicatedclaims,
     runtimeclass,
     serviceaccount,
     storageclass,
@@ -88,6 +89,8 @@ VALIDATING: Final[tuple[Step, ...]] = (
     proxysettings.validate,
     imagequota.validate,
     volumedata.validate,
+    replicatedclaims.validate_pod,
+    replicatedclaims.validate_claim,
     trashperiod.validate,
     foreignsettings.validate,
 )
@@ -122,6 +125,8 @@ PLUGINS: Final[Mapping[str, tuple[Step, ...]]] = {
         ingressannotations.validate,
         labpaths.validate,
         proxysettings.validate,
+        replicatedclaims.validate_claim,
+        replicatedclaims.validate_pod,
         sysctls.validate,
         tracecollectors.validate,
         trashperiod.validate,
@@ -161,6 +166,8 @@ RESOURCES_BY_STEP: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
         (_CLAIMS, ("namespaces", ""), ("persistentvolumes", ""), ("storageclasses", "storage.k8s.io"))
     ),
     agentversions.validate: frozenset((_PODS, *((plural, group) for group, plural in podsecurity.TEMPLATES))),
+    replicatedclaims.validate_claim: frozenset((_CLAIMS,)),
+    replicatedclaims.validate_pod: frozenset((_PODS, *((plural, group) for group, plural in podsecurity.TEMPLATES))),
     sysctls.validate: frozenset((_PODS, *((plural, group) for group, plural in podsecurity.TEMPLATES))),
     labpaths.validate: frozenset(
         (_PODS, ("persistentvolumes", ""), *((plural, group) for group, plural in podsecurity.TEMPLATES))

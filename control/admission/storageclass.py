@@ -27,8 +27,13 @@ def _choose_class(claim: dict[str, Any], view: View) -> None:
     spec = claim["spec"]
     if "storageClassName" in spec or classes.OLD_CLASS in claim["metadata"].get("annotations", {}):
         return
-    if name := newest_name(filter(is_default, view.objects("StorageClass", ""))):
+    if name := default_class(view):
         spec["storageClassName"] = name
+
+
+def default_class(view: View) -> str:
+    """Return the name of the class that a claim without one gets, or ""."""
+    return newest_name(filter(is_default, view.objects("StorageClass", "")))
 
 
 def _storage(claim: Mapping[str, Any]) -> Any:

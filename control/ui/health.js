@@ -11,6 +11,7 @@ export const worst = (levels) => levels.reduce((worstLevel, level) => (RANK[leve
 // The level of an object's health, or of an answer of `steer why`.
 export function levelOf({ state, reason, severity }) {
   if (state === 'fine' && IDLE_REASONS.includes(reason)) return 'done'
+  if (state === 'fine' && reason === 'FailoverCopyBehind') return 'warn'
   if (state === 'fine' && reason) return 'ok'
   return SEVERITIES[severity] || STATES[state] || 'new'
 }

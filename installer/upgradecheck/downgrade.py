@@ -39,9 +39,7 @@ from steersman_common.pods import exits
 from steersman_common.pods.agentfeatures import FEATURES, Feature, features_of
 from steersman_common.pods.containeroptions import RECENT_SINCE, valid_options_of
 from steersman_common.volumes import failover, trash
-from steersman_common.volumes.builder import settings_of_class
 from steersman_common.volumes.data import HELD
-from steersman_common.volumes.local import PROVISIONER
 
 Find = Callable[[AsyncClient, Namespace], AsyncIterator[str]]  # describes the objects that depend on a feature
 Describe = Callable[[Pod], Iterator[str]]  # says what would happen to a pod, as the rest of a sentence
@@ -191,7 +189,7 @@ async def _replicated_volumes(client: AsyncClient, _settings: Namespace) -> Asyn
 
 async def _replicated_classes(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
     for storage_class in await client.list(StorageClass):
-        if storage_class.provisioner == PROVISIONER and settings_of_class(storage_class.to_dict()).is_replicated:
+        if failover.is_replicated_class(storage_class.to_dict()):
             yield f"{label('storageclass', storage_class)} would give new claims no failover copy"
 
 

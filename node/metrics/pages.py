@@ -69,6 +69,7 @@ class PageSources:
         spare: the device of a directory, and the bytes that a restore may write there. It may wait for a disk.
         unreadable: by directory, why `stored` cannot search it.
         failover_copies: the failover copies on those disks. It may wait for a disk.
+        btrfs_obstacle: why the node cannot keep replicated volumes. It may run a program.
         hand_made: the names of the hand-made volumes that have data on the node's disks. It may wait for a disk.
         readiness: what the agent knows about its node's health.
     """
@@ -82,6 +83,7 @@ class PageSources:
     volumes: Callable[[str], Sequence[Mapping[str, Any]]] = lambda _pod: ()
     proxy: Callable[[], Awaitable[bytes]] = _empty_page
     failover_copies: Callable[[], Sequence[object]] = lambda: ()
+    btrfs_obstacle: Callable[[], str] = str
     stored: Callable[[Sequence[str]], Sequence[Mapping[str, Any]]] = lambda _parents: ()
     storage: Callable[[], Awaitable[bytes]] = _empty_page
     room: Callable[[str], Mapping[str, Any]] = lambda _disk: {}
@@ -131,6 +133,8 @@ class Pages:
                     return Response(503, PLAIN, f"{error}\n".encode())
                 disks = {"volumes": volumes, "unreadable": unreadable, "handMade": hand_made, "failoverCopies": copies}
                 return Response(200, JSON, msgspec.json.encode(disks))
+            case "btrfs":
+                return Response(200, PLAIN, (await in_thread(sources.btrfs_obstacle)).encode())
             case "room":
                 room = await in_thread(sources.room, parse_qs(query).get("disk", [""])[0])
                 return Response(200, JSON, msgspec.json.encode(room))

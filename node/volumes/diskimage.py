@@ -99,6 +99,11 @@ def unsupported_reason() -> str:
     return ""
 
 
+def btrfs_obstacle() -> str:
+    """Return why this host cannot keep replicated volumes, or "" if it can."""
+    return btrfs.unsupported_reason() or unsupported_reason()
+
+
 def create(image: Path, size: int, *, formatted: bool) -> None:
     """Atomically create an image that holds `size` bytes, raw or with a file system. Raises OSError."""
     temporary = _new_file(image, file_size(size, formatted=formatted))

@@ -33,7 +33,7 @@ import msgspec
 
 from node.host import mounts as kernel
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, diskimage, disks, extents, growth, quota, shared, staging
+from node.volumes import diskimage, disks, extents, growth, quota, shared, staging
 from node.volumes.interface import make_directory
 from node.volumes.locks import KeyedLocks
 from node.volumes.plugin import VolumeUsage, of_file_system
@@ -318,7 +318,7 @@ def _make_device(volume: PersistentVolume) -> None:
 def _make_directory(volume: PersistentVolume) -> None:
     path = path_of(volume)
     if failover.REPLICATED in volume.metadata.annotations:
-        if reason := btrfs.unsupported_reason() or diskimage.unsupported_reason():
+        if reason := diskimage.btrfs_obstacle():
             raise ConfigError(
                 f"a replicated volume cannot be created on this node, because {reason}: {failover.NEEDS_BTRFS}"
             )

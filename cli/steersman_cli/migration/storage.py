@@ -17,7 +17,7 @@ from steersman_cli.migration.inventory import CLAIM, labels_of, name, namespace,
 from steersman_cli.migration.plan import DATA_NODE, MIGRATED_FROM, Copy, Level, Plan
 from steersman_common.backups.savedobjects import controller_of, field_values
 from steersman_common.volumes import builder as volumebuilder
-from steersman_common.volumes import classes, local
+from steersman_common.volumes import classes, failover, local
 from steersman_common.volumes.builder import Settings
 from steersman_common.volumes.data import is_provisioned
 from steersman_common.volumes.trash import PERIOD
@@ -52,6 +52,19 @@ def plan_storage(plan: Plan) -> None:
         if was_used and volume["status"]["phase"] != "Bound":
             plan.note(Level.WARNING, volume, "is not bound to a claim, so its data is not copied")
     _check_shared_directories(plan)
+    _check_replicated_claims(plan)
+
+
+def _check_replicated_claims(plan: Plan) -> None:
+    """Another system's class may be named `replicated` too, and allow what this cluster refuses."""
+    by_pod: dict[str, list[Document]] = {}
+    for entry in plan.copies:
+        if entry.settings.is_replicated:
+            for pod in plan.source.users_of(entry.claim):
+                by_pod.setdefault(uid(pod), []).append(entry.claim)
+    for claims in by_pod.values():
+        if len(claims) > 1:
+            plan.note(Level.BLOCKER, claims[0], failover.two_claims_message(map(name, claims)))
 
 
 def _volume_of(plan: Plan, claim: Document) -> Document:
@@ -151,7 +164,9 @@ def _settings(plan: Plan, claim: Document, volume: Document) -> Settings:
         shared = plan.target.find("StorageClass", "shared")
         if shared and not volumebuilder.class_problem(claim, shared):
             parent = volumebuilder.settings_of_class(shared).parent
-            settings = replace(settings, parent=parent, is_shared=True, size_mode="", mount_options=())
+            settings = replace(
+                settings, parent=parent, is_shared=True, is_replicated=False, size_mode="", mount_options=()
+            )
         else:
             plan.note(Level.WARNING, claim, "this cluster has no shared storage, so all its pods will run on one node")
     if local.PROVISIONED_BY not in annotations_of(volume):

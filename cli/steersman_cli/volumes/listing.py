@@ -45,10 +45,11 @@ def _related_nodes(listing: Listing, node: str) -> set[str]:
     """The other nodes on which the store places copies of a node's data."""
     own = [volume for volume in (*listing.volumes, *listing.trash) if volume.phase != "Bound"]
     keepers = {annotations_of(volume.document).get(failover.NODE, "") for volume in listing.volumes}
+    copied = {copy.volume for copy in listing.failover_copies.get(node, ())}
     return keepers | {
         other.node
         for other in listing.elsewhere
-        if node in other.seen_on or any(may_be_related(volume, other) for volume in own)
+        if node in other.seen_on or other.name in copied or any(may_be_related(volume, other) for volume in own)
     }
 
 

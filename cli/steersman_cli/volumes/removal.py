@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from steersman_common.gate import decide
 from steersman_common.gate.erasing import RemoveNode
+from steersman_common.nodes.recovery import recover_command
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes.copies import UNCLAIMED, advice_for
 from steersman_common.volumes.data import is_provisioned
+from steersman_common.volumes.failover import FailoverCopy
 from steersman_common.volumes.listing import MISSING, ORPHANED, Listing, Presence, Volume
 
 
@@ -19,18 +21,19 @@ def refusal(node: str, listing: Listing, override: str, *, host_has_no_volumes: 
     request = RemoveNode(node, listing, host_has_no_volumes)
     if not decide(request):
         return ""
-    volumes, gap = request.at_risk, request.gap
+    volumes, copies, gap = request.at_risk, request.last_copies, request.gap
     subject = f"{node} was not removed, because that" if override else f"Removing {node}"
     if volumes:
         lines = [f"{subject} would delete the data of these volumes:", *map(_row, volumes)]
     else:
         lines = [f"{subject} may delete the data of volumes."]
+    lines += [_last_copy_advice(node, listing, copy) for copy in copies]
     if gap:
         lines += [
             f"Cannot tell which data its disks have: {gap.rstrip('.')}.",
             f"Bring {node} back with its disks, and repeat the command.",
         ]
-    else:
+    elif volumes:
         lines += _advice(node, listing, volumes)
     flag = override or "--delete-volumes to `steer cluster resize` or `steer lab remove-host`"
     ansible = "" if override else " For Ansible, add `-e delete_volumes=true`."
@@ -39,6 +42,18 @@ def refusal(node: str, listing: Listing, override: str, *, host_has_no_volumes: 
 
 def _row(volume: Volume) -> str:
     return f"  {volume.name} ({volume.status}, claim {volume.claim or 'unknown'}, {volume.capacity or 'size unknown'})"
+
+
+def _last_copy_advice(node: str, listing: Listing, copy: FailoverCopy) -> str:
+    problem = f"The failover copy of {copy.volume} on {node} may be the last copy of its data"
+    stored = (volume for volume in listing.elsewhere if volume.status != ORPHANED and not volume.trashed)
+    home = next((volume.node for volume in stored if volume.name == copy.volume), "")
+    if home in listing.nodes:
+        recover = f"If {home} is dead, run `{recover_command(home)}`"
+        return f"{problem}, because {home} does not confirm that data. See `steer volume list`. {recover}."
+    if home:
+        return f"{problem}, because {home} is not in the cluster. To use the copy, run `{recover_command(home)}`."
+    return f"{problem}, because no volume uses it. Within two minutes, `steer volume list` shows it as an orphan."
 
 
 def _advice(node: str, listing: Listing, volumes: list[Volume]) -> list[str]:

@@ -13,8 +13,9 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from steersman.document import annotations_of
-from steersman_common.volumes.listing import Listing, Presence, Volume
-from steersman_common.volumes.local import LAYOUT
+from steersman_common.volumes.failover import EPOCH, FailoverCopy
+from steersman_common.volumes.listing import ORPHANED, Listing, Presence, Volume
+from steersman_common.volumes.local import LAYOUT, PROBLEM, READ_ONLY
 from steersman_common.volumes.trash import ERASING
 
 UNKNOWN_USER: Final = "(unknown)"  # the last user of data whose description is damaged
@@ -137,6 +138,12 @@ class RemoveNode:
         return volumes
 
     @property
+    def last_copies(self) -> list[FailoverCopy]:
+        """The node's failover copies whose data no other node confirms. Any other is made again on another node."""
+        copies = self.listing.failover_copies.get(self.node, ())
+        return [copy for copy in copies if not any(_continues(volume, copy) for volume in self.listing.elsewhere)]
+
+    @property
     def gap(self) -> str:
         """Why the node may have data that is not listed."""
         return (self.listing.unreadable if self.host_has_no_volumes else self.listing.gaps).get(self.node, "")
@@ -144,7 +151,18 @@ class RemoveNode:
     def refusal(self) -> str:
         if volumes := self.at_risk:
             return f"it has the data of {', '.join(volume.name for volume in volumes)}"
+        if copies := self.last_copies:
+            return f"it may have the last copy of {', '.join(copy.volume for copy in copies)}"
         return self.gap
+
+
+def _continues(volume: Volume, copy: FailoverCopy) -> bool:
+    """Whether a volume's node has just found intact data, of which a failover copy is an earlier moment."""
+    if volume.name != copy.volume or volume.status == ORPHANED or volume.trashed:
+        return False
+    annotations = annotations_of(volume.document)
+    is_intact = volume.presence == Presence.PRESENT and annotations.get(PROBLEM) != READ_ONLY
+    return is_intact and annotations.get(EPOCH) == copy.epoch
 
 
 def _was_never_used(volume: Volume) -> bool:

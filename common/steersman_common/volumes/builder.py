@@ -83,7 +83,7 @@ class Settings:
 
 def settings_of_class(storage_class: Mapping[str, Any]) -> Settings:
     parameters = storage_class.get("parameters") or {}
-    is_replicated = parameters.get(failover.PARAMETER) == "true"
+    is_replicated = failover.is_replicated_class(storage_class)
     return Settings(
         is_replicated=is_replicated,
         parent=parameters.get("path", local.DEFAULT_PARENT),

@@ -26,6 +26,7 @@ CLASS: Final = "replicated"
 PARAMETER: Final = "replicated"  # of a StorageClass: "true"
 FEATURE: Final = "SteersmanReplicatedVolumes"  # in the `declaredFeatures` of a node that has Btrfs
 PATH: Final = "failover-copy"  # in the kubelet API
+SUFFIX: Final = ".failover"  # of a failover copy's files, as in .pvc-….failover.img
 PERIOD_S: Final = 20.0
 MAX_AGE_S: Final = 60.0
 
@@ -37,6 +38,7 @@ PROBLEM: Final = "steersman.io/failover-problem"  # why the failover copy is mis
 PROMOTE: Final = "steersman.io/promote"  # the epoch of the failover copy that the volume's node has yet to promote
 
 BEHIND: Final = "FailoverCopyBehind"  # the condition of a claim whose failover copy is missing or too old
+FIRST_COPY: Final = "FirstCopy"  # its reason while the first copy is being made, and nothing has failed
 NO_ROOM: Final = "has no room for the failover copy"  # in a PROBLEM, after which another node is chosen
 PROMOTING: Final = (
     "the failover copy is becoming the volume. If that takes more than a minute, see the log of the node's agent"
@@ -94,6 +96,12 @@ def storage_class() -> dict[str, Any]:
     }
 
 
+def is_replicated_class(document: Mapping[str, Any]) -> bool:
+    return (
+        document.get("provisioner") == local.PROVISIONER and (document.get("parameters") or {}).get(PARAMETER) == "true"
+    )
+
+
 def is_replicated(volume: KubeObject) -> bool:
     return local.is_local(volume) and volume.metadata.annotations.get(REPLICATED) == "true"
 
@@ -134,7 +142,9 @@ def problem_of(volume: KubeObject) -> str:
     annotations = volume.metadata.annotations
     if not is_replicated(volume) or local.LAYOUT not in annotations:
         return ""
-    if annotations.get(local.PROBLEM) == local.DATA_MISSING and node_of(volume):
+    if annotations.get(local.PROBLEM) == local.DATA_MISSING:
+        if not node_of(volume):
+            return ""  # the copy was released, and missing data gets no new one
         release = shell_command("steer annotate pv {} {}-", volume.name, NODE)
         return (
             f"The failover copy on {node_of(volume)} may be the last copy of the data. To use it, run `{release}`. "
@@ -150,6 +160,11 @@ def problem_of(volume: KubeObject) -> str:
 
 def unconfirmed_message(node: str, reason: str = "") -> str:
     return f"No failover copy on {node} is confirmed yet. {reason or 'The first one is being made'}"
+
+
+def is_first_copy(volume: KubeObject) -> bool:
+    """Whether a volume's only problem is that its first failover copy is not complete yet."""
+    return problem_of(volume) == unconfirmed_message(node_of(volume))
 
 
 def two_claims_message(names: Iterable[str]) -> str:

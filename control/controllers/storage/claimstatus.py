@@ -79,6 +79,8 @@ def _condition(kind: str, message: str, since: str | None) -> dict[str, Any]:
 def _reason(kind: str, volume: PersistentVolume, node: Node | None) -> str:
     if kind == local.RESIZE_ERROR:
         return local.RESIZE_FAILED
+    if kind == failover.BEHIND:
+        return failover.FIRST_COPY if failover.is_first_copy(volume) else ""
     is_reported = node is not None and kind == volume.metadata.annotations.get(local.PROBLEM)
     reason = volume.metadata.annotations.get(local.PROBLEM_REASON, "")
     return reason if is_reported and reason != local.RESIZE_FAILED else ""

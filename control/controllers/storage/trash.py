@@ -65,6 +65,7 @@ TRANSIENT: Final = (
     local.PROBLEM_REASON,
     failover.NODE,
     failover.PROBLEM,
+    failover.PROMOTE,  # the node would set aside the restored data, for a copy that it no longer has
 )
 
 

@@ -7,11 +7,13 @@ from control.insight.health.bindings import of_binding
 from control.insight.health.cluster import Cluster
 from control.insight.health.pods import of_pod
 from control.insight.health.relations import users_of
-from control.insight.health.result import HEALTHY, Health, Reason, State, is_effect_of_node, waiting, wrong
+from control.insight.health.result import HEALTHY, Health, Reason, State, fine, is_effect_of_node, waiting, wrong
 from control.insight.ref import Ref
 from control.views.kinds import NODE_NOT_READY
 from steersman.types import Node
+from steersman.types.meta import Condition
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
+from steersman_common.volumes import failover
 from steersman_common.volumes.local import RESIZE_ERROR, SELECTED_NODE, node_of
 from steersman_common.wellknown import HOSTNAME
 
@@ -31,7 +33,18 @@ def of_claim(claim: PersistentVolumeClaim, cluster: Cluster) -> Health:
     for condition in claim.status.conditions:
         if condition.type == RESIZE_ERROR:
             return wrong(Reason.FAILED, condition.message)
-    return waiting(Reason.PROGRESSING, "its file system has not grown yet") if claim.status.grows_on_node else HEALTHY
+    if claim.status.grows_on_node:
+        return waiting(Reason.PROGRESSING, "its file system has not grown yet")
+    # The application works. A worse state would pass to the claim's owner, and to everything that waits for that.
+    behind = failover_condition(claim)
+    if behind is not None and behind.reason != failover.FIRST_COPY:
+        return fine(Reason.FAILOVER_COPY_BEHIND, behind.message)
+    return HEALTHY
+
+
+def failover_condition(claim: PersistentVolumeClaim) -> Condition | None:
+    """Return the report that a claim's failover copy is missing or too old."""
+    return next((entry for entry in claim.status.conditions if entry.type == failover.BEHIND), None)
 
 
 def of_volume(volume: PersistentVolume, _cluster: Cluster) -> Health:

@@ -32,6 +32,7 @@ class Reason(StrEnum):
     COMPLETED = "Completed"
     STOPPED = "Stopped"
     STANDBY = "Standby"
+    FAILOVER_COPY_BEHIND = "FailoverCopyBehind"
     # With the state unknown.
     FORBIDDEN = "Forbidden"
     NO_STATUS = "NoStatus"

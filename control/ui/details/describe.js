@@ -9,6 +9,7 @@ import { store } from '../store.js'
 import { autoscalerSettings } from './autoscaler.js'
 import { Data } from './data.js'
 import { Facts, Tree, code, link, pairs, reference, selectorText } from './facts.js'
+import { FailoverCopy } from './failover.js'
 import { PodSpec } from './pods.js'
 
 const ago = (time) => time && html`<${Age} since=${Date.parse(time)} ago />`
@@ -124,6 +125,7 @@ export function Description({ object }) {
   const podSpec = type === 'v1/Pod' ? spec : SETTINGS[type] && (spec?.jobTemplate?.spec || spec)?.template?.spec
   return html`${Object.values(settings).some(Boolean) && html`<${Section} title="Settings"><${Facts} facts=${settings} /><//>`}
     ${podSpec && html`<${PodSpec} spec=${podSpec} status=${type === 'v1/Pod' ? status || {} : null} namespace=${metadata.namespace} />`}
+    ${type === 'v1/PersistentVolumeClaim' && html`<${FailoverCopy} key=${metadata.uid} claim=${object} />`}
     ${(type === 'v1/Secret' || type === 'v1/ConfigMap') && html`<${Data} object=${object} isSecret=${kind === 'Secret'} />`}`
 }
 

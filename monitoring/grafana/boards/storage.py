@@ -172,6 +172,15 @@ STORAGE: Final = Board(
                 empty="No pod uses a claim",
             ),
         ),
+        (
+            graph(
+                "Age of failover copies",
+                {"{{namespace}}/{{persistentvolumeclaim}}": _of_claims("steersman_node_failover_copy_age_seconds")},
+                panels.SECONDS,
+                "A replicated claim loses about this much of its latest writes if its node dies.",
+                empty="No claim has a failover copy",
+            ),
+        ),
         (DISKS, graph("Disk usage", {"{{host}} {{path}}": DISK_USAGE}, panels.RATIO)),
         (TRASH,),
         (

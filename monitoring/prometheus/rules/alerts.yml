@@ -869,6 +869,20 @@ groups:
           summary: "Claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} has less than 10 % of its inodes left"
           description: No file can be created without a free inode. Delete files, or raise the claim's storage request.
 
+      # The series starts when the copy is a minute old. A burst of writes may take a few minutes to send.
+      - alert: SteersmanFailoverCopyBehind
+        expr: |
+          max by (namespace, persistentvolumeclaim) (
+            last_over_time(steersman_persistentvolumeclaim_failover_copy_behind[1m])
+          ) == 1
+        for: 2m
+        labels: *claim
+        annotations:
+          summary: "Claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} has no current failover copy"
+          description: >-
+            The application still works, but the loss of its node would cost more than a minute of writes. `steer why` names
+            the cause, and `steer volume list` shows the copy's age.
+
       - alert: KubeQuotaAlmostFull
         expr: |
           last_over_time(kube_resourcequota{job="kube-state-metrics", type="used"}[1m])

@@ -18,7 +18,7 @@ import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -34,12 +34,10 @@ from node.volumes.room import Room
 from steersman._files import sync_directory, write_atomically
 from steersman.clock import SystemEntropy, rfc3339
 from steersman_common.volumes import failover, local
-from steersman_common.volumes.failover import FailoverCopy
+from steersman_common.volumes.failover import SUFFIX, FailoverCopy
 from steersman_common.volumes.listing import lineage_in
 
 log = logging.getLogger(__name__)
-
-SUFFIX: Final = ".failover"
 
 
 class Record(msgspec.Struct, frozen=True):

@@ -419,6 +419,14 @@ CASES: dict[str, Case] = {
         {"kubelet_volume_stats_inodes_free": "0x99", "kubelet_volume_stats_inodes": "0x99"},
         1,
     ),
+    "SteersmanFailoverCopyBehind": Case(
+        {f"steersman_persistentvolumeclaim_failover_copy_behind{{{CLAIM}}}": "1x99"},
+        {  # the first copy is being made
+            f'kube_persistentvolumeclaim_status_condition{{{CLAIM},condition="FailoverCopyBehind",status="true"}}': "1x99"
+        },
+        2,
+        CLAIM,
+    ),
     "KubeQuotaAlmostFull": Case(
         {
             'kube_resourcequota{namespace="shop",resource="pods",type="used"}': "19x99",

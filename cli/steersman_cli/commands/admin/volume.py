@@ -414,7 +414,7 @@ def check_removal(session: Session, node: str, override_hint: str, host_has_no_v
     """Check whether a node's disk can be erased without losing volumes.
 
     The exit code is 1 if data would be lost, including the node's trash. It is also 1 if the node cannot tell, because
-    it is off or deleted, or a disk is not mounted.
+    it is off or deleted, or a disk is not mounted. A failover copy counts unless its volume's node confirms the data.
 
     \b
     Examples:

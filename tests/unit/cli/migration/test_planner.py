@@ -17,6 +17,7 @@ from steersman_cli.migration.inventory import Inventory, title
 from steersman_cli.migration.plan import COMPLETED, DATA_NODE, EXCLUDED, MIGRATED_FROM, Level, Options, Plan
 from steersman_cli.migration.source import MigrationError
 from steersman_common import foreign
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.builder import Settings
 from steersman_common.volumes.local import FINGERPRINT
 
@@ -374,3 +375,24 @@ def test_a_namespace_is_skipped_only_if_it_has_all_that_is_asked_for(
     here = [make("Namespace/shop", metadata=marks), *bound(claim={"metadata": marks}) * has_claim]
     plan = planner.draft(Options(("shop",), now), source, Inventory([*TARGET.objects, *here]), set())
     assert bool(plan.completed) == is_complete
+
+
+def plan_with_replicated_class(*documents: Document) -> Plan:
+    classes = [
+        failover.storage_class() | make("StorageClass/fast", "storage.k8s.io/v1"),
+        local.shared_class() | make("StorageClass/shared", "storage.k8s.io/v1"),
+    ]
+    source = Inventory([make("Namespace/kube-system"), make("Namespace/shop"), *NODES, *documents])
+    target = Inventory([*TARGET.of_kind("Namespace"), *NODES, *classes])
+    return planner.draft(Options(("shop",)), source, target, set())
+
+
+def test_a_pod_with_two_claims_that_would_be_replicated_blocks_the_migration() -> None:
+    user = make("shop/Pod/db", spec=pod_spec("data", "wal", nodeName="a"))
+    plan = plan_with_replicated_class(*bound("data"), *bound("wal"), user)
+    assert failover.two_claims_message(["data", "wal"]) in str(plan.at(Level.BLOCKER))
+
+
+def test_a_claim_that_goes_to_shared_storage_is_not_replicated() -> None:
+    (entry,) = plan_with_replicated_class(*bound(claim={"spec": {"accessModes": ["ReadWriteMany"]}})).copies
+    assert (entry.settings.is_shared, entry.settings.is_replicated) == (True, False)

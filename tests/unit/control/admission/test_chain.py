@@ -24,6 +24,7 @@ from control.admission import (
     namespacelifecycle,
     noderestriction,
     podsecurity,
+    replicatedclaims,
     sysctls,
 )
 from control.registry import REGISTRY
@@ -51,6 +52,7 @@ def test_a_request_is_put_only_before_steps_that_have_something_to_decide() -> N
         agentversions.validate,
         sysctls.validate,
         labpaths.validate,
+        replicatedclaims.validate_pod,
         foreignsettings.validate,
     )
 

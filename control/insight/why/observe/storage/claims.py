@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from control.insight.health.claims import dead_node, only_node
+from control.insight.health.claims import dead_node, failover_condition, only_node
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import errors, graph
@@ -35,6 +35,7 @@ from steersman_common.backups.results import live_copy_problem
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
 from steersman_common.pods.references import claim_name, claim_names
+from steersman_common.volumes import failover
 from steersman_common.volumes.local import (
     CLASS_MISMATCH,
     DATA_MISSING,
@@ -145,7 +146,7 @@ def of_volume_node(view: View, namespace: str, names: Iterable[str]) -> Reason |
 
 
 def examine(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
-    """Explain a claim's binding, its node, and a live copy in its last backup."""
+    """Explain a claim's binding, its node, its failover copy, and a live copy in its last backup."""
     yield from _binding(view, claim)
     for condition in claim.status.conditions:
         if condition.type == OTHER_COPY_FOUND:
@@ -158,6 +159,11 @@ def examine(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         cause = Cause("volume-node-not-ready", "its volume is on node {node}, which is not Ready", node=node)
         outage = wrong("is unavailable", cause, remedy)
         yield replace(outage, origin=Ref.node(node), findings=_users(view, claim))
+    if behind := failover_condition(claim):
+        if behind.reason == failover.FIRST_COPY:
+            yield note("has no failover copy yet", quoted("first-failover-copy", as_clause(behind.message)))
+        else:
+            yield note("has no current failover copy", quoted("failover-copy-behind", as_clause(behind.message)))
     if problem := live_copy_problem(claim.namespace, claim.name, claim.metadata.annotations):
         yield note(
             "has no consistent copy in the last backup", quoted("backup-is-live-copy", problem.message), problem.fix
@@ -234,7 +240,11 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         cause = Cause(
             "volume-not-shared", "{object}: {message}", object=Ref.of(claim), message=as_clause(mismatch.message)
         )
-        yield wrong("is not shared", cause, "create a clone of it, and use that claim (docs/operating/storage.md)")
+        yield wrong(
+            "lacks the protection of its class",
+            cause,
+            "create a clone of it, and use that claim (docs/operating/storage.md)",
+        )
     elif claim.status.phase == "Bound":
         volume = view.get(PersistentVolume, "", claim.spec.volume_name)
         on_node = f" on node {node}" if volume is not None and (node := only_node(volume)) else ""

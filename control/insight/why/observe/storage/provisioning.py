@@ -20,7 +20,7 @@ from control.insight.why.explanation import (
     waiting,
     wrong,
 )
-from control.insight.why.fixes import Advice, Reason, Remedy, advise, fix_spec, reworded
+from control.insight.why.fixes import Advice, Reason, Remedy, advise, advise_check, fix_spec, reworded
 from control.insight.why.observe.objects import missing
 from control.insight.why.observe.storage import copies
 from control.scheduler.volumes import WAIT, class_of, incompatible, other_class, unfit
@@ -28,6 +28,7 @@ from control.views import kinds as views
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.pods.references import claim_names
+from steersman_common.volumes import failover
 from steersman_common.volumes.data import RESTORING, unfinished_restore_advice
 from steersman_common.wellknown import NO_PROVISIONER
 
@@ -60,6 +61,8 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
                 f"recreate the claim, which has no data yet, with the class {meant}", claim, storageClassName=meant
             )
             remedy = replace(fix, recreate=True)
+        if name == failover.CLASS:
+            remedy = advise_check("find the nodes that keep the cluster from offering that class", "steer doctor")
         cause = Cause(
             "storage-class-not-found",
             "{object} uses StorageClass {storage_class}, which does not exist",

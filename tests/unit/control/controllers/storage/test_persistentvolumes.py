@@ -15,7 +15,7 @@ from control.scheduler.volumes import unfit
 from steersman._reconciliation.intents import Create, Patch, RecordEvent, UpdateStatus
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from steersman_common.volumes import local
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.classes import OLD_CLASS
 from steersman_common.volumes.local import COPY_OF, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
 from steersman_common.wellknown import BIND_COMPLETED, BOUND_BY_CONTROLLER, CLAIM_FINALIZER, VOLUME_FINALIZER
@@ -425,6 +425,22 @@ def test_a_local_volume_of_a_shared_class_is_reported(now: Any) -> None:
     view = View(claim(phase="Bound", volumeName="v"), reported(local={"path": "/v"}), storage_class=SHARED, node=node())
     event, status = reconcile(view, now).intents
     assert event.reason == status.status["conditions"][0]["type"] == local.CLASS_MISMATCH
+
+
+@pytest.mark.parametrize(
+    ("keeper", "problem", "reason"),
+    [
+        ("n2", failover.unconfirmed_message("n2"), failover.FIRST_COPY),
+        ("n2", failover.unconfirmed_message("n2", "n2 is off"), None),
+        ("", "", None),
+    ],
+)
+def test_only_a_first_failover_copy_that_has_not_failed_is_excused(now: Any, keeper, problem, reason) -> None:
+    state = {failover.REPLICATED: "true", local.LAYOUT: local.IMAGE, failover.NODE: keeper, failover.PROBLEM: problem}
+    view = View(claim(phase="Bound", volumeName="v"), reported("1Gi", state, local={"path": "/v"}), node=node())
+    (status,) = reconcile(view, now).intents
+    (condition,) = status.status["conditions"]
+    assert (condition["type"], condition.get("reason")) == (failover.BEHIND, reason)
 
 
 FAILED = reported(
