@@ -39,6 +39,7 @@ MS_NOATIME: Final = 1024  # or reading would count as a change
 MEBIBYTE: Final = 1 << 20
 IMAGE_FACTOR: Final = 2.25  # the data, a snapshot of it, and their metadata
 OVERHEAD_BYTES: Final = 64 * MEBIBYTE
+MIN_RESIZE_BYTES: Final = 256 * MEBIBYTE  # the kernel refuses to resize a file system to less
 FREE_SHARE: Final = 0.2
 MAGIC, SUPERBLOCK = b"_BHRfS_M", 64 << 10
 SUBVOLUME_INODE: Final = 256
@@ -72,6 +73,12 @@ def unsupported_reason() -> str:
 def image_size(size: int) -> int:
     """Return the size of an image for a volume of `size` bytes, in whole mebibytes."""
     return math.ceil(size * IMAGE_FACTOR / MEBIBYTE) * MEBIBYTE + OVERHEAD_BYTES
+
+
+def grown_size(image: Path, size: int) -> int:
+    """Return the size that an existing image needs for a volume of `size` bytes."""
+    needed = image_size(size)
+    return needed if needed <= file_system_size(image) else max(needed, MIN_RESIZE_BYTES)
 
 
 def _superblock(image: Path) -> bytes:

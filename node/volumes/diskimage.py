@@ -238,7 +238,7 @@ def grown_size(image: Path, size: int, *, formatted: bool) -> int:
     """Return the size that an existing image needs to hold `size` bytes. Raises OSError."""
     if not formatted:
         return _in_blocks(size)
-    return btrfs.image_size(size) if is_btrfs(image) else _with_overhead(size, dense=_superblock(image).dense)
+    return btrfs.grown_size(image, size) if is_btrfs(image) else _with_overhead(size, dense=_superblock(image).dense)
 
 
 def reserve(image: Path) -> None:

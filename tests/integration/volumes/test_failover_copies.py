@@ -200,6 +200,15 @@ def test_both_images_grow(pair: tuple[Side, Side]) -> None:
     assert diskimage.capacity(provisioned.image_of(source.volume())) == 200 * MIB
 
 
+def test_small_images_grow_by_a_little(pair: tuple[Side, Side]) -> None:
+    source, keeper = pair
+    provisioned.grow(source.volume(size="32Mi"), lambda _: 0)
+    assert provisioned.has_grown(source.volume(size="32Mi"))
+    (source.path / "rows").write_bytes(bytes(30 * MIB))
+    run_round(source, keeper, "32Mi")
+    assert len(keeper.copied_rows()) == 30 * MIB
+
+
 def test_a_subvolume_of_a_pod_stops_the_rounds_and_is_in_the_backup(pair: tuple[Side, Side]) -> None:
     source, keeper = pair
     subprocess.run(["btrfs", "-q", "subvolume", "create", source.path / "inner"], check=True)
