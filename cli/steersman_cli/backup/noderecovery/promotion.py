@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from steersman.document import annotations_of
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.backup.noderecovery.repository import Copies, Repository
+from steersman_cli.backup.noderecovery.repository import Repository, Sources
 from steersman_cli.backup.noderecovery.survey import Claim, Group
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import failover
@@ -46,7 +46,7 @@ async def decide(group: Group, listing: Listing, repository: Repository, request
         if copy is None:
             warnings.append(f"{node} has no complete failover copy of the present data of claim {claim.key}")
             continue
-        saved = await asyncio.to_thread(repository.choose, [claim], request.node, named="", begun="")
+        saved = await asyncio.to_thread(repository.sources_for, [claim], request.node, named="", begun="")
         if has_newer_backup(saved, claim.key, copy):
             warnings.append(f"a backup of claim {claim.key} is newer than its failover copy, which is from {copy.time}")
             continue
@@ -64,7 +64,7 @@ async def decide(group: Group, listing: Listing, repository: Repository, request
     return Decision(None, {}, warnings)
 
 
-def has_newer_backup(saved: Copies, claim: str, copy: FailoverCopy) -> bool:
+def has_newer_backup(saved: Sources, claim: str, copy: FailoverCopy) -> bool:
     """Whether a claim's best backup is consistent and newer than its failover copy. Clocks decide only without lineages."""
     volume = saved.volumes.get(claim)
     if saved.backup is None or volume is None or volume.live_reason:

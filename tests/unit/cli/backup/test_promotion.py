@@ -6,7 +6,7 @@ import pytest
 
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.backup.noderecovery import promotion
-from steersman_cli.backup.noderecovery.repository import Copies
+from steersman_cli.backup.noderecovery.repository import Sources
 from steersman_cli.backup.noderecovery.survey import Claim, Group
 from steersman_common.volumes import failover
 from steersman_common.volumes.lineage import Lineage
@@ -15,17 +15,17 @@ from steersman_common.volumes.listing import Listing
 COPY = failover.FailoverCopy("pvc", "/pvc", "epoch", 7, "2027-01-02T00:00:00Z", Lineage(("a", "b"), changed=True))
 CLAIM = Claim("shop/db", {"metadata": {"name": "pvc", "annotations": {failover.NODE: "b", failover.EPOCH: "epoch"}}})
 OTHER = Claim("shop/files", {"metadata": {"name": "other"}})
-NO_SCHEDULE = Copies(problems={CLAIM.key: "no schedule"})
+NO_SCHEDULE = Sources(problems={CLAIM.key: "no schedule"})
 
 
 def backup(lineage, day, live_reason=""):
     saved = Mock(lineage=lineage, live_reason=live_reason)
-    return Copies(Mock(manifest=Mock(time=f"2027-01-0{day}T00:00:00Z")), {CLAIM.key: saved})
+    return Sources(Mock(manifest=Mock(time=f"2027-01-0{day}T00:00:00Z")), {CLAIM.key: saved})
 
 
 async def decide(saved=NO_SCHEDULE, claims=(CLAIM,), copies=(COPY,), gaps=None, **request):
     listing = Listing([], gaps or {}, nodes=frozenset("ab"), failover_copies={"b": copies})
-    repository = Mock(choose=Mock(return_value=saved))
+    repository = Mock(sources_for=Mock(return_value=saved))
     return await promotion.decide(Group(list(claims)), listing, repository, pb.RecoverNodeRequest(node="a", **request))
 
 
