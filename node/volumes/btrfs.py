@@ -177,6 +177,7 @@ def delete(top: Path, names: set[str]) -> None:
     """Delete subvolumes. Their space is freed in the background."""
     if names:
         run("btrfs", "subvolume", "delete", "--commit-after", *(str(top / name) for name in sorted(names)))
+        run("btrfs", "filesystem", "sync", str(top))  # wakes the kernel's cleaner, which would sleep for 30 seconds
 
 
 def has_nested_subvolume(top: Path) -> bool:

@@ -19,9 +19,10 @@ from node.volumes.failover.protocol import Question
 from node.volumes.transfer import export
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import failover
-from tests.integration.volumes.conftest import MIB, Disk
+from tests.integration.volumes.conftest import MIB, Disk, fill, free
 from tests.integration.volumes.failoverhosts import NAME, TIME, Side, killed_at, needs_btrfs, next_stream, run_round
 from tests.integration.volumes.transfers import room_without_trash
+from tests.support.patience import wait_until
 
 pytestmark = needs_btrfs
 
@@ -188,6 +189,33 @@ def test_a_volume_can_be_rewritten_whole_beside_its_snapshot(disk: Disk) -> None
         run_round(source, keeper, "128Mi")
         snapshots.next_round(source.volume(), Question(NAME, "", epoch(keeper), value + 1, only_reports=True), bool)
         assert keeper.copied_rows()[-1] == value
+
+
+def test_deleted_snapshots_give_their_space_back_without_the_kernels_timer(pair: tuple[Side, Side]) -> None:
+    source, keeper = pair
+    run("mount", "-o", "remount,commit=3600", str(source.path))  # the timer
+    (source.path / "large").write_bytes(bytes(16 * MIB))
+    run_round(source, keeper)
+    (source.path / "large").unlink()
+    btrfs.sync(source.path)
+    before = free(source.path)
+    snapshots.delete_all(source.volume())
+    wait_until(lambda: free(source.path) > before + 8 * MIB, "the snapshot's space is free")
+
+
+@pytest.mark.slow
+def test_a_volume_that_was_completely_full_continues_after_a_deletion(pair: tuple[Side, Side]) -> None:
+    source, keeper = pair
+    assert fill(source.path / "large") < 256 * MIB
+    with pytest.raises(OSError, match=r"no room for a snapshot|No space left"):
+        run_round(source, keeper)
+    snapshots.delete_all(source.volume())  # as the sender does
+    assert keeper.copied_rows() == ROWS
+    (source.path / "large").unlink()
+    btrfs.sync(source.path)
+    rows = append(source, b"more")
+    run_round(source, keeper)
+    assert keeper.copied_rows() == rows
 
 
 def test_both_images_grow(pair: tuple[Side, Side]) -> None:

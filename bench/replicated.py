@@ -1,0 +1,96 @@
+"""A replicated volume and its failover copy on one disk, with the agent's own steps but without a network."""
+
+from __future__ import annotations
+
+import os
+import resource
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from random import Random
+from statistics import median
+from typing import Final
+
+from bench.harness import CLOCK, Figure, at_most, timed
+from bench.volumes import new_volume
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import diskimage, provisioned
+from node.volumes.failover import copies, snapshots
+from node.volumes.failover.protocol import Question
+from node.volumes.room import Room
+from steersman.clock import rfc3339
+from steersman_common.volumes import failover, local
+
+ROUNDS: Final = 7
+MEBIBYTE, PAGE = 1 << 20, 8192
+DATA_MIB: Final = 100  # and ten times as much
+CHANGED_PAGES: Final = 1000
+MAX_GROWTH: Final = 1.5  # counts as none, because rounds vary by that much
+
+
+@contextmanager
+def volume_with_copy(size: str) -> Iterator[tuple[Path, Callable[[], None]]]:
+    """Provide a volume's directory, and a function that runs one round of its failover copy."""
+    with new_volume(size, {failover.REPLICATED: "true", local.SIZE: local.RESERVED}) as volume:
+        path, document = provisioned.path_of(volume), volume.to_dict()
+        spec = document["spec"] | {"local": {"path": f"{path.parent}/other-node/{path.name}"}}
+        remote = PersistentVolume.from_dict(document | {"spec": spec})
+        copies.make_room(remote, path.parent / "other-notes", Room(lambda _: (0, 0), {}, CLOCK))
+        yield path, lambda: _update_copy(volume, remote)
+
+
+def _update_copy(volume: PersistentVolume, remote: PersistentVolume) -> None:
+    question = Question(volume.name, volume.uid)
+    if record := copies.read(provisioned.path_of(remote)):
+        question = Question(volume.name, volume.uid, record.copy.epoch, record.copy.number)
+    found = snapshots.next_round(volume, question, lambda: False)
+    if found is None or not found.is_new:
+        return
+    with diskimage.all_subvolumes(provisioned.image_of(volume)) as top:
+        parent = ("-p", str(top / found.parent)) if found.parent else ()
+        command = ["btrfs", "--quiet", "send", *parent, str(top / str(found.offer.number))]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as sending:
+            stream = sending.stdout
+            assert stream is not None
+            copies.receive(remote, found.offer, rfc3339(CLOCK.now()), iter(lambda: stream.read(MEBIBYTE), b""))
+    confirmation = Question(volume.name, volume.uid, found.offer.epoch, found.offer.number, only_reports=True)
+    snapshots.next_round(volume, confirmation, lambda: False)
+
+
+def _cpu_s() -> float:
+    """Of this process and its commands, without the kernel's own threads."""
+    usages = map(resource.getrusage, (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
+    return sum(usage.ru_utime + usage.ru_stime for usage in usages)
+
+
+def _round_cost(data_mib: int) -> tuple[float, float]:
+    """Return the seconds and the CPU seconds of a round, after some pages of a large file were overwritten."""
+    draw, samples = Random(0), []
+    with volume_with_copy("2Gi") as (path, update_copy), (path / "data").open("wb", buffering=0) as file:
+        file.writelines([os.urandom(MEBIBYTE)] * data_mib)
+        os.fsync(file)
+        update_copy()
+        for _ in range(ROUNDS):
+            for page in draw.sample(range(data_mib * MEBIBYTE // PAGE), CHANGED_PAGES):
+                os.pwrite(file.fileno(), os.urandom(PAGE), page * PAGE)
+            os.fsync(file)
+            before = _cpu_s()
+            samples.append((timed(update_copy), _cpu_s() - before))
+    seconds, cpu_seconds = zip(*samples, strict=True)
+    return median(seconds), median(cpu_seconds)
+
+
+def round_costs() -> list[Figure]:
+    costs = zip(("time", "CPU time"), _round_cost(10 * DATA_MIB), _round_cost(DATA_MIB), strict=True)
+    return [
+        at_most(
+            f"replicated volume: {name} of a round, with {10 * DATA_MIB} MiB",
+            large,
+            "s",
+            MAX_GROWTH,
+            beside=f"with {DATA_MIB} MiB",
+            beside_value=small,
+        )
+        for name, large, small in costs
+    ]
