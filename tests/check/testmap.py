@@ -67,6 +67,7 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
         "integration/csi",
         "e2e/volumes/test_data_advice.py",
     ),
+    "control/controllers/storage/failovercopies.py": ("sim/cli/test_failover_advice.py",),
     "control/controllers/workloads/": ("e2e/workloads/test_workloads.py", "e2e/workloads/test_jobs.py"),
     "control/promql/": ("integration/autoscale",),
     "control/cron": ("sim/controllers/test_jobs.py", "integration/fuzz/test_parsers.py"),
@@ -146,6 +147,7 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
         "e2e/volumes/test_volumes.py",
         "e2e/volumes/test_drivers.py",
     ),
+    "node/volumes/failover/": ("sim/cli/test_failover_advice.py",),
     "net/": ("integration/net", "e2e/network/test_outside.py"),
     # The command line.
     "cli/pytest_steersman/": ("integration/testcluster",),

@@ -16,6 +16,7 @@ GATED = {"node.volumes.erasure", "steersman_cli.backup.erasure"}
 NOT_ON_USER_DATA = {
     "node.volumes.deletion": "what `erasure` and `staging` give it",
     "node.volumes.atomicwriter": "the files of a ConfigMap or Secret",
+    "node.volumes.btrfs": "a new, temporary image",
     "node.volumes.copies": "an unfinished temporary copy",
     "node.volumes.diskimage": "a new, temporary image",
     "node.volumes.transfer.volumecopy": "its own probe for reflinks",
