@@ -72,6 +72,7 @@ from node.volumes.failover.receiver import Receiver
 from node.volumes.failover.sender import Sender
 from node.volumes.health import VolumeMonitor
 from node.volumes.inventory import unreadable_directories, volumes_on_disk
+from node.volumes.lineage import Stage
 from node.volumes.provisioned import path_of
 from node.volumes.provisioner import ProvisionedVolumes
 from node.volumes.reservations import Reservations
@@ -209,7 +210,7 @@ class Parts:
             config.name,
             assignments.volumes,
             notes,
-            self._is_transferred,
+            self._transfer_stage,
             self.metrics.failover_copy_ages,
             self.clock,
             self.sleep,
@@ -461,8 +462,8 @@ class Parts:
     def _node_status_stored(self, status: bytes) -> None:
         self.csi.status_stored(status)
 
-    def _is_transferred(self, path: Path) -> bool:
-        return self.volume_streams.is_busy(path)
+    def _transfer_stage(self, path: Path) -> Stage:
+        return self.volume_streams.stage_of(path)
 
     def _has_volume_at(self, path: Path) -> bool:
         own = [volume for volume in list(self.assignments.volumes.values()) if node_of(volume) == self.config.name]

@@ -5,7 +5,8 @@
     backup/         the snapshot that a backup reads
     history.json    the epoch, and the number of the last snapshot
 
-The image has room for the volume's capacity twice, because a snapshot keeps whatever is overwritten. Data and metadata
+The image has room for the volume's capacity three times. Btrfs keeps an extent until its last page is overwritten, which
+doubles the space of a database's files, and a snapshot keeps whatever was overwritten since. Data and metadata
 share their block groups, so that neither runs out while the other has room. Files are overwritten in place unless a
 snapshot has them, as on ext4, which keeps a database's commits fast.
 
@@ -37,7 +38,7 @@ HISTORY: Final = "history.json"
 OPTIONS: Final = "nodatacow,nodiscard"  # a discard would end the image's reservation
 MS_NOATIME: Final = 1024  # or reading would count as a change
 MEBIBYTE: Final = 1 << 20
-IMAGE_FACTOR: Final = 2.25  # the data, a snapshot of it, and their metadata
+IMAGE_FACTOR: Final = 3.25  # with a quarter for metadata
 OVERHEAD_BYTES: Final = 64 * MEBIBYTE
 MIN_RESIZE_BYTES: Final = 256 * MEBIBYTE  # the kernel refuses to resize a file system to less
 FREE_SHARE: Final = 0.2

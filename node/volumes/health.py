@@ -64,7 +64,11 @@ def observe(
         if reason := provisioned.disk_problem(volume, notes):
             return _without_disk(volume, notes, reason)
         if failover.PROMOTE in volume.metadata.annotations:
-            copies.promote(volume, notes)
+            try:
+                copies.promote(volume, notes)
+            except OSError as error:  # the reason keeps the annotation, so this is tried again
+                message = f"The failover copy on {local.node_of(volume)} cannot be promoted: {error.strerror or error}"
+                return VolumeState(local.IMAGE, "", local.DATA_MISSING, message, local.DISK_UNAVAILABLE)
         if provisioned.is_missing(volume, notes):
             layout = provisioned.expected_layout(volume, notes)
             return VolumeState(

@@ -9,6 +9,7 @@ No node keeps the lineage of a shared volume, because none sees all writes. All 
 from __future__ import annotations
 
 import logging
+from enum import Enum, auto
 from pathlib import Path
 
 import msgspec
@@ -22,6 +23,14 @@ from steersman_common.volumes.listing import lineage_in
 from steersman_common.volumes.local import LOSS_ACCEPTED, MOVING_TO
 
 log = logging.getLogger(__name__)
+
+
+class Stage(Enum):
+    """How far a backup or a move has come with a volume."""
+
+    NONE = auto()
+    BEFORE_COPY = auto()  # the lineage has the version of a copy that will have later writes
+    READING = auto()
 
 
 def before_write(volume: PersistentVolume) -> None:

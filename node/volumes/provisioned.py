@@ -396,11 +396,9 @@ def resize_problem(volume: PersistentVolume, keep_free: KeepFree) -> str:
 def measure(volume: PersistentVolume, mount_point: Path) -> VolumeUsage:
     """Return a volume's usage. Without an enforced limit, its files are counted. Raises OSError."""
     path, usage = path_of(volume), of_file_system(mount_point)
-    size = size_of(volume)
-    if failover.is_replicated(volume):  # the rest of its file system is for snapshots
-        return dataclasses.replace(usage, capacity=size, available=max(0, min(size - usage.used, usage.available)))
-    if path.is_mount() or quota.project_of(path):
+    if not failover.is_replicated(volume) and (path.is_mount() or quota.project_of(path)):
         return usage
+    size = size_of(volume)
     used, inodes = tree_size(mount_point)
     left = max(0, min(size - used, usage.available))
     return dataclasses.replace(usage, capacity=size, used=used, available=left, inodes_used=inodes, enforced=False)

@@ -22,7 +22,7 @@ from steersman.types import Pod
 from steersman_common.nodes.recovery import recover_command
 from steersman_common.pods.references import claim_names
 from steersman_common.text.shell import shell_command
-from steersman_common.volumes import local
+from steersman_common.volumes import failover, local
 
 DATA_ID: Final = "steersman.io/data-id"  # annotation of a PersistentVolume; set it only once the data is in place
 RESTORING: Final = "steersman.io/restoring"  # annotation of a claim: the backup whose data it waits for
@@ -132,6 +132,8 @@ def problem(claim: Mapping[str, Any] | None, volume: Mapping[str, Any] | None, e
         return "the claim's data is missing"
     if volume is None or claim.get("status", {}).get("phase") != "Bound":
         return "the claim is not bound"
+    if failover.PROMOTE in annotations_of(volume):
+        return "its node has not promoted the failover copy"
     if any(condition["type"] == local.DATA_UNCONFIRMED for condition in claim["status"].get("conditions", ())):
         return "its node has not confirmed the data"
     return "" if data_id(volume) == expected_id else "the claim has other data"

@@ -12,13 +12,15 @@ Every function holds the lock of the volume's path, and can be repeated after th
 from __future__ import annotations
 
 import datetime as dt
+import errno
 import logging
+import os
 import subprocess
 import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -34,10 +36,22 @@ from node.volumes.room import Room
 from steersman._files import sync_directory, write_atomically
 from steersman.clock import SystemEntropy, rfc3339
 from steersman_common.volumes import failover, local
+from steersman_common.volumes.archives import environment
 from steersman_common.volumes.failover import SUFFIX, FailoverCopy
 from steersman_common.volumes.listing import lineage_in
 
 log = logging.getLogger(__name__)
+
+
+ORPHANED_COPY: Final = "failoverCopy"  # in the description of an orphan that was one: "VOLUME/EPOCH"
+
+
+class StreamError(OSError):
+    """A whole stream could not be applied."""
+
+
+class ImageFullError(OSError):
+    """A stream does not fit beside the copy's snapshot."""
 
 
 class Record(msgspec.Struct, frozen=True):
@@ -83,9 +97,12 @@ def paths(notes: Path) -> Iterator[Path]:
 # --- receiving ---
 
 
-def make_room(volume: PersistentVolume, notes: Path, room: Room) -> None:
-    """Create the image for a volume's copy, or expand it to the volume's capacity. Raises ConfigError, NoRoomError."""
-    path, size = provisioned.path_of(volume), provisioned.size_of(volume)
+def make_room(volume: PersistentVolume, notes: Path, room: Room, *, is_doubled: bool = False) -> None:
+    """Create the image for a volume's copy, or expand it to the volume's capacity. Raises ConfigError, NoRoomError.
+
+    An image that `is_doubled` holds two unrelated snapshots, even of a volume that has exceeded its capacity.
+    """
+    path, size = provisioned.path_of(volume), provisioned.size_of(volume) * (2 if is_doubled else 1)
     image = _image(path)
     with provisioned.lock_at(path):
         if image.exists() and not diskimage.unallocated(image) and diskimage.holds(image, _place(path), size):
@@ -129,7 +146,7 @@ def _run_receive(top: Path, chunks: Iterable[bytes]) -> None:
     """`btrfs receive` trusts its stream, so it can see only the image."""
     command = ending_with_agent("btrfs", "--quiet", "receive", "--chroot", "-e", str(top))
     with tempfile.TemporaryFile() as messages:
-        process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=messages, stderr=messages)
+        process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=messages, stderr=messages, env=environment())
         assert process.stdin is not None
         try:
             with suppress(BrokenPipeError):  # its exit code and its message say why
@@ -141,7 +158,11 @@ def _run_receive(top: Path, chunks: Iterable[bytes]) -> None:
         if process.returncode:
             messages.seek(0)
             last_line = messages.read(1 << 16).decode(errors="replace").strip().rpartition("\n")[2]
-            raise OSError(f"btrfs receive failed: {last_line or f'exit code {process.returncode}'}")
+            message = f"btrfs receive failed: {last_line or f'exit code {process.returncode}'}"
+            if os.strerror(errno.ENOSPC) in last_line:
+                raise ImageFullError(message)
+            is_cut = "EOF" in last_line or "empty stream" in last_line or process.returncode < 0
+            raise OSError(message) if is_cut else StreamError(message)
 
 
 def confirm(volume: PersistentVolume, offer: Offer, time: str) -> Record:
@@ -180,6 +201,24 @@ def promote(volume: PersistentVolume, notes: Path) -> None:
             epoch = record.copy.epoch if local.MOVED_FROM in annotations else btrfs.new_epoch()
             _make_volume(path, record, epoch, path, inventory.description_of(volume))
             log.info("promoted the failover copy of volume %s, which is from %s", volume.name, record.copy.time)
+        elif orphan := _orphan_of(path.parent, f"{volume.name}/{annotations[failover.PROMOTE]}"):
+            _take_back(orphan, volume)
+
+
+def _orphan_of(parent: Path, copy: str) -> Path | None:
+    """Find a copy that became an orphan because the command that promotes it was interrupted. Adopting it ends this."""
+    orphans = (image.with_suffix("") for image in sorted(parent.glob("pvc-*.img")))
+    return next((path for path in orphans if provisioned.read_description(path).get(ORPHANED_COPY) == copy), None)
+
+
+def _take_back(orphan: Path, volume: PersistentVolume) -> None:
+    path = provisioned.path_of(volume)
+    with provisioned.lock_at(orphan):
+        description = inventory.description_of(volume) | {"lineage": lineage_in(provisioned.read_description(orphan))}
+        write_atomically(provisioned.description_of(path), msgspec.json.encode(description), durable=True)
+        replaced.move_data(orphan, path)
+        provisioned.description_of(orphan).unlink()
+        sync_directory(path.parent)
 
 
 def keep_as_orphan(path: Path) -> None:
@@ -189,7 +228,8 @@ def keep_as_orphan(path: Path) -> None:
             discard(path)
             return
         uid = SystemEntropy().uid()
-        _make_volume(path, record, btrfs.new_epoch(), path.with_name(f"pvc-{uid}"), record.description | {"uid": uid})
+        description = record.description | {"uid": uid, ORPHANED_COPY: f"{record.copy.volume}/{record.copy.epoch}"}
+        _make_volume(path, record, btrfs.new_epoch(), path.with_name(f"pvc-{uid}"), description)
         log.warning("the failover copy of volume %s is kept as the orphan pvc-%s", record.copy.volume, uid)
 
 
@@ -222,6 +262,10 @@ def demote(volume: PersistentVolume, old_uid: str) -> None:
         with diskimage.all_subvolumes(image) as top:
             history = btrfs.read_history(top)
             name = str(history.number)
+            if history.epoch != volume.metadata.annotations.get(
+                failover.EPOCH
+            ):  # the new node has not confirmed the data
+                return
             if (
                 name not in btrfs.subvolumes(top)
                 or not btrfs.is_unchanged(top, name)

@@ -26,6 +26,7 @@ class Question(msgspec.Struct, frozen=True):
         time: that of the copy, which is `age_s` seconds ago.
         problem: why the last round has failed.
         only_reports: no snapshot is wanted.
+        wants_all: the changes since its snapshot cannot be applied.
     """
 
     volume: str
@@ -36,6 +37,7 @@ class Question(msgspec.Struct, frozen=True):
     age_s: float = 0.0
     problem: str = ""
     only_reports: bool = False
+    wants_all: bool = False
 
 
 class Offer(msgspec.Struct, frozen=True):

@@ -34,6 +34,7 @@ CONNECT_S, READ_S = 5.0, 60.0
 RETRY_S: Final = 5.0
 MOVING_PERIOD_S: Final = 0.5  # a move waits for the next round
 TICK_S: Final = 10.0
+MAX_FAILURES: Final = 3  # in a row, before a whole snapshot is asked for, or a deleted volume's copy is kept
 UNASSIGNED_TICKS: Final = 6  # a volume that moves has no PersistentVolume for a moment
 
 
@@ -49,6 +50,8 @@ class _Rounds:
         self._copied_at: float | None = None  # monotonic
         self._socket: socket.socket | None = None
         self._is_stopped = False
+        self._bad_streams = 0
+        self._is_doubled = False
 
     def stop(self) -> None:
         self._is_stopped = True
@@ -59,23 +62,39 @@ class _Rounds:
     def round(self) -> float:
         """Bring the copy up to date, and return the seconds from the start of this round to that of the next."""
         volume = PersistentVolume.from_dict(self.source.spec.volume)
+        if failover.PROMOTE in volume.metadata.annotations:
+            return MOVING_PERIOD_S
         try:
             has_news = self._fetch(volume)
         except (ConfigError, OSError, http.client.HTTPException, msgspec.MsgspecError) as error:
             problem = f"{self._receiver.node}: {error or type(error).__name__}"
+            self._bad_streams += isinstance(error, copies.StreamError)
+            self._is_doubled = isinstance(error, copies.ImageFullError)
             if isinstance(error, NoRoomError) and self.latest is None:
                 problem = f"{self._receiver.node} {failover.NO_ROOM}: {error}"
             if problem != self._problem and not self._is_stopped:
                 log.warning("cannot update the failover copy of volume %s: %s", volume.name, error)
             self._problem, has_news = problem, True
         else:
-            self._problem = ""
+            self._problem, self._bad_streams, self._is_doubled = "", 0, False
         if has_news:
             with suppress(OSError, http.client.HTTPException), self._request(volume, only_reports=True):
                 pass
         if local.MOVING_TO in volume.metadata.annotations:
             return MOVING_PERIOD_S
         return RETRY_S if self._problem or self.latest is None else failover.PERIOD_S
+
+    def discard(self) -> None:
+        """Delete the copy of a deleted volume, if its node answers that it still has the data. It may just have died."""
+        volume = PersistentVolume.from_dict(self.source.spec.volume)
+        path = provisioned.path_of(volume)
+        with self._locked(path):
+            self._load(path)
+            if self.latest is not None:
+                with self._request(volume, only_reports=True) as response:
+                    if response.status != protocol.NOTHING:
+                        raise OSError(f"{local.node_of(volume)} does not confirm the data")
+            copies.discard(path)
 
     def _fetch(self, volume: PersistentVolume) -> bool:
         """Returns whether the copy has changed."""
@@ -87,7 +106,7 @@ class _Rounds:
             if old_node == receiver.node and not receiver.is_in_use(path):
                 copies.demote(volume, old_uid)
             self._load(path)
-            copies.make_room(volume, receiver.notes, receiver.room)
+            copies.make_room(volume, receiver.notes, receiver.room, is_doubled=self._is_doubled)
         asked_at, time = receiver.clock.monotonic(), rfc3339(receiver.clock.now())
         with self._request(volume, only_reports=False) as response, self._locked(path):
             if response.status == protocol.DIVERGED:
@@ -126,7 +145,11 @@ class _Rounds:
     def _request(self, volume: PersistentVolume, *, only_reports: bool) -> Iterator[http.client.HTTPResponse]:
         """Ask the volume's node, whose certificate must have its address."""
         question = Question(
-            volume.name, volume.uid, problem=self._problem[: protocol.MAX_PROBLEM], only_reports=only_reports
+            volume.name,
+            volume.uid,
+            problem=self._problem[: protocol.MAX_PROBLEM],
+            only_reports=only_reports,
+            wants_all=self._bad_streams >= MAX_FAILURES,
         )
         if (copy := self.latest) is not None and self._copied_at is not None:
             age_s = self._receiver.clock.monotonic() - self._copied_at
@@ -182,7 +205,8 @@ class Receiver:
         self._changed = changed
         self._sleep = sleep
         self._rounds: dict[str, _Rounds] = {}  # by the volume's UID
-        self._discarded: set[str] = set()  # UIDs
+        self._discarding: set[str] = set()  # UIDs, also of those that are finished
+        self._discarded: set[str] = set()
         self._woken = asyncio.Event()
 
     def names(self) -> list[str]:
@@ -223,15 +247,18 @@ class Receiver:
                 group.create_task(self._keep_unassigned_as_orphans())
                 while True:
                     self._woken.clear()
-                    self._discarded &= {source.uid for source in self._sources.values() if source.spec.discard}
+                    self._discarding &= {source.uid for source in self._sources.values() if source.spec.discard}
+                    self._discarded &= self._discarding
                     for source in list(self._sources.values()):
-                        if source.spec.discard:
-                            await self._discard(source)
-                        elif source.uid not in self._rounds and self._sources.get(source.name) is source:
+                        if source.spec.discard and source.uid not in self._discarding:
+                            self._discarding.add(source.uid)
+                            group.create_task(self._discard(source))
+                        elif not source.spec.discard and source.uid not in self._rounds:
                             rounds = self._rounds[source.uid] = _Rounds(source, self)
                             group.create_task(self._repeat(rounds))
                     await self._woken.wait()
         finally:
+            self._discarding.clear()
             while self._rounds:
                 self._rounds.popitem()[1].stop()
 
@@ -245,12 +272,15 @@ class Receiver:
                     await rounds.woken.wait()
 
     async def _discard(self, source: FailoverSource) -> None:
-        if source.uid in self._discarded:
-            return
-        try:
-            await in_thread(copies.discard, _path_of(source))
-        except OSError as error:  # it becomes an orphan, so that the deletion need not wait for a bad disk
-            log.warning("cannot delete the failover copy of volume %s: %s", source.name, error)
+        """A copy that is not deleted becomes an orphan, so that the volume's deletion need not wait."""
+        for _ in range(MAX_FAILURES):
+            try:
+                await in_thread(_Rounds(source, self).discard)
+            except (OSError, http.client.HTTPException) as error:
+                log.warning("cannot delete the failover copy of volume %s: %s", source.name, error)
+                await self._sleep(RETRY_S)
+            else:
+                break
         self._discarded.add(source.uid)
         self._changed()
 

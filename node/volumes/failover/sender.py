@@ -24,6 +24,7 @@ from node.volumes import btrfs, diskimage, inventory, provisioned
 from node.volumes.copies import ending_with_agent
 from node.volumes.failover import protocol, snapshots
 from node.volumes.failover.protocol import Question
+from node.volumes.lineage import Stage
 from steersman.clock import Clock
 from steersman_common.text.shell import shell_command
 from steersman_common.transport.httpserver import PLAIN, Response, Stream
@@ -63,14 +64,14 @@ class _Link:
 
 
 class Sender:
-    """The replicated volumes of the node `node`. `is_exported` says whether a backup or a move is reading a path."""
+    """The replicated volumes of the node `node`. `stage_of` says how far a backup has come with a path."""
 
     def __init__(
         self,
         node: str,
         volumes: Mapping[str, PersistentVolume],
         notes: Path,
-        is_exported: Callable[[Path], bool],
+        stage_of: Callable[[Path], Stage],
         ages: Gauge,
         clock: Clock,
         sleep: Sleep,
@@ -78,7 +79,7 @@ class Sender:
         self._node = node
         self._volumes = volumes
         self._notes = notes
-        self._is_exported = is_exported
+        self._stage_of = stage_of
         self._ages = ages
         self._clock = clock
         self._sleep = sleep
@@ -111,7 +112,7 @@ class Sender:
             asked_at = link.asked_at = self._clock.monotonic()
             try:
                 await in_thread(link.stop_sending)
-                found = await in_thread(snapshots.next_round, volume, question, lambda: self._is_exported(path))
+                found = await in_thread(snapshots.next_round, volume, question, lambda: self._stage_of(path))
             except snapshots.DivergedError:
                 link.question = link.copied_at = None
                 return Response(protocol.DIVERGED, PLAIN, b"")
@@ -180,9 +181,10 @@ def _make_room(volume: PersistentVolume, link: _Link) -> None:
         if not (path.is_mount() and btrfs.is_too_full(path)):
             link.is_cleared = False
         elif not link.is_cleared:
+            link.own_problem = snapshots.TOO_FULL
             link.stop_sending()
             snapshots.delete_all(volume)
-            link.is_cleared, link.own_problem = True, snapshots.TOO_FULL
+            link.is_cleared = True
     except OSError as error:
         log.warning("cannot delete the snapshots of volume %s, which is nearly full: %s", volume.name, error)
 

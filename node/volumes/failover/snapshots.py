@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import btrfs, diskimage, provisioned
 from node.volumes.failover.protocol import Offer, Question
+from node.volumes.lineage import Stage
 from steersman_common.volumes.lineage import Lineage
 from steersman_common.volumes.listing import lineage_in
 
@@ -54,22 +55,22 @@ def delete_all(volume: PersistentVolume) -> None:
         btrfs.delete(top, btrfs.subvolumes(top) - {btrfs.DATA})
 
 
-def next_round(volume: PersistentVolume, question: Question, is_exported: Callable[[], bool]) -> Round | None:
+def next_round(volume: PersistentVolume, question: Question, stage: Callable[[], Stage]) -> Round | None:
     """Delete the superseded snapshots, and take a new one unless the question `only_reports`. Raises DivergedError."""
     with provisioned.volume_lock(volume), diskimage.all_subvolumes(_image_of(volume)) as top:
         history, confirmed = btrfs.read_history(top), str(question.number)
         if question.number and (question.epoch != history.epoch or question.number > history.number):
             raise DivergedError
         existing = btrfs.subvolumes(top)
-        btrfs.delete(top, existing - {btrfs.DATA, confirmed, *([btrfs.BACKUP] if is_exported() else [])})
+        btrfs.delete(top, existing - {btrfs.DATA, confirmed, *([] if stage() == Stage.NONE else [btrfs.BACKUP])})
         if question.only_reports:
             return None
         lineage = lineage_in(provisioned.read_description(provisioned.path_of(volume)))
-        if is_exported():  # a backup gets its version before it takes its copy
+        if stage() == Stage.BEFORE_COPY:
             lineage = Lineage(lineage.versions[:-1], changed=True)
         if btrfs.has_nested_subvolume(top):
             raise OSError("a pod has created a Btrfs subvolume in the volume, which a snapshot would lack. Delete it")
-        parent = confirmed if confirmed in existing else ""
+        parent = confirmed if confirmed in existing and not question.wants_all else ""
         if parent and btrfs.is_unchanged(top, parent):
             return Round(Offer(history.epoch, question.number, lineage), parent, is_new=False)
         if btrfs.is_too_full(top):

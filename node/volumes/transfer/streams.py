@@ -24,6 +24,7 @@ from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import archives, inventory, lineage, pathusers, provisioned
 from node.volumes.copies import Check
+from node.volumes.lineage import Stage
 from node.volumes.room import Room
 from node.volumes.transfer import export
 from node.volumes.transfer.restore import DataExistsError, Restore, Target
@@ -100,6 +101,7 @@ class VolumeStreams:
         self._cgroup_parent = cgroup_parent
         self._trash = trash
         self._busy: set[Path] = set()
+        self._uncopied: set[Path] = set()
         self._busy_changed = threading.Condition()
 
     async def serve(self, start: pb.VolumesStart, peer: Peer) -> None:
@@ -143,11 +145,14 @@ class VolumeStreams:
         finally:
             with self._busy_changed:
                 self._busy -= paths
+                self._uncopied -= paths
                 self._busy_changed.notify_all()
 
-    def is_busy(self, path: Path) -> bool:
-        """Whether a transfer has the volume at a path."""
-        return path in self._busy
+    def stage_of(self, path: Path) -> Stage:
+        """Return how far a transfer of the volume at a path has come."""
+        if path in self._uncopied:
+            return Stage.BEFORE_COPY
+        return Stage.READING if path in self._busy else Stage.NONE
 
     def _pods_using(self, volume: PersistentVolume) -> list[Pod]:
         claim = volume.spec.get("claimRef") or {}
@@ -163,7 +168,10 @@ class VolumeStreams:
     def _lineage(self, start: pb.VolumesStart, volume: PersistentVolume) -> str:
         with provisioned.volume_lock(volume):
             in_use = start.mode == start.EXPORT and bool(self._pods_using(volume))
-            return lineage.before_copy(volume, in_use=in_use).text
+            text = lineage.before_copy(volume, in_use=in_use).text
+            if text and start.mode == start.EXPORT:
+                self._uncopied.add(provisioned.path_of(volume))
+            return text
 
     def _export(self, start: pb.VolumesStart, volumes: Sequence[PersistentVolume], peer: _BlockingPeer) -> None:
         known = {}
@@ -178,6 +186,7 @@ class VolumeStreams:
             limit_s = start.max_freeze_seconds
             opened = export.captured(volumes, self._cgroups_of, self._notes, limit_s, self._room, known)
         with opened as sources:
+            self._uncopied -= set(map(provisioned.path_of, volumes))
             ready = pb.VolumesReady(
                 live_reason=sources.live_reason,
                 lineages=lineages,

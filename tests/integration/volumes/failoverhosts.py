@@ -14,6 +14,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import btrfs, diskimage, inventory, provisioned, replaced
 from node.volumes.failover import copies, snapshots
 from node.volumes.failover.protocol import Offer, Question
+from node.volumes.lineage import Stage
 from steersman_common.volumes import failover, local
 from tests.integration.volumes.transfers import room_without_trash
 
@@ -78,7 +79,7 @@ def next_stream(source: Side, keeper: Side) -> tuple[Offer, bytes]:
     """Return the next snapshot and its stream, which is empty if the copy is current."""
     record = copies.read(keeper.path)
     question = Question(NAME, "", record.copy.epoch, record.copy.number) if record else Question(NAME, "")
-    found = snapshots.next_round(source.volume(), question, lambda: False)
+    found = snapshots.next_round(source.volume(), question, lambda: Stage.NONE)
     if not found.is_new:
         return found.offer, b""
     with diskimage.all_subvolumes(provisioned.image_of(source.volume())) as top:

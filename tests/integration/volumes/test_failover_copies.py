@@ -13,12 +13,14 @@ from pathlib import Path
 import pytest
 
 from node.host.commands import run
-from node.volumes import btrfs, diskimage, provisioned
+from node.volumes import btrfs, diskimage, lineage, provisioned
 from node.volumes.failover import copies, snapshots
 from node.volumes.failover.protocol import Question
+from node.volumes.lineage import Stage
 from node.volumes.transfer import export
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import failover
+from steersman_common.volumes.lineage import Lineage
 from tests.integration.volumes.conftest import MIB, Disk, fill, free
 from tests.integration.volumes.failoverhosts import NAME, TIME, Side, killed_at, needs_btrfs, next_stream, run_round
 from tests.integration.volumes.transfers import room_without_trash
@@ -123,11 +125,12 @@ def test_a_node_is_killed_at_each_step_of_a_promotion(disk: Disk, monkeypatch: p
 def test_a_move_swaps_the_roles_although_the_old_node_is_killed(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
     for step in count():
         source, keeper = pair_in(disk.folder / str(step))
+        moved = source.volume("second", annotations={failover.EPOCH: epoch(keeper)})
         keeper.promote("second", epoch(keeper), moved_from="a/first")
         keeper.mount("second")
         with killed_at(step, monkeypatch) as was_killed:
-            copies.demote(source.volume("second"), "first")
-        copies.demote(source.volume("second"), "first")
+            copies.demote(moved, "first")
+        copies.demote(moved, "first")
         rows = append(keeper, b"newer")
         assert 0 < run_round(keeper, source) < len(ROWS) / 4
         assert source.copied_rows() == rows
@@ -137,10 +140,12 @@ def test_a_move_swaps_the_roles_although_the_old_node_is_killed(disk: Disk, monk
     assert step > 2
 
 
-def test_data_with_later_writes_is_never_demoted(pair: tuple[Side, Side]) -> None:
-    source, _ = pair
-    rows = append(source, b"unsent")
+def test_data_is_not_demoted_without_a_confirmed_successor_or_with_later_writes(pair: tuple[Side, Side]) -> None:
+    source, keeper = pair
     copies.demote(source.volume("second"), "first")
+    moved = source.volume("second", annotations={failover.EPOCH: epoch(keeper)})
+    rows = append(source, b"unsent")
+    copies.demote(moved, "first")
     assert (source.path / "rows").read_bytes() == rows
     assert copies.read(source.path) is None
 
@@ -187,7 +192,9 @@ def test_a_volume_can_be_rewritten_whole_beside_its_snapshot(disk: Disk) -> None
             snapshots.delete_all(source.volume())
             run("btrfs", "subvolume", "sync", str(source.path))
         run_round(source, keeper, "128Mi")
-        snapshots.next_round(source.volume(), Question(NAME, "", epoch(keeper), value + 1, only_reports=True), bool)
+        snapshots.next_round(
+            source.volume(), Question(NAME, "", epoch(keeper), value + 1, only_reports=True), lambda: Stage.NONE
+        )
         assert keeper.copied_rows()[-1] == value
 
 
@@ -216,6 +223,52 @@ def test_a_volume_that_was_completely_full_continues_after_a_deletion(pair: tupl
     rows = append(source, b"more")
     run_round(source, keeper)
     assert keeper.copied_rows() == rows
+
+
+@pytest.mark.slow
+def test_a_full_database_with_scattered_writes_keeps_its_snapshots(disk: Disk) -> None:
+    """Each extent of the first version stays for its last page. The image is large enough for its overhead not to help."""
+    source, keeper, pages = Side(disk.folder, "a"), Side(disk.folder, "b"), random.Random(1)
+    (source.mount(size="400Mi") / "rows").write_bytes(bytes(400 * MIB))
+    offsets = pages.sample(range(0, 400 * MIB, 64 << 10), 6400)
+    for start in range(0, 6400, 1600):
+        run_round(source, keeper, "400Mi")
+        with (source.path / "rows").open("r+b", buffering=0) as file:
+            for offset in offsets[start : start + 1600]:
+                os.pwrite(file.fileno(), b"x" * (60 << 10), offset)
+            os.fsync(file.fileno())
+    run_round(source, keeper, "400Mi")
+    assert not btrfs.is_too_full(source.path)
+
+
+def test_a_whole_snapshot_that_does_not_fit_beside_the_old_one_gets_a_larger_image(pair: tuple[Side, Side]) -> None:
+    source, keeper = pair
+    (source.path / "rows").write_bytes(bytes(70 * MIB))
+    run_round(source, keeper)
+    snapshots.delete_all(source.volume())
+    rows = append(source, b"more")
+    with pytest.raises(copies.ImageFullError):
+        run_round(source, keeper)
+    copies.make_room(keeper.volume(), keeper.notes, room_without_trash(), is_doubled=True)
+    run_round(source, keeper)
+    assert keeper.copied_rows() == rows
+
+
+def test_a_copy_that_became_an_orphan_during_an_interrupted_switch_is_still_promoted(pair: tuple[Side, Side]) -> None:
+    _, keeper = pair
+    wanted = epoch(keeper)
+    copies.keep_as_orphan(keeper.path)
+    keeper.promote("second", wanted)
+    assert ((keeper.mount("second") / "rows").read_bytes(), keeper.orphans()) == (ROWS, [])
+
+
+@pytest.mark.parametrize(("stage", "versions"), [(Stage.BEFORE_COPY, ("old",)), (Stage.READING, ("old", "new"))])
+def test_a_copy_has_a_backups_version_once_it_has_that_moment(
+    pair: tuple[Side, Side], stage: Stage, versions: tuple
+) -> None:
+    source, _ = pair
+    lineage.record(source.volume(), Lineage(("old", "new")))
+    assert snapshots.next_round(source.volume(), Question(NAME, ""), lambda: stage).offer.lineage.versions == versions
 
 
 def test_both_images_grow(pair: tuple[Side, Side]) -> None:

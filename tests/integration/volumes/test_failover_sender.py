@@ -12,6 +12,7 @@ import pytest
 from node.volumes import btrfs, diskimage, provisioned
 from node.volumes.failover import protocol
 from node.volumes.failover.sender import Sender
+from node.volumes.lineage import Stage
 from steersman.clock import ManualClock
 from steersman_common.process.cancellation import cancel_all
 from steersman_common.transport.httpserver import Response
@@ -28,7 +29,9 @@ class Node:
         self.side, self.clock = Side(disk.folder, "a"), ManualClock()
         self.volume = self.side.volume(annotations={local.SELECTED_NODE: "a", failover.NODE: "b"})
         (self.side.mount() / "rows").write_bytes(os.urandom(8 * MIB))
-        self.sender = Sender("a", {NAME: self.volume}, self.side.notes, lambda _: False, Mock(), self.clock, self.sleep)
+        self.sender = Sender(
+            "a", {NAME: self.volume}, self.side.notes, lambda _: Stage.NONE, Mock(), self.clock, self.sleep
+        )
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds / 20)
@@ -78,7 +81,7 @@ async def test_a_stalled_stream_gives_its_space_to_the_application(disk: Disk) -
     watching = asyncio.create_task(node.sender.run())
     try:
         with (node.side.path / "rows").open("wb") as file:
-            file.write(os.urandom(75 * MIB))
+            file.write(os.urandom(90 * MIB))
             os.fsync(file.fileno())
         await until(lambda: not node.snapshots(), "the deletion of the snapshot")
     finally:
