@@ -31,11 +31,12 @@ MAX_LAYERS: Final = 64  # a restore starts restic for each
 MAX_WASTE: Final = 2  # how many times a copy's size its reused layers may hold in files that it no longer has
 TABLE: Final = "layers"
 SCRIPT: Final = rb"""#!/bin/bash
-# Restores this volume into an empty directory. Run it as root, with restic's variables set: bash restore.sh DIRECTORY
+# Restores this volume into a new directory. Run it as root, with restic's variables set: bash restore.sh DIRECTORY
 set -euo pipefail
 index=$(dirname "$0")
 last=$(tail -n 1 "$index/layers" | cut -d ' ' -f 1)
-extract=(tar --extract --numeric-owner --xattrs --xattrs-include='*' --directory="${1:?name an empty directory}")
+mkdir -p -- "${1:?name a new or empty directory}"
+extract=(tar --extract --numeric-owner --xattrs --xattrs-include='*' --directory="$1")
 for layer in $(cut -d ' ' -f 1 "$index/layers"); do
   restic dump --no-lock --tag "layer=$layer" latest "/$layer.tar" | if [ "$layer" = "$last" ]; then
     "${extract[@]}"

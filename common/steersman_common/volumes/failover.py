@@ -153,7 +153,7 @@ def problem_of(volume: KubeObject) -> str:
     if not node_of(volume):
         return (
             "The volume has no failover copy, so its data would be lost with its node. The copy needs a second node that "
-            f"is Ready, on which the claim's pod could run, and that has Btrfs: {NEEDS_BTRFS}"
+            "is Ready, and on which the claim's pod could run. `steer doctor` names the nodes that lack Btrfs"
         )
     return annotations.get(PROBLEM, "")
 

@@ -152,7 +152,7 @@ class Volume:
     def restored_by_hand(self, backup_id: str) -> Path:
         """Restore a backup with the script in its index."""
         directory = self.host.notes.parent / f"by-hand-{backup_id}"
-        (directory / "files").mkdir(parents=True)
+        directory.mkdir()
         for name, content in smallarchives.files_in(self.index(backup_id)).items():
             (directory / name).write_bytes(content)
         environment = os.environ | {"RESTIC_REPOSITORY": self.restic.repository, "RESTIC_CACHE_DIR": str(directory)}
