@@ -114,7 +114,7 @@ class Sender:
                 await in_thread(link.stop_sending)
                 found = await in_thread(snapshots.next_round, volume, question, lambda: self._stage_of(path))
             except snapshots.DivergedError:
-                link.question = link.copied_at = None
+                link.question, link.copied_at = question, None
                 return Response(protocol.DIVERGED, PLAIN, b"")
             except OSError as error:
                 link.own_problem = str(error)

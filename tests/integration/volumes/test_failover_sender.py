@@ -74,6 +74,12 @@ async def test_a_copy_is_behind_after_a_minute_with_its_reason(disk: Disk) -> No
     assert not node.problem
 
 
+async def test_the_problem_of_a_node_with_an_earlier_epoch_is_reported(disk: Disk) -> None:
+    node = Node(disk)
+    await node.ask(epoch="earlier", number=1, time=TIME, problem="b: its disk fails", only_reports=True)
+    assert "is confirmed yet. b: its disk fails" in node.problem
+
+
 async def test_a_stalled_stream_gives_its_space_to_the_application(disk: Disk) -> None:
     node = Node(disk)
     chunks = (await node.ask()).stream.chunks
