@@ -5,10 +5,11 @@ before one of its commands, renames or deletions. When all cases have stopped, t
 judged outside the guest, which is much faster. `STEERSMAN_GUESTS=failover` runs only this test.
 """
 
+import multiprocessing
 import re
+import signal
 import sys
 import tempfile
-import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import product
@@ -26,7 +27,7 @@ from steersman_common.volumes import failover
 from steersman_common.volumes.lineage import Lineage
 from tests.vm.powercut import powered, report
 
-STEPS = 8  # more than either operation has
+STEPS = 10  # more than either operation has
 MID_STREAM = "failovercut.mid_stream"
 EVENTS = ("subprocess.Popen", "os.rename", "os.remove", MID_STREAM)
 CONTROL = f"receive {STEPS} nobarrier"  # must lose the snapshot, because its disk gets no flushes
@@ -60,8 +61,8 @@ def receive(disk: Path, number: int) -> None:
 # --- in the guest ---
 
 
-class Case(threading.Thread):
-    """Runs an operation, and stops for good before the step with the case's number."""
+class Case(multiprocessing.Process):
+    """Runs an operation, and stops for good before the step with the case's number. Threads would share the volume's lock."""
 
     def __init__(self, case: str, device: Path) -> None:
         super().__init__(name=case)
@@ -83,11 +84,11 @@ class Case(threading.Thread):
         self._steps_left -= 1
         if self._steps_left == 0:
             report(f"{self.name}: stopped before {event} {str(arguments[:2])[:120]}")
-            threading.Event().wait()
+            signal.pause()
 
 
 def count_step(event: str, arguments: tuple[object, ...]) -> None:
-    if event in EVENTS and isinstance(case := threading.current_thread(), Case):
+    if event in EVENTS and isinstance(case := multiprocessing.current_process(), Case):
         case.count(event, arguments)
 
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Test optional kernel features: IPVS, WireGuard, project quotas, NFS, and booting without the memory controller.
-# Also cut the power while databases write to volumes.
+# Also cut the power while databases write to volumes, and while failover copies change.
 # `./check kernel` installs its packages and runs it. Arguments go to pytest in the guest.
 # QEMU boots Debian's kernel on this machine's files, which the guest cannot change. It has no network. The kernel is kept in
 # build/guest.
@@ -64,6 +64,9 @@ case \$suite in # the kernel passes its unknown arguments on as environment vari
   power)
     modprobe -a virtio_blk ext4 xfs
     timeout 900 .venv/bin/python -m tests.vm.powercut ;;
+  failover)
+    modprobe -a virtio_blk ext4 btrfs
+    timeout 900 .venv/bin/python -m tests.vm.failovercut ;;
 esac
 busybox poweroff -f
 END
@@ -81,7 +84,7 @@ END
 chmod +x "$start/init"
 (cd "$start" && find . | busybox cpio -o -H newc) >"$guest/initrd"
 
-for suite in ${STEERSMAN_GUESTS:-features selinux wireguard power}; do
+for suite in ${STEERSMAN_GUESTS:-features selinux wireguard power failover}; do
   arguments="console=ttyS0 quiet panic=-1 mitigations=off norandmaps cgroup_disable=memory suite=$suite"
   [ "$suite" != selinux ] || arguments+=" security=selinux"
   qemu=(qemu-system-x86_64 -cpu Nehalem -m 3072 -nic none -display none -serial stdio -no-reboot
@@ -92,8 +95,8 @@ for suite in ${STEERSMAN_GUESTS:-features selinux wireguard power}; do
     # The guest's clock counts instructions, so that several hosts on one emulated CPU keep their time limits.
     qemu+=(-m 4096 -icount shift=0 -device virtio-rng-pci -drive "file=$start/disk,if=virtio,format=raw,cache=unsafe")
   fi
-  if [ "$suite" = power ]; then
-    .venv/bin/python -m tests.vm.powercut "${qemu[@]}" | tee "build/check-kernel-$suite.log"
+  if [ "$suite" = power ] || [ "$suite" = failover ]; then
+    .venv/bin/python -m "tests.vm.${suite}cut" "${qemu[@]}" | tee "build/check-kernel-$suite.log"
     continue
   fi
   "${qemu[@]}" </dev/null | tee "build/check-kernel-$suite.log"

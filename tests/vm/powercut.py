@@ -15,7 +15,8 @@ import sys
 import tempfile
 import termios
 from collections import Counter
-from contextlib import ExitStack, closing
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
 from itertools import product
 from pathlib import Path
 from subprocess import DEVNULL, PIPE, Popen
@@ -73,8 +74,9 @@ def recover_and_write(case: str, device: Path, all_recovered: Barrier) -> None:
         report(f"{case}: committed {database.execute(insert).lastrowid}")
 
 
-def boot(qemu: list[str], disks: list[Path]) -> str:
-    """Run the guest until every case has committed some rows, cut its power, and return its console output."""
+@contextmanager
+def powered(qemu: list[str], disks: list[Path]) -> Iterator[Popen[str]]:
+    """Run the guest during the block. Then its power is cut, and its disks lose their write caches."""
     with ExitStack() as stack:
         for disk in disks:
             socket = Path(tempfile.mkdtemp(dir=disk.parent), "nbd")
@@ -84,6 +86,12 @@ def boot(qemu: list[str], disks: list[Path]) -> str:
             qemu = [*qemu, "-drive", f"file=nbd:unix:{socket},format=raw,if=virtio,discard=unmap"]
         machine = stack.enter_context(Popen(qemu, stdin=DEVNULL, stdout=PIPE, text=True))
         stack.callback(machine.kill)
+        yield machine
+
+
+def boot(qemu: list[str], disks: list[Path]) -> str:
+    """Run the guest until every case has committed some rows, cut its power, and return its console output."""
+    with powered(qemu, disks) as machine:
         console, commits, enough = "", Counter[str](), random.randint(10, 40)
         for line in machine.stdout or ():
             console += line
