@@ -1,5 +1,7 @@
 """Compares SQLite and PostgreSQL on a `local` volume with the same databases in a plain directory on the same disk.
 
+It also compares PostgreSQL on a `replicated` volume with PostgreSQL on a `local` one (`replicated`).
+
 Flushes are counted for the whole disk, so nothing else may write to it. PostgreSQL comes from Debian's package
 `postgresql`, and is left out where that is not installed.
 """
@@ -13,13 +15,18 @@ import sqlite3
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
+from statistics import median
 from typing import Final, NamedTuple
 
+from bench import replicated
 from bench.harness import Figure, timed
 from bench.volumes import row, volume_and_directory
+from node.volumes import btrfs
+from steersman_common.volumes import failover
 
 SIZES: Final = ("1Gi", "10Gi")  # by default, the first is reserved and the second is sparse
 ROUNDS: Final = 9
@@ -27,6 +34,7 @@ INSERTS: Final = 300
 WAL_BYTES: Final = 1000 * 4096  # by default, a WAL grows to this size, and is then overwritten from its start
 CLIENTS, TRANSACTIONS = 4, 500  # pgbench's clients, and the transactions of each
 SQLITE_GOAL, POSTGRES_GOAL = 0.7, 0.9
+REPLICATED_CLIENTS, REPLICATED_GOAL = 8, 0.7
 PGBENCH: Final = max(Path("/usr/lib/postgresql").glob("*/bin/pgbench"), default=None)
 
 
@@ -66,7 +74,9 @@ def sqlite(directory: Path, *, journal: str, keep_open: bool = False) -> Iterato
 
 
 @contextmanager
-def postgres(directory: Path) -> Iterator[Database]:
+def postgres(
+    directory: Path, clients: int = CLIENTS, limit: str = f"--transactions={TRANSACTIONS}"
+) -> Iterator[Database]:
     """Run pgbench's default transaction against a server with default settings, which listens only on a Unix socket."""
     home = directory / "postgres"
     home.mkdir()
@@ -84,14 +94,14 @@ def postgres(directory: Path) -> Iterator[Database]:
         return done.stdout
 
     def transact() -> Round:
-        report = call("pgbench", "--no-vacuum", f"--client={CLIENTS}", f"--transactions={TRANSACTIONS}")
-        commits = CLIENTS * TRANSACTIONS
+        report = call("pgbench", "--no-vacuum", f"--client={clients}", limit)
+        commits = int(re.findall(r"actually processed: (\d+)", report)[0])
         return Round(commits, commits / float(re.findall(r"tps = ([\d.]+)", report)[0]))
 
     call("initdb", "--no-sync", "--auth=peer")
     call("pg_ctl", "start", "--log=log", f"--options=-h '' -k {home}")
     try:
-        call("pgbench", "--initialize", "--quiet", f"--scale={CLIENTS}")
+        call("pgbench", "--initialize", "--quiet", f"--scale={clients}")
         yield transact
     finally:
         call("pg_ctl", "stop")
@@ -120,6 +130,32 @@ def measure(database: Database, directory: Path) -> tuple[float, float]:
     return commits / seconds, (flushes(directory) - before) / commits
 
 
+def compare_classes(clients: int, rounds: int = ROUNDS) -> Figure:
+    """Each turn on the replicated volume has one round of its failover copy, which competes for the same disk."""
+    limit = f"--time={failover.PERIOD_S:.0f}"
+    with (
+        replicated.volume_with_copy("1Gi") as (volume, update_copy),
+        volume_and_directory("1Gi") as (default, _),
+        postgres(volume, clients, limit) as first,
+        postgres(default, clients, limit) as second,
+        ThreadPoolExecutor() as pool,
+    ):
+        update_copy()
+        os.sync()
+        rates = []
+        for _ in range(rounds):
+            updating = pool.submit(update_copy)
+            rate = measure(first, volume)[0]
+            updating.result()
+            rates.append((rate, measure(second, default)[0]))
+    value, baseline = (median(column) for column in zip(*rates, strict=True))
+    what = f"replicated volume: pgbench, {clients} at a time"
+    if clients != REPLICATED_CLIENTS:
+        return Figure(what, value, "commits/s", "a local volume", baseline)
+    is_met = value >= REPLICATED_GOAL * baseline
+    return Figure(what, value, "commits/s", "a local volume", baseline, f"≥ {REPLICATED_GOAL:g} ×", is_met)
+
+
 def run() -> list[Figure]:
     figures = []
     for size in SIZES:
@@ -137,4 +173,10 @@ def run() -> list[Figure]:
                 figures.append(row(f"{size} volume: {name}", "commits/s", list(rates), goal))
                 if all(in_directory for _, in_directory in counts):
                     figures.append(row("  flushes of the disk", "/commit", list(counts), None))
+    if reason := btrfs.unsupported_reason():
+        print(f"bench: replicated volumes are left out: {reason}", file=sys.stderr)
+        return figures
+    if PGBENCH:
+        figures += [compare_classes(REPLICATED_CLIENTS), compare_classes(1)]
+    figures += replicated.round_costs()
     return figures

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from statistics import median
@@ -53,6 +53,13 @@ def _commits(folder: Path, *, grows: bool) -> float:
 @contextmanager
 def volume_and_directory(size: str) -> Iterator[tuple[Path, Path]]:
     """Provide a new volume of the default class and a plain directory, both on the disk below /var/lib."""
+    with new_volume(size, {}) as volume:
+        yield provisioned.path_of(volume), provisioned.path_of(volume).parent
+
+
+@contextmanager
+def new_volume(size: str, annotations: Mapping[str, str]) -> Iterator[PersistentVolume]:
+    """Provide a mounted volume in a directory of its own, on the disk below /var/lib."""
     mounts.unshare(mounts.CLONE_NEWNS)  # the mounts disappear when this process exits
     mounts.mount("none", "/", flags=mounts.MS_REC | mounts.MS_PRIVATE)
     with tempfile.TemporaryDirectory(prefix="steersman-bench-", dir="/var/lib") as name:
@@ -63,10 +70,11 @@ def volume_and_directory(size: str) -> Iterator[tuple[Path, Path]]:
             "local": {"path": f"{name}/pvc-1"},
             "persistentVolumeReclaimPolicy": "Delete",
         }
-        volume = PersistentVolume.from_dict({"metadata": {"name": "pvc-1"}, "spec": spec})
-        mounted = provisioned.prepare(volume, folder / "notes", lambda _: 0)
+        metadata = {"name": "pvc-1", "annotations": dict(annotations)}
+        volume = PersistentVolume.from_dict({"metadata": metadata, "spec": spec})
+        provisioned.prepare(volume, folder / "notes", lambda _: 0)
         try:
-            yield mounted, folder
+            yield volume
         finally:
             erasure.delete_volume(volume, folder / "notes", [])
 
