@@ -29,6 +29,7 @@ PARTS = (
     "workloads",
     "volumes",
     "databases",
+    "promotion",
     "ingress",
     "balancers",
     "why",

@@ -30,7 +30,7 @@ SIZE: Final = "2Gi"
 INITIALIZE: Final = "--initialize --quiet --scale=8 --fillfactor=10"  # 1 GB, without the CPU time for many rows
 LOAD: Final = "--no-vacuum --client=4 --rate=100 --time=3600"
 SETTINGS: Final = "-c shared_buffers=128MB -c max_wal_size=256MB"
-ROUNDS: Final = 3  # under load, before each measurement
+ROUNDS: Final = 2  # under load, before each measurement
 LAST_COMMIT: Final = "select extract(epoch from max(mtime)) from pgbench_history"
 MOVE_GOAL_S, LOSS_GOAL_S, RECOVERY_GOAL_S = 15, 60, 30
 
@@ -50,7 +50,7 @@ def _client(lab: Lab, program: str, arguments: str) -> list[str]:
     """Return the command line that runs a client on the database's node."""
     pod = lab.client.get(Pod, POD, NAMESPACE)
     assert pod.ready, "the pod is not ready"
-    script = f"exec {database.program(program)} -h {pod.status.pod_ip} -U postgres {arguments}"
+    script = f"exec {database.program(program)} -h {pod.status.pod_ip} -U postgres {arguments} postgres"
     return lab.shell_argv(pod.spec.node_name, script)
 
 
@@ -115,7 +115,7 @@ def run() -> list[Figure]:
     with tempfile.TemporaryDirectory() as directory, raised("p", 1, 2, Path(directory), "--offline") as lab:
         lab.apply(classes.claim(NAME, classes.REPLICATED, SIZE), _workload(Path(directory)))
         _ask(lab)
-        subprocess.run(_client(lab, "pgbench", INITIALIZE), capture_output=True, check=True)
+        subprocess.run(_client(lab, "pgbench", INITIALIZE), stdout=subprocess.DEVNULL, check=True)
         with _steady_load(lab):
             figures = [_figure("planned move: the database is stopped", timed(lambda: _move(lab)), MOVE_GOAL_S)]
         node = lab.client.get(Pod, POD, NAMESPACE).spec.node_name
