@@ -5,6 +5,7 @@ import sys
 
 import pytest
 
+from tests.check.outcomes import OUTCOMES
 from tests.unit.check.clone import write
 
 TESTS = """
@@ -20,7 +21,8 @@ def test_b(seed): pass
 
 
 @pytest.mark.parametrize(("option", "seeds"), [("--skip-slow", "1356"), ("-mslow", "024")])
-def test_each_case_is_either_in_the_sample_or_slow(option: str, seeds: str) -> None:
+def test_each_case_is_either_in_the_sample_or_slow(option: str, seeds: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv(OUTCOMES, raising=False)  # it belongs to the run around this test
     write("test_seeds.py", TESTS)
     write("conftest.py", "from tests.conftest import pytest_pycollect_makeitem")
     plugins = ["-ptests.check.outcomes", "-ppytest_asyncio.plugin", "--asyncio-mode=auto"]

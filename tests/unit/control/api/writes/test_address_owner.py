@@ -24,6 +24,7 @@ async def test_only_the_clusters_own_address_is_replaced_when_the_pool_changes(a
             await client.patch("services", name, status, "default", subresource="status")
     informers = Mock()
     informers.cache().by_index.return_value = [await api.client.get(Service, name, "default") for name in writers]
+    informers.cache().get.return_value = None
     context = ControllerContext(api.client, Mock(), informers)
     controller = loadbalancer.LoadBalancerController(context, loadbalancer.Options(parse_pool("192.0.2.1")))
     view = await controller.observe(loadbalancer.ALL, None)
