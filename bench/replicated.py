@@ -18,6 +18,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, provisioned
 from node.volumes.failover import copies, snapshots
 from node.volumes.failover.protocol import Question
+from node.volumes.lineage import Stage
 from node.volumes.room import Room
 from steersman.clock import rfc3339
 from steersman_common.volumes import failover, local
@@ -44,7 +45,7 @@ def _update_copy(volume: PersistentVolume, remote: PersistentVolume) -> None:
     question = Question(volume.name, volume.uid)
     if record := copies.read(provisioned.path_of(remote)):
         question = Question(volume.name, volume.uid, record.copy.epoch, record.copy.number)
-    found = snapshots.next_round(volume, question, lambda: False)
+    found = snapshots.next_round(volume, question, lambda: Stage.NONE)
     if found is None or not found.is_new:
         return
     with diskimage.all_subvolumes(provisioned.image_of(volume)) as top:
@@ -55,7 +56,7 @@ def _update_copy(volume: PersistentVolume, remote: PersistentVolume) -> None:
             assert stream is not None
             copies.receive(remote, found.offer, rfc3339(CLOCK.now()), iter(lambda: stream.read(MEBIBYTE), b""))
     confirmation = Question(volume.name, volume.uid, found.offer.epoch, found.offer.number, only_reports=True)
-    snapshots.next_round(volume, confirmation, lambda: False)
+    snapshots.next_round(volume, confirmation, lambda: Stage.NONE)
 
 
 def _cpu_s() -> float:

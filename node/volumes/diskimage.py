@@ -22,6 +22,7 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
+import re
 import shutil
 import stat
 import struct
@@ -175,6 +176,11 @@ def all_subvolumes(image: Path) -> Iterator[Path]:
         yield top
     finally:
         _unmount(top)
+
+
+def stable_message(error: Exception) -> str:
+    """Return an error's text without the random mount points of `all_subvolumes`, so that a repeat is the same text."""
+    return re.sub(rf"{TEMPORARY_MOUNTS}/steersman-subvolumes-[\w-]+", "IMAGE", str(error) or type(error).__name__)
 
 
 def _mount_prefix(directory: Path) -> str:

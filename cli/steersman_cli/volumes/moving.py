@@ -21,7 +21,7 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
-from steersman.types import Node
+from steersman.types import KubeObject, Node
 from steersman_cli.volumes import placement, recovery, replacement, transfer, verification
 from steersman_cli.volumes.listing import list_volumes
 from steersman_cli.volumes.recovery import VOLUMES, VolumeError
@@ -105,6 +105,8 @@ async def _swap_with_failover_copy(
     async with placement.mounts_blocked(client, volume, target.name):
         await _own_copy(client, volume, target.name)
         last = Lineage.parse(await transfer.new_version(client, volume.node, volume.document))
+        if problem := failover.problem_of(KubeObject.from_dict(volume.document)):
+            progress.warn(f"the move must wait. {problem}")
         progress.begin(f"sending the last changes of {volume.claim or volume.name} from {volume.node} to {target.name}")
         await recovery.until(is_copied, f"{volume.name} was not moved, because its failover copy is still behind")
         await placement.rehome(client, volume, target, local.IMAGE, progress, moved_from=origin, promoted_epoch=epoch)

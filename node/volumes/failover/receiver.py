@@ -17,7 +17,7 @@ import msgspec
 
 from node.host.isolation import Sleep, in_thread
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, provisioned
+from node.volumes import btrfs, diskimage, provisioned
 from node.volumes.failover import copies, protocol
 from node.volumes.failover.protocol import Offer, Question
 from node.volumes.room import Room
@@ -67,7 +67,7 @@ class _Rounds:
         try:
             has_news = self._fetch(volume)
         except (ConfigError, OSError, http.client.HTTPException, msgspec.MsgspecError) as error:
-            problem = f"{self._receiver.node}: {error or type(error).__name__}"
+            problem = f"{self._receiver.node}: {diskimage.stable_message(error)}"
             self._bad_streams += isinstance(error, copies.StreamError)
             self._is_doubled = isinstance(error, copies.ImageFullError)
             if isinstance(error, NoRoomError) and self.latest is None:

@@ -117,8 +117,8 @@ class Sender:
                 link.question, link.copied_at = question, None
                 return Response(protocol.DIVERGED, PLAIN, b"")
             except OSError as error:
-                link.own_problem = str(error)
-                return Response(503, PLAIN, f"{error}\n".encode())
+                link.own_problem = diskimage.stable_message(error)
+                return Response(503, PLAIN, f"{link.own_problem}\n".encode())
             finally:
                 link.is_cleared = False
             link.question, link.copied_at = question, asked_at - question.age_s if question.number else None
