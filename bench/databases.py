@@ -130,8 +130,11 @@ def measure(database: Database, directory: Path) -> tuple[float, float]:
     return commits / seconds, (flushes(directory) - before) / commits
 
 
-def compare_classes(clients: int, rounds: int = ROUNDS) -> Figure:
-    """Each turn on the replicated volume has one round of its failover copy, which competes for the same disk."""
+def compare_classes(clients: int, after_minutes: int = 0) -> Figure:
+    """Each turn on the replicated volume has one round of its failover copy, which competes for the same disk.
+
+    For `after_minutes`, only the replicated volume gets turns, and they are not counted.
+    """
     limit = f"--time={failover.PERIOD_S:.0f}"
     with (
         replicated.volume_with_copy("1Gi") as (volume, update_copy),
@@ -140,16 +143,23 @@ def compare_classes(clients: int, rounds: int = ROUNDS) -> Figure:
         postgres(default, clients, limit) as second,
         ThreadPoolExecutor() as pool,
     ):
-        update_copy()
-        os.sync()
-        rates = []
-        for _ in range(rounds):
+
+        def replicated_turn() -> float:
             updating = pool.submit(update_copy)
             rate = measure(first, volume)[0]
             updating.result()
-            rates.append((rate, measure(second, default)[0]))
+            return rate
+
+        update_copy()
+        os.sync()
+        for minute in range(1, after_minutes + 1):
+            rate = median(replicated_turn() for _ in range(round(60 / failover.PERIOD_S)))
+            print(f"minute {minute} of {after_minutes}: {rate:.0f} commits/s", file=sys.stderr, flush=True)
+        rates = [(replicated_turn(), measure(second, default)[0]) for _ in range(ROUNDS)]
     value, baseline = (median(column) for column in zip(*rates, strict=True))
     what = f"replicated volume: pgbench, {clients} at a time"
+    if after_minutes:
+        what += f", after {after_minutes} minutes"
     if clients != REPLICATED_CLIENTS:
         return Figure(what, value, "commits/s", "a local volume", baseline)
     is_met = value >= REPLICATED_GOAL * baseline

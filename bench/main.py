@@ -36,7 +36,7 @@ PARTS = (
     "clients.programs",
     "clients.speed",
 )
-ONLY_IF_NAMED = ("backups", "churn", "envtest")
+ONLY_IF_NAMED = ("backups", "churn", "envtest", "fragmentation")
 USAGE = f"""\
 Usage: bench/run [PART]... [--json]    measure these parts, or all of them
        bench/run peers [--help]        compare with Kubernetes, Nomad and Docker Swarm
@@ -46,6 +46,7 @@ Usage: bench/run [PART]... [--json]    measure these parts, or all of them
        bench/run backups [--json]      back up and restore 5 GB beside plain restic
        bench/run churn [--json]        measure a member's memory for 75 minutes
        bench/run envtest [--json]      start a test cluster beside etcd and kube-apiserver
+       bench/run fragmentation         compare a replicated volume after half an hour of pgbench
 
 Parts: {", ".join(PARTS)}"""
 
