@@ -69,7 +69,10 @@ def _sync_claim(claim: PersistentVolumeClaim, view: View, now: dt.datetime, plan
     """Complete the binding of a claim that names a volume, and keep its status and size up to date."""
     volume = view.volume
     if volume is None:
-        if claim.status.phase == "Bound":
+        if claim.status.phase == "Bound" and view.is_moving:
+            text = "The volume is being moved to another node. If the command was interrupted, repeat it"
+            _mark_lost(claim, "VolumeMoving", text, plan, NORMAL)
+        elif claim.status.phase == "Bound":
             text = "Bound claim has lost its PersistentVolume. Any data on the volume is lost!"
             _mark_lost(claim, "ClaimLost", text, plan)
     elif not _is_available_to(volume, claim):
@@ -135,10 +138,10 @@ def _mark_bound(claim: PersistentVolumeClaim, volume: PersistentVolume, now: dt.
     plan.add(UpdateStatus.of(claim, status))
 
 
-def _mark_lost(claim: PersistentVolumeClaim, reason: str, message: str, plan: Plan) -> None:
+def _mark_lost(claim: PersistentVolumeClaim, reason: str, message: str, plan: Plan, severity: str = WARNING) -> None:
     status = {"phase": "Lost", "accessModes": None, "capacity": None, "currentVolumeAttributesClassName": None}
     plan.add(UpdateStatus.of(claim, status), f"{claim.key} has lost the volume {claim.spec.volume_name}")
-    plan.add(RecordEvent(reference(claim), WARNING, reason, message))
+    plan.add(RecordEvent(reference(claim), severity, reason, message))
 
 
 def _expand(claim: PersistentVolumeClaim, volume: PersistentVolume, plan: Plan) -> None:

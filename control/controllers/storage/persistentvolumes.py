@@ -200,6 +200,7 @@ class PersistentVolumeController(Controller[Key, View]):
                 node=node,
                 used=await self._is_in_use(claim),
                 default_class=self._default_class(),
+                is_moving=self._volumes.get("", journal_name(claim.spec.volume_name)) is not None,
             )
         storage_class = self._classes.get("", class_of(claim))
         selected, original = claim.metadata.annotations.get(SELECTED_NODE, ""), self._clone_source(claim)

@@ -217,6 +217,12 @@ def test_a_claim_that_lost_its_volume_says_so(now: Any) -> None:
         "currentVolumeAttributesClassName": None,
     }
     assert isinstance(event, RecordEvent)
+    assert (event.type, event.reason) == ("Warning", "ClaimLost")
+
+
+def test_a_move_is_not_reported_as_a_loss_of_data(now: Any) -> None:
+    _, event = reconcile(View(claim(volumeName="v", phase="Bound"), None, is_moving=True), now).intents
+    assert (event.type, event.reason) == ("Normal", "VolumeMoving")
 
 
 def test_what_is_in_use_is_held_until_it_is_not(now: Any) -> None:
