@@ -22,7 +22,6 @@ from control.insight.state.families import (
 from steersman import quantity
 from steersman.document import Document, annotations_of
 from steersman_common.backups.results import unaccepted_live_copy
-from steersman_common.volumes import failover
 
 
 def _claim_info(document: Document) -> Labels:
@@ -43,13 +42,6 @@ def _live_copy(document: Document) -> Iterable[Sample]:
     return (({}, 1.0),) if unaccepted_live_copy(annotations_of(document)) else ()
 
 
-def _failover_copy_behind(document: Document) -> Iterable[Sample]:
-    for condition in at("status", "conditions")(document) or ():
-        if condition.get("type") == failover.BEHIND and condition.get("reason") != failover.FIRST_COPY:
-            return (({}, 1.0),)
-    return ()
-
-
 CLAIMS: Final = KindFamilies(
     "PersistentVolumeClaim",
     named("persistentvolumeclaim"),
@@ -64,9 +56,6 @@ CLAIMS: Final = KindFamilies(
                lambda d: (({"access_mode": mode}, 1.0) for mode in d["spec"].get("accessModes") or ())),
         Family("steersman_persistentvolumeclaim_live_backup",
                "1 if the claim's last backup is a live copy, and the claim does not accept live copies.", _live_copy),
-        Family("steersman_persistentvolumeclaim_failover_copy_behind",
-               "1 if the claim's failover copy is missing or too old, unless the first one is being made.",
-               _failover_copy_behind),
     ),
 )  # fmt: skip
 

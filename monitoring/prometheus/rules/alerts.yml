@@ -869,11 +869,11 @@ groups:
           summary: "Claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} has less than 10 % of its inodes left"
           description: No file can be created without a free inode. Delete files, or raise the claim's storage request.
 
-      # The series starts when the copy is a minute old. A burst of writes may take a few minutes to send.
+      # The series starts when the copy is missing or a minute old. A burst of writes may take a few minutes to send.
       - alert: SteersmanFailoverCopyBehind
         expr: |
           max by (namespace, persistentvolumeclaim) (
-            last_over_time(steersman_persistentvolumeclaim_failover_copy_behind[1m])
+            last_over_time(kube_persistentvolumeclaim_status_condition{condition="FailoverCopyBehind", status="true"}[1m])
           ) == 1
         for: 2m
         labels: *claim

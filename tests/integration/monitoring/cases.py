@@ -420,9 +420,11 @@ CASES: dict[str, Case] = {
         1,
     ),
     "SteersmanFailoverCopyBehind": Case(
-        {f"steersman_persistentvolumeclaim_failover_copy_behind{{{CLAIM}}}": "1x99"},
-        {  # the first copy is being made
+        {
             f'kube_persistentvolumeclaim_status_condition{{{CLAIM},condition="FailoverCopyBehind",status="true"}}': "1x99"
+        },
+        {
+            f'kube_persistentvolumeclaim_status_condition{{{CLAIM},condition="FailoverCopyBehind",status="true"}}': "0x99"
         },
         2,
         CLAIM,
