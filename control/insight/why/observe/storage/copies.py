@@ -11,8 +11,10 @@ from control.insight.why.explanation import listed
 from control.insight.why.fixes import Advice, Remedy, advise
 from control.transport.questions import Unchecked
 from steersman.answers import Finding
+from steersman.document import annotations_of
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.volumes import failover
 from steersman_common.volumes.copies import Copy, copies_of, rescue_command
 from steersman_common.volumes.lineage import Relation
 from steersman_common.volumes.listing import (
@@ -98,7 +100,11 @@ def of_lost_claim(view: View, claim: PersistentVolumeClaim) -> tuple[str, Remedy
 
 
 def findings(view: View, claim: PersistentVolumeClaim) -> Iterator[Finding]:
-    """List the unclaimed copies that may be newer than a claim's data, and the nodes that may hide more."""
+    """List a claim's failover copy, the unclaimed copies that may be newer, and the nodes that may hide more."""
+    volume = view.get(VOLUMES, "", claim.spec.volume_name)
+    if volume and (kept := failover.current_copy(volume, _listing(view).failover_copies)):
+        node = annotations_of(volume)[failover.NODE]
+        yield Finding(text=f"its failover copy on node {node} has the writes until {kept.time}")
     for copy in _unclaimed(view, claim.namespace, claim.name, claim.spec.volume_name):
         yield Finding(text=copy.advice)
     if claim.spec.volume_name:

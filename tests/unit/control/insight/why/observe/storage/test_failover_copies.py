@@ -1,13 +1,14 @@
-"""A claim whose failover copy is behind, in `steer why` and in the metric of its alert."""
+"""A claim whose failover copy is behind, or whose node is dead, in `steer why`."""
 
 from __future__ import annotations
 
 import pytest
 
-from control.insight.state import storage
+from control.transport.questions import ListVolumes
 from steersman.document import Document
-from steersman_common.volumes import failover
-from tests.unit.control.insight.why.world import Scene
+from steersman_common.volumes import failover, local
+from steersman_common.wellknown import HOSTNAME
+from tests.unit.control.insight.why.world import Scene, node, texts
 
 
 def claim(reason: str) -> Document:
@@ -33,9 +34,31 @@ def test_the_claim_is_fine_and_the_answer_quotes_the_condition(reason: str, heal
     assert "the copy on n2 is old" in answer.cause
 
 
-@pytest.mark.parametrize(("reason", "alerts"), [("", True), (failover.FIRST_COPY, False)])
-def test_a_first_copy_raises_no_alert(reason: str, alerts: bool) -> None:
-    assert bool(storage._failover_copy_behind(claim(reason))) == alerts
+@pytest.mark.parametrize(("epoch", "is_named"), [("present", True), ("earlier", False)])
+def test_a_dead_nodes_claim_has_the_time_of_its_failover_copy(epoch: str, is_named: bool) -> None:
+    world = Scene()
+    world.put(node("node-1"))
+    world.put(node("node-2", ready=False))
+    annotations = {
+        local.PROVISIONED_BY: local.PROVISIONER,
+        local.SELECTED_NODE: "node-2",
+        failover.NODE: "node-1",
+        failover.EPOCH: "present",
+    }
+    host = {"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": ["node-2"]}]}
+    spec = {
+        "local": {"path": "/v/v"},
+        "capacity": {"storage": "1Gi"},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [host]}},
+    }
+    metadata = {"name": "v", "annotations": annotations}
+    world.put({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec})
+    world.put(claim("") | {"status": {"phase": "Bound"}})
+    copy = {"volume": "v", "path": "/v/v", "epoch": epoch, "number": 7, "time": "2026-01-01T11:59:40Z"}
+    world.agents.replies[ListVolumes] = {"volumes": [], "failoverCopies": [copy]}
+    answer = world.why("PersistentVolumeClaim", "data")
+    assert answer.code == "volume-node-not-ready"
+    assert ("failover copy on node node-1 has the writes until 2026-01-01T11:59:40Z" in texts(answer)) == is_named
 
 
 def test_a_claim_of_the_missing_class_leads_to_the_nodes() -> None:
