@@ -75,10 +75,12 @@ class Side:
         copies.promote(self.volume(uid, annotations=annotations), self.notes)
 
 
-def next_stream(source: Side, keeper: Side) -> tuple[Offer, bytes]:
+def next_stream(source: Side, keeper: Side, *, wants_all: bool = False) -> tuple[Offer, bytes]:
     """Return the next snapshot and its stream, which is empty if the copy is current."""
     record = copies.read(keeper.path)
-    question = Question(NAME, "", record.copy.epoch, record.copy.number) if record else Question(NAME, "")
+    question = Question(NAME, "")
+    if record:
+        question = Question(NAME, "", record.copy.epoch, record.copy.number, wants_all=wants_all)
     found = snapshots.next_round(source.volume(), question, lambda: Stage.NONE)
     if not found.is_new:
         return found.offer, b""

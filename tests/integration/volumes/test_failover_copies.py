@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import mmap
 import os
 import random
@@ -9,17 +10,18 @@ import struct
 import subprocess
 from itertools import count
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from node.host.commands import run
-from node.volumes import btrfs, diskimage, lineage, provisioned
+from node.volumes import btrfs, diskimage, health, lineage, provisioned
 from node.volumes.failover import copies, snapshots
 from node.volumes.failover.protocol import Question
 from node.volumes.lineage import Stage
 from node.volumes.transfer import export
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.volumes import failover
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.lineage import Lineage
 from tests.integration.volumes.conftest import MIB, Disk, fill, free
 from tests.integration.volumes.failoverhosts import NAME, TIME, Side, killed_at, needs_btrfs, next_stream, run_round
@@ -122,6 +124,21 @@ def test_a_node_is_killed_at_each_step_of_a_promotion(disk: Disk, monkeypatch: p
 
 
 @pytest.mark.slow
+def test_a_failed_promotion_is_reported_and_tried_again(
+    pair: tuple[Side, Side], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    _, keeper = pair
+    volume = keeper.volume("second", annotations={failover.PROMOTE: epoch(keeper)})
+    with monkeypatch.context() as patches:
+        patches.setattr(btrfs, "snapshot", Mock(side_effect=OSError(errno.EIO, "Input/output error")))
+        state = health.observe(volume, keeper.notes)
+    assert (state.problem, state.reason) == (local.DATA_MISSING, local.DISK_UNAVAILABLE)
+    assert "cannot be promoted: Input/output error" in state.message
+    assert keeper.copied_rows() == ROWS
+    assert not health.observe(volume, keeper.notes).problem
+    assert (keeper.mount("second") / "rows").read_bytes() == ROWS
+
+
 def test_a_move_swaps_the_roles_although_the_old_node_is_killed(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
     for step in count():
         source, keeper = pair_in(disk.folder / str(step))
