@@ -163,8 +163,8 @@ class SmallDiskLab:
             mounts.setdefault("volumeMounts", []).append({"name": "second", "mountPath": "/second"})
         self.stop(key)
         document = pod(name, "trap exit TERM; sleep 9999 & wait", node=node, volumes=volumes, container=mounts)
-        for field, items in (sidecar or {}).items():
-            document["spec"][field] += items
+        for field, value in (sidecar or {}).items():
+            document["spec"][field] = document["spec"][field] + value if isinstance(value, list) else value
         uid = self.client.create(document, namespace=namespace)["metadata"]["uid"]
         deadline = time.monotonic() + PATIENCE_S / (15 if may_wait else 4)
         while time.monotonic() < deadline:

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from node.flags.pressure import EVICTION_HARD
 from node.settings.pressure import thresholds
-from node.volumes import diskimage
+from node.volumes import loopdevices
 from steersman_common.volumes.local import DEFAULT_PARENT
 
 DISK_MIB, DISK_INODES = 400, 24_000
@@ -112,6 +112,14 @@ class Disk:
             self.crowd(free_bytes - self._eviction.size - int(MARGIN_SHARE * self.size))
         self._measure()
 
+    def fill_completely(self) -> None:
+        """Add other files until no block is free."""
+        self.fill_regardless(1)
+        with suppress(OSError), (self.directory / "other-files" / "rest").open("wb", buffering=0) as file:
+            while True:
+                file.write(bytes(4096))
+        assert not os.statvfs(self.directory).f_bavail
+
     def crowd(self, spare_bytes: int = LARGE_DISK_MIB << 20, spare_inodes: int = DISK_INODES) -> None:
         """Add other files until only this much is spare."""
         self.make_room()
@@ -131,6 +139,6 @@ class Disk:
 
     def destroy(self) -> None:
         for image in self.directory.glob("*.img"):
-            diskimage.detach(image)
+            loopdevices.detach(image)
         subprocess.run(["umount", "--lazy", self.directory], check=True)
         self.directory.rmdir()  # also unmounts it in the hosts that have copied this mount

@@ -54,9 +54,10 @@ def writing(user: History, key: str) -> Iterator[tuple[str, database.Client]]:
     model = user.model
     rows = model.ledger.rows(model.contents(key))
     model.begin(f"start PostgreSQL on {key}")
-    assert user.cluster.start(key, sidecar=database.sidecar(user.directory, is_new=rows is None)), (
-        "PostgreSQL does not start"
-    )
+    sidecar = database.sidecar(user.directory, is_new=rows is None)
+    if user.themes.get("failover"):  # a full disk would evict any other pod, whatever its volume's class
+        sidecar["priorityClassName"] = "system-node-critical"
+    assert user.cluster.start(key, sidecar=sidecar), "PostgreSQL does not start"
     pod = user.client.get(Pod, *reversed(key.split("/")))
     with closing(database.Client(user.cluster.lab, pod.spec.node_name, pod.status.pod_ip)) as client:
         problem = database.compare(client.acknowledged, rows or ())

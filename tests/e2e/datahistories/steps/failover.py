@@ -157,11 +157,11 @@ def _fill_volume(user: History, volume: Copy, client: database.Client, earlier: 
     _wait_for_copy(user, volume)
 
 
-def _fill_keeper(user: History, volume: Copy, client: database.Client, earlier: FailoverCopy) -> None:
-    """The disk of the volume stays just below its eviction threshold."""
-    user.model.begin("the keeper's disk is full, and the volume's disk nearly")
-    user.cluster.disks[_keeper(user, volume)].fill_regardless(1)
-    user.cluster.disks[volume.node].crowd(0)
+def _fill_disks(user: History, volume: Copy, client: database.Client, earlier: FailoverCopy) -> None:
+    """Neither disk has a free block. The database's pod is critical, so it is not evicted."""
+    user.model.begin("both disks are completely full")
+    for disk in user.cluster.disks.values():
+        disk.fill_completely()
     _watch_while_full(user, volume, client, earlier)
     hosts.make_room(user)
     fulldisks.wait_until_relieved(user)
@@ -179,7 +179,7 @@ def _disturb(user: History, volume: Copy, client: database.Client) -> None:
     """Wait for a failover copy with the claim's label, and cause some faults that the database survives."""
     copy = _wait_for_copy(user, volume)
     while user.chance(0.45):
-        fault = user.random.choices([_cut_keeper, _kill_agent, _fill_volume, _fill_keeper], [3, 2, 1, 1])[0]
+        fault = user.random.choices([_cut_keeper, _kill_agent, _fill_volume, _fill_disks], [3, 2, 1, 1.5])[0]
         fault(user, volume, client, copy)
 
 
