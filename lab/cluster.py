@@ -28,7 +28,7 @@ from lab.topology import (
     Topology,
 )
 from node.host import mounts
-from node.volumes import diskimage
+from node.volumes import loopdevices
 from steersman import config as configuration
 from steersman._files import write_atomically
 from steersman.client import AsyncClient
@@ -209,7 +209,7 @@ def _unmount_below(directory: Path) -> None:
 def _detach_below(directory: Path) -> None:
     """Detach the loop devices of disk images. Loop devices belong to the machine, so they outlive the hosts."""
     for image in (*directory.glob("hosts/*/state/volumes/*.img"), *directory.glob("hosts/*/*.img")):
-        diskimage.detach(image)
+        loopdevices.detach(image)
 
 
 async def status(topology: Topology) -> dict[str, Any]:

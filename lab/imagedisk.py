@@ -11,7 +11,7 @@ from typing import Final
 
 from lab.topology import LabError
 from node.checks import storage
-from node.volumes import diskimage
+from node.volumes import diskimage, loopdevices
 from steersman_cli.machine import packages
 
 FILE: Final = "containerd.img"
@@ -24,7 +24,7 @@ def is_used(directory: Path) -> bool:
     return (
         disk.type == "overlay"
         and not disk.read_only
-        and diskimage.CONTROL.exists()
+        and loopdevices.CONTROL.exists()
         and packages.find("mkfs.ext4") is not None
     )
 
@@ -37,7 +37,7 @@ def attach(host_directory: Path) -> str:
             if not is_used(host_directory):
                 return ""
             diskimage.create(image, min(MAX_BYTES, shutil.disk_usage(host_directory).total), formatted=True)
-        return str(diskimage.attach(image, cancel_detach=True))
+        return str(loopdevices.attach(image, cancel_detach=True))
     except OSError as error:
         raise LabError(
             f"cannot set up {image} ({error}): start the container with a volume at /var/lib/steersman"

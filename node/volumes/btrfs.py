@@ -36,7 +36,6 @@ DATA: Final = "data"
 BACKUP: Final = "backup"
 HISTORY: Final = "history.json"
 OPTIONS: Final = "nodatacow,nodiscard"  # a discard would end the image's reservation
-MS_NOATIME: Final = 1024  # or reading would count as a change
 MEBIBYTE: Final = 1 << 20
 IMAGE_FACTOR: Final = 3.25  # with a quarter for metadata
 OVERHEAD_BYTES: Final = 64 * MEBIBYTE
@@ -113,12 +112,13 @@ def initialize(top: Path) -> None:
 
 
 def mount_data(device: str, mount_point: Path) -> None:
-    mounts.mount(device, mount_point, "btrfs", MS_NOATIME, f"{OPTIONS},subvol={DATA}")
+    """Without access times, because reading would count as a change."""
+    mounts.mount(device, mount_point, "btrfs", mounts.MS_NOATIME, f"{OPTIONS},subvol={DATA}")
 
 
 def mount_top(device: str, mount_point: Path) -> None:
     """Mount all subvolumes. A received stream can create a device file, but cannot open it."""
-    flags = MS_NOATIME | mounts.MS_NODEV | mounts.MS_NOSUID | mounts.MS_NOEXEC
+    flags = mounts.MS_NOATIME | mounts.MS_NODEV | mounts.MS_NOSUID | mounts.MS_NOEXEC
     mounts.mount(device, mount_point, "btrfs", flags, f"{OPTIONS},subvolid=5")
 
 

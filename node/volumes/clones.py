@@ -23,7 +23,7 @@ from msgspec.structs import replace
 from node.host import mounts as kernel
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import copies, diskimage, disks, freezing, provisioned, quota, shared, staging
+from node.volumes import copies, diskimage, disks, freezing, loopdevices, provisioned, quota, shared, staging
 from node.volumes.interface import make_directory
 from node.volumes.room import Allowance, Room
 from steersman._files import sync_directory
@@ -123,7 +123,7 @@ def _clone_image(
     if formatted:
         diskimage.mount(image, original, 0)
     with allowance.enforced():
-        with freezing.frozen([original], notes) if formatted else copies.flushed(diskimage.attach(image)):
+        with freezing.frozen([original], notes) if formatted else copies.flushed(loopdevices.attach(image)):
             copies.copy_image(image, temporary, allowance.check, formatted=formatted)
         if not may_share:
             copies.separate(temporary, allowance.check, formatted=formatted)

@@ -7,14 +7,14 @@ from pathlib import Path
 
 from node.host import mounts
 from node.host.commands import run
-from node.volumes import diskimage, quota
+from node.volumes import loopdevices, quota
 
 
 def remove(path: Path, image: Path) -> None:
     """Delete a disk image with its mount point or, if there is no image, a directory. Raises OSError."""
     if image.exists():
         mounts.unmount(path)
-        diskimage.detach(image)
+        loopdevices.detach(image)
         image.unlink()
         with suppress(FileNotFoundError):
             path.rmdir()

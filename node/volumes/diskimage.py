@@ -4,10 +4,6 @@ A sparse image uses disk space only for its data, and frees the space of deleted
 writes fail and the image's file system may turn read-only. A reserved image is fully allocated and cannot fail that way.
 That holds only while it shares no block with a reflink copy, and not on file systems that never overwrite (Btrfs, ZFS).
 
-An image is accessed through a loop device. A mounted image's device is freed with its last mount, and a block volume's
-device stays until it is detached. An existing device (from a previous agent, or held by a container's mount) is always
-reused, because two devices would not see each other's writes.
-
 Images never have ext4's `fast_commit`. `e2fsck -p` replays the journal after a crash, and version 1.47.0 then corrupts
 the file system if a synced file has reused the inode of a deleted directory. Leaving the replay to the kernel would not
 help: the feature is stored in the image, so an older agent would run e2fsck on it after a rollback.
@@ -20,36 +16,25 @@ The image of a replicated volume has Btrfs instead of ext4 (`btrfs`). Its superb
 from __future__ import annotations
 
 import errno
-import fcntl
 import os
 import re
 import shutil
-import stat
 import struct
 import sys
 import tempfile
-import threading
 import zlib
 from bisect import bisect_right
-from collections.abc import Generator, Iterable, Iterator
-from contextlib import ExitStack, closing, contextmanager, suppress
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import BinaryIO, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from node.host import mounts as kernel
 from node.host.commands import run
-from node.volumes import btrfs, extents
+from node.volumes import btrfs, extents, loopdevices
+from node.volumes.btrfs import MEBIBYTE
 
-CONTROL: Final = Path("/dev/loop-control")
-MEBIBYTE: Final = 1 << 20
 BLOCK: Final = 4096
-# From linux/loop.h.
-LOOP_CLR_FD, LOOP_SET_STATUS64, LOOP_GET_STATUS64, LOOP_SET_DIRECT_IO = 0x4C01, 0x4C04, 0x4C05, 0x4C08
-LOOP_CONFIGURE, LOOP_CTL_GET_FREE = 0x4C0A, 0x4C82
-LOOP_CONFIG: Final = struct.Struct("=I56xI240x")  # loop_config: the image's descriptor, …, flags, …
-AUTOCLEAR, DIRECT_IO = 4, 16  # loop_config flags
-LOOP_INFO: Final = struct.Struct("=QQ216x")  # loop_info64: device and inode of the image, …
-LOOP_FLAGS: Final = struct.Struct("=52sI176s")  # loop_info64: …, flags, …
 # Flags in the ext4 superblock. CLEAN means unmounted without errors, and RECOVER means that the journal must be
 # replayed.
 CLEAN, RECOVER = 1, 4
@@ -66,7 +51,6 @@ META_BG: Final = 0x10  # ext4 feature: the group descriptors are spread over the
 # The mount options that ext4 shows after an error, depending on the kernel version.
 FAILED_OPTIONS: Final = frozenset(("ro", "emergency_ro", "shutdown"))
 _AGENT: Final = os.urandom(4).hex()  # tells this process from earlier ones, whose process ID may be the same
-_attaching = threading.Lock()
 
 
 class InUseError(OSError):
@@ -91,18 +75,9 @@ class _Superblock(NamedTuple):
         return _with_overhead(size, dense=self.dense) < self.size + self.slack
 
 
-def unsupported_reason() -> str:
-    """Return why this host cannot use disk images, or "" if it can."""
-    try:
-        os.close(os.open(CONTROL, os.O_RDWR | os.O_CLOEXEC))
-    except OSError as error:
-        return f"loop devices are not available ({error.strerror})"
-    return ""
-
-
 def btrfs_obstacle() -> str:
     """Return why this host cannot keep replicated volumes, or "" if it can."""
-    return btrfs.unsupported_reason() or unsupported_reason()
+    return btrfs.unsupported_reason() or loopdevices.unsupported_reason()
 
 
 def create(image: Path, size: int, *, formatted: bool) -> None:
@@ -157,21 +132,11 @@ def is_btrfs(image: Path) -> bool:
 
 
 @contextmanager
-def _held_device(image: Path) -> Iterator[str]:
-    """Yield an image's loop device, which is not freed during the block. An image must never get a second one."""
-    with ExitStack() as stack:
-        with _attaching:
-            existing = next(stack.enter_context(closing(_open_devices(image))), None)
-            device = existing.name if existing else stack.enter_context(_new_device(image))
-        yield device
-
-
-@contextmanager
 def all_subvolumes(image: Path) -> Iterator[Path]:
     """Mount the top directory of a Btrfs image during a block. Raises OSError."""
     top = Path(tempfile.mkdtemp(prefix=f"{_mount_prefix(image.parent)}{_AGENT}-", dir=TEMPORARY_MOUNTS))
     try:
-        with _held_device(image) as device:
+        with loopdevices.held_device(image) as device:
             btrfs.mount_top(device, top)
         yield top
     finally:
@@ -291,7 +256,7 @@ def lacks_room(image: Path) -> bool:
 
 def has_failed(image: Path) -> bool:
     """Whether an error has made the mounted file system of an image read-only. Raises OSError."""
-    if not (device := Path(_device(image)).name):
+    if not (device := Path(loopdevices.device_of(image)).name):
         return False
     if is_btrfs(image):
         return any(btrfs.mounts_of(f"/dev/{device}").values())
@@ -327,11 +292,11 @@ def mount(image: Path, mount_point: Path, size: int, *, discard: bool = True) ->
         _unmount(mount_point)  # here, the file system can grow only while it is unmounted
     mount_point.mkdir(exist_ok=True)
     options = "errors=remount-ro,discard" if discard and unallocated(image) else "errors=remount-ro"
-    if _device(image):  # the device may be freed and reused at any moment; mount(8) handles that race
+    if loopdevices.device_of(image):  # the device may be freed and reused at any moment; mount(8) handles that race
         run("mount", "-t", "ext4", "-o", f"loop,{options}", str(image), str(mount_point))
     else:
         check_and_grow(image, size)
-        with _new_device(image) as device:
+        with loopdevices.new_device(image) as device:
             kernel.mount(device, mount_point, "ext4", data=options)
     # e2fsck recreates lost+found with one block, so a larger one comes from mkfs and marks a new file system.
     _finish(
@@ -343,7 +308,7 @@ def mount(image: Path, mount_point: Path, size: int, *, discard: bool = True) ->
 def _mount_btrfs(image: Path, mount_point: Path, size: int) -> None:
     if not mount_point.is_mount():
         mount_point.mkdir(exist_ok=True)
-        with _held_device(image) as device:
+        with loopdevices.held_device(image) as device:
             btrfs.mount_data(device, mount_point)
     grow(image, size, mount_point)
 
@@ -361,7 +326,7 @@ def _release_failed(image: Path, mount_point: Path) -> None:
             errno.ENOSPC,
             f"the disk that holds {image.parent} is full, and the volume is read-only until space is freed",
         )
-    if device := _device(image):
+    if device := loopdevices.device_of(image):
         for point in (*kernel.mounts_of(Path(device).stat().st_rdev), *btrfs.mounts_of(device)):
             _unmount(point)
     _unmount(mount_point)
@@ -420,35 +385,6 @@ def check_and_grow(image: Path, size: int) -> None:
         raise GrowthError(str(error)) from None
 
 
-def _free_device() -> Path:
-    """Return an unused loop device. A container's /dev lacks the devices that are newer than the container."""
-    with CONTROL.open("r+b", buffering=0) as control:
-        device = Path(f"/dev/loop{fcntl.ioctl(control, LOOP_CTL_GET_FREE)}")
-    if not device.exists():
-        major, minor = map(int, Path("/sys/block", device.name, "dev").read_text(encoding="utf-8").split(":"))
-        with suppress(FileExistsError):
-            os.mknod(device, stat.S_IFBLK | 0o600, os.makedev(major, minor))
-    return device
-
-
-@contextmanager
-def _new_device(image: Path, flags: int = AUTOCLEAR | DIRECT_IO) -> Iterator[str]:
-    """Attach a loop device. AUTOCLEAR frees it with its last user. Switching to DIRECT_IO later is slow."""
-    with image.open("r+b", buffering=0) as file:
-        config = LOOP_CONFIG.pack(file.fileno(), flags)
-        while True:
-            device = _free_device()
-            with device.open("r+b", buffering=0) as loop_file:
-                try:
-                    fcntl.ioctl(loop_file, LOOP_CONFIGURE, config)
-                except OSError as error:
-                    if error.errno != errno.EBUSY:  # EBUSY: another process took the device first, so try the next
-                        raise
-                else:
-                    yield str(device)
-                    return
-
-
 def _holds(disk: os.statvfs_result, size: int) -> bool:
     return disk.f_blocks * disk.f_frsize >= size
 
@@ -494,53 +430,6 @@ def _superblock(image: Path) -> _Superblock:
     return _Superblock(size, clean, inodes_per_group > SPARSE_INODES, magic == EXT4_MAGIC, errors, limit, slack)
 
 
-def attach(image: Path, *, cancel_detach: bool = False) -> Path:
-    """Return an image's loop device, attaching one if necessary. Raises OSError.
-
-    `cancel_detach` is for a block volume that a pod will use. If an earlier `detach` still waited for a user of the
-    device, the device would be freed afterwards, and could then belong to another volume.
-    """
-    for existing in _open_devices(image):
-        before, flags, after = LOOP_FLAGS.unpack(fcntl.ioctl(existing, LOOP_GET_STATUS64, bytes(LOOP_FLAGS.size)))
-        if cancel_detach and flags & AUTOCLEAR:
-            fcntl.ioctl(existing, LOOP_SET_STATUS64, LOOP_FLAGS.pack(before, flags & ~AUTOCLEAR, after))
-        return Path(existing.name)
-    with _new_device(image, flags=0) as device:
-        _enable_direct_io(device)  # only now, so that the sector size is 512 bytes on every disk
-        return Path(device)
-
-
-def detach(image: Path) -> None:
-    """Free the loop device of an image, if it has one, as soon as nobody uses it. Raises OSError."""
-    for device in _open_devices(image):
-        fcntl.ioctl(device, LOOP_CLR_FD)
-
-
-def _device(image: Path) -> str:
-    """Return the loop device that an image is attached to, or "" if it is not attached."""
-    return next((device.name for device in _open_devices(image)), "")
-
-
-def _open_devices(image: Path) -> Generator[BinaryIO, None, None]:
-    """Yield an image's loop devices as open files. The kernel cannot reassign a device while it is open."""
-    status = image.stat()
-    for path in Path("/dev").glob("loop[0-9]*"):
-        with suppress(OSError), path.open("rb") as device:  # most have no image
-            backing_file = LOOP_INFO.unpack(fcntl.ioctl(device, LOOP_GET_STATUS64, bytes(LOOP_INFO.size)))
-            if backing_file == (status.st_dev, status.st_ino):
-                yield device
-
-
-def _enable_direct_io(device: str) -> None:
-    """Avoid caching data twice. Failure is ignored: a file system without direct I/O is only slower."""
-    with suppress(OSError):
-        handle = os.open(device, os.O_RDWR | os.O_CLOEXEC)
-        try:
-            fcntl.ioctl(handle, LOOP_SET_DIRECT_IO, 1)
-        finally:
-            os.close(handle)
-
-
 def grow(image: Path, size: int, mount_point: Path | None) -> None:
     """Expand an image that is in use to hold `size` bytes. `mount_point` is None for a block volume.
 
@@ -551,7 +440,7 @@ def grow(image: Path, size: int, mount_point: Path | None) -> None:
         return
     try:
         extend(image, size, formatted=mount_point is not None)
-        device = _device(image)
+        device = loopdevices.device_of(image)
         run("losetup", "--set-capacity", device)
         if mount_point is not None and has_btrfs:
             btrfs.grow(mount_point)

@@ -33,7 +33,7 @@ import msgspec
 
 from node.host import mounts as kernel
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, extents, growth, quota, shared, staging
+from node.volumes import diskimage, disks, extents, growth, loopdevices, quota, shared, staging
 from node.volumes.interface import make_directory
 from node.volumes.locks import KeyedLocks
 from node.volumes.plugin import VolumeUsage, of_file_system
@@ -201,7 +201,7 @@ def prepare(
         if volume.metadata.annotations.keys() & {RESTORED_FROM, ADOPTED}:
             _drop_old_description(volume)
         if is_block(volume):
-            path = diskimage.attach(image, cancel_detach=True)
+            path = loopdevices.attach(image, cancel_detach=True)
         elif image.exists():
             _mount(volume, keep_free)
         _grow(volume, keep_free)
@@ -308,7 +308,7 @@ def record_layout(volume: PersistentVolume, notes: Path) -> None:
 
 
 def _make_device(volume: PersistentVolume) -> None:
-    if reason := diskimage.unsupported_reason():
+    if reason := loopdevices.unsupported_reason():
         raise ConfigError(
             f'persistentvolume "{volume.name}" cannot be created as a block device on this node: {reason}'
         )
@@ -327,7 +327,7 @@ def _make_directory(volume: PersistentVolume) -> None:
     enforce = volume.metadata.annotations.get(SIZE) != WATCHED
     by_quota = enforce and quota.available(path.parent)
     if enforce and not by_quota:
-        reason = diskimage.unsupported_reason()
+        reason = loopdevices.unsupported_reason()
         if not reason:
             diskimage.create(image_of(volume), size_of(volume), formatted=True)
             return

@@ -14,7 +14,7 @@ import msgspec
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, lineage, provisioned, staging
+from node.volumes import lineage, loopdevices, provisioned, staging
 from steersman._files import write_atomically
 from steersman.clock import SystemEntropy
 from steersman.v1 import node_pb2
@@ -40,7 +40,7 @@ def move_data(path: Path, new: Path) -> None:
     """Rename a volume's directory and image. The caller holds the volume's lock."""
     mounts.unmount(path)
     if (image := staging.image_at(path)).exists():
-        diskimage.detach(image)
+        loopdevices.detach(image)
         image.rename(staging.image_at(new))
     if path.exists():
         path.rename(new)

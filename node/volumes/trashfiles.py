@@ -12,7 +12,7 @@ from pathlib import Path
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, extents, provisioned, shared, staging, trashclones
+from node.volumes import disks, extents, loopdevices, provisioned, shared, staging, trashclones
 from node.volumes.usage import file_size, tree_size
 from steersman_common.gate.erasing import UNKNOWN_USER
 from steersman_common.volumes import local
@@ -45,7 +45,7 @@ def release(trashed: TrashedVolume, notes: Path) -> bool:
         disks.remember(path.parent, notes)
         if (image := provisioned.image_of(volume)).exists():
             mounts.unmount(path)
-            diskimage.detach(image)
+            loopdevices.detach(image)
         staging.remove(half_erased(path))
         return provisioned.has_data(volume, notes)
 

@@ -17,7 +17,7 @@ import msgspec
 
 from node.host.isolation import Sleep, in_thread
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, diskimage, provisioned
+from node.volumes import diskimage, provisioned
 from node.volumes.failover import copies, protocol
 from node.volumes.failover.protocol import Offer, Question
 from node.volumes.room import Room
@@ -99,7 +99,7 @@ class _Rounds:
     def _fetch(self, volume: PersistentVolume) -> bool:
         """Returns whether the copy has changed."""
         receiver, path = self._receiver, provisioned.path_of(volume)
-        if reason := btrfs.unsupported_reason():
+        if reason := diskimage.btrfs_obstacle():
             raise OSError(f"{reason}: {failover.NEEDS_BTRFS}")
         with self._locked(path):
             old_node, _, old_uid = volume.metadata.annotations.get(local.MOVED_FROM, "").partition("/")

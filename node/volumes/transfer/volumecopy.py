@@ -20,7 +20,7 @@ from typing import Final
 
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import archives, btrfs, copies, diskimage, imagedata, provisioned, staging
+from node.volumes import archives, btrfs, copies, diskimage, imagedata, loopdevices, provisioned, staging
 from node.volumes.transfer import changes
 from node.volumes.usage import tree_size
 
@@ -131,7 +131,7 @@ class VolumeCopy:
             elif self.is_archive and not self._has_reflinks:
                 self._pack(self.original, check)
             elif self._has_image:
-                with copies.flushed(diskimage.attach(self._image)):
+                with copies.flushed(loopdevices.attach(self._image)):
                     copies.copy_image(self._image, staging.image_at(self._place), check, formatted=self.has_file_system)
             else:
                 self._place.mkdir(mode=0o700)

@@ -16,7 +16,7 @@ import pytest
 from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, ownership, provisioned
+from node.volumes import diskimage, loopdevices, ownership, provisioned
 from node.volumes.transfer import changes, volumecopy
 from steersman_cli.backup.restic import Restic
 from steersman_common.volumes import local, stamps
@@ -267,7 +267,7 @@ async def test_on_a_disk_with_reflinks(
     run("truncate", "--size=400M", str(tmp_path / "disk.img"))
     run(f"mkfs.{kind}", "-q", str(tmp_path / "disk.img"))
     host.parent.mkdir()
-    mounts.mount(str(diskimage.attach(tmp_path / "disk.img")), host.parent, kind)
+    mounts.mount(str(loopdevices.attach(tmp_path / "disk.img")), host.parent, kind)
     volume = Volume(host, restic, watched=size == local.WATCHED)
     if size == local.RESERVED:
         volume.document["metadata"]["annotations"][local.SIZE] = size

@@ -14,7 +14,7 @@ import pytest
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import clones, diskimage
+from node.volumes import clones, loopdevices
 from node.volumes.local import LocalPlugin
 from node.volumes.plugin import VolumeUse
 from steersman.types import Pod
@@ -64,7 +64,7 @@ def detach_images(folder: Path) -> None:
     for parent, _, names in os.walk(folder):
         for name in fnmatch.filter(names, "*.img"):
             with suppress(FileNotFoundError):
-                diskimage.detach(Path(parent, name))
+                loopdevices.detach(Path(parent, name))
 
 
 def free(place: Path) -> int:

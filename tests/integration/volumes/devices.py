@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from node.host.commands import run
-from node.volumes import diskimage
+from node.volumes import loopdevices
 from tests.integration.volumes.conftest import MIB, Disk
 from tests.integration.volumes.trashhost import Host
 
@@ -21,7 +21,7 @@ def device_with(disk: Disk, kind: str) -> Path:
     image.touch()
     os.truncate(image, DEVICE_MIB * MIB)
     run(f"mkfs.{kind}", "-q", str(image))
-    return diskimage.attach(image)
+    return loopdevices.attach(image)
 
 
 def host_on(disk: Disk, kind: str) -> Host:

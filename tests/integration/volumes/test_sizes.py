@@ -14,7 +14,7 @@ import pytest
 
 from node.host import mounts
 from node.host.commands import run
-from node.volumes import diskimage, erasure, provisioned
+from node.volumes import diskimage, erasure, loopdevices, provisioned
 from steersman._files import write_atomically
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import SIZE, WATCHED
@@ -200,7 +200,7 @@ def test_a_block_volume_that_is_deleted_frees_its_device_and_no_other(disk: Disk
     assert use.volume is not None
     disk.plugin.set_up(use)
     diskimage.create(other, MIB, formatted=False)
-    diskimage.attach(other)
+    loopdevices.attach(other)
 
     def attached() -> list[str]:
         images = run("losetup", "--list", "--noheadings", "--output", "BACK-FILE").splitlines()
@@ -216,7 +216,7 @@ def test_a_block_volume_that_is_used_again_keeps_a_device_that_was_about_to_be_f
     assert use.volume is not None
     image = provisioned.image_of(use.volume)
     with disk.plugin.set_up(use).open("rb"):  # as udev does, which delays the detaching
-        diskimage.detach(image)
+        loopdevices.detach(image)
         device = disk.plugin.set_up(use)
     assert run("losetup", "--noheadings", "--output", "AUTOCLEAR,BACK-FILE", str(device)).split() == ["0", str(image)]
 
@@ -224,7 +224,7 @@ def test_a_block_volume_that_is_used_again_keeps_a_device_that_was_about_to_be_f
 def test_directories_of_before_images_go_on(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
     use = disk.use("64Ki")
     with monkeypatch.context() as patched:
-        patched.setattr(diskimage, "unsupported_reason", lambda: "no loop devices")
+        patched.setattr(loopdevices, "unsupported_reason", lambda: "no loop devices")
         place = disk.plugin.set_up(use)
     (place / "row").write_bytes(b"x" * 100_000)
     assert disk.plugin.set_up(use) == place
@@ -244,7 +244,7 @@ def test_a_class_may_ask_for_a_plain_directory(disk: Disk) -> None:
 def test_a_device_that_a_person_names_gets_a_file_system_once(disk: Disk) -> None:
     image = disk.folder / "own.img"
     diskimage.create(image, 16 * MIB, formatted=False)
-    device = str(diskimage.attach(image))
+    device = str(loopdevices.attach(image))
     use = disk.use("16Mi", made=False, path=device, mountOptions=["noexec"])
     place = disk.plugin.set_up(use)
     assert os.statvfs(place).f_flag & os.ST_NOEXEC

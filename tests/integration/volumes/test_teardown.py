@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from node.host import mounts
-from node.volumes import diskimage
+from node.volumes import loopdevices
 from node.volumes.volumes import Volumes
 from steersman_common.kubelet.sources import ConfigError
 
@@ -53,7 +53,7 @@ def test_a_disk_with_a_partition_table_is_not_formatted(disk):
     content = (bytes(446) + partition.ljust(64, b"\0") + b"\x55\xaa").ljust(4 << 20, b"\0")
     image = disk.folder / "partitioned.img"
     image.write_bytes(content)
-    device = diskimage.attach(image)
+    device = loopdevices.attach(image)
     with pytest.raises(ConfigError, match="partition table"):
         disk.plugin.set_up(disk.use("4Mi", made=False, path=str(device)))
     assert device.read_bytes() == content

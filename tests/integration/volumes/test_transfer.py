@@ -21,7 +21,7 @@ from lab import cgroups
 from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import archives, diskimage, freezer, freezing, inventory, replaced, shared, staging
+from node.volumes import archives, freezer, freezing, inventory, loopdevices, replaced, shared, staging
 from node.volumes.transfer import export, volumecopy
 from steersman.types import Node, Pod
 from steersman_cli.volumes.recovery import affinity
@@ -66,7 +66,7 @@ def host(tmp_path: Path) -> Iterator[TransferHost]:
         freezer.thaw(Path(place))
         mounts.unmount(place)
     for image in tmp_path.glob("*/*.img"):
-        diskimage.detach(image)
+        loopdevices.detach(image)
 
 
 def shell(directory: Path, script: str) -> str:
