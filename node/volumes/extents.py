@@ -30,6 +30,11 @@ SHARED: Final = 0x2000
 END_OF_FILE: Final = 2**63 - 1
 FALLOC_FL_UNSHARE_RANGE: Final = 0x40
 UNSHARE_BYTES: Final = 16 << 20  # per call; reads and writes of the file wait meanwhile
+BTRFS_IOC_LOGICAL_INO: Final = 0xC0389424
+LOGICAL_INO_ARGS: Final = struct.Struct("=QQ32xQ")  # the block's address, and the size and address of the result
+REFERENCES: Final = struct.Struct("=8xII")  # struct btrfs_data_container: numbers returned, numbers that did not fit
+REFERENCE: Final = struct.Struct("=16xQ")  # after an inode and an offset: the subvolume
+REFERENCES_BYTES: Final = 64 << 10  # the kernel's limit
 OTHERS: Final = "(others)"  # as a holder of blocks: files that will not be deleted
 
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -98,6 +103,34 @@ def shared_below(roots: Iterable[Path], device: int, skipped: Iterable[Path]) ->
             elif status.st_blocks:
                 found.extend(shared_extents(name, device))
     return found
+
+
+def in_snapshots(directory: Path, shared: Iterable[Extent]) -> list[Extent]:
+    """Return those extents of a directory's files that another Btrfs subvolume may hold too. Raises OSError.
+
+    `shared_below` cannot find these holders, because a snapshot has its own device number, and need not be mounted.
+    """
+    if mounts.type_at(directory) != "btrfs":
+        return []
+    handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        return [extent for extent in set(shared) if not _has_one_subvolume(handle, extent.address)]
+    finally:
+        os.close(handle)
+
+
+def _has_one_subvolume(handle: int, address: int) -> bool:
+    """Whether Btrfs confirms that all references to a block come from one subvolume."""
+    result = ctypes.create_string_buffer(REFERENCES_BYTES)
+    try:
+        fcntl.ioctl(
+            handle, BTRFS_IOC_LOGICAL_INO, LOGICAL_INO_ARGS.pack(address, len(result), ctypes.addressof(result))
+        )
+    except OSError:
+        return False
+    returned, missed = REFERENCES.unpack_from(result)
+    references = result.raw[REFERENCES.size : REFERENCES.size + 8 * returned]
+    return not missed and len(set(REFERENCE.iter_unpack(references))) == 1
 
 
 def bytes_by_holders(groups: Mapping[str, Sequence[Extent]]) -> Counter[frozenset[str]]:

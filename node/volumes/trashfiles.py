@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
 
 from node.host import mounts
@@ -71,7 +72,8 @@ def usage(trashed: TrashedVolume) -> tuple[int, int]:
 def usages(volumes: Sequence[TrashedVolume], neighbours: Iterable[Path]) -> list[trashclones.Usage]:
     """Measure the trashed volumes of a disk whose files can share blocks.
 
-    If a block occurs twice in the trash, the volumes' directories and `neighbours` are searched for its other holders.
+    If a block occurs twice in the trash, its other holders are sought in the volumes' directories, in `neighbours`, and
+    in Btrfs snapshots.
     """
     paths = {trashed.uid: Path(trashed.path) for trashed in volumes}
     found: dict[str, list[extents.Extent]] = {uid: [] for uid in paths}
@@ -80,7 +82,8 @@ def usages(volumes: Sequence[TrashedVolume], neighbours: Iterable[Path]) -> list
     if any(extents.OTHERS not in holders for holders in by_holders):
         roots = {*neighbours, *(path.parent for path in paths.values())}
         measured = [*paths.values(), *map(staging.image_at, paths.values())]
-        found[extents.OTHERS] = extents.shared_below(roots, device_of(volumes[0]), measured)
+        in_snapshots = extents.in_snapshots(Path(volumes[0].path).parent, chain.from_iterable(found.values()))
+        found[extents.OTHERS] = [*in_snapshots, *extents.shared_below(roots, device_of(volumes[0]), measured)]
         by_holders = extents.bytes_by_holders(found)
     return list(trashclones.freeable(own, by_holders).values())
 

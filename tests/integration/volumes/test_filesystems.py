@@ -10,6 +10,7 @@ from node.host import mounts
 from node.host.commands import run
 from node.volumes import devicegrowth, diskimage, trashfiles
 from node.volumes.local import LocalPlugin
+from node.volumes.trashclones import apportioned
 from steersman_common.volumes.trash import TrashedVolume
 from tests.integration.volumes.conftest import MIB, Disk, free
 from tests.integration.volumes.devices import DEVICE_MIB, device_with, host_on
@@ -135,6 +136,19 @@ async def test_trash_that_shares_its_blocks_with_a_live_volume_too_is_kept(disk:
     clone(host.parent / "pvc-1", host.parent / "live")
     clone(host.parent / "pvc-1/rows", host.parent / copy)
     assert "pvc-1" in await names_after_filling(host, first, second, host.deleted("pvc-3", mebibytes=30))
+
+
+@pytest.mark.parametrize("has_snapshot", [True, False])
+@pytest.mark.parametrize("copy", ["pvc-1/copy", "pvc-2/rows"], ids=["in the volume", "in other trash"])
+def test_cloned_trash_frees_nothing_while_a_btrfs_snapshot_holds_it(disk: Disk, copy: str, has_snapshot: bool) -> None:
+    host = host_on(disk, "btrfs")
+    trashed = [host.deleted("pvc-1", mebibytes=30), host.deleted("pvc-2", mebibytes=0)]
+    clone(host.parent / "pvc-1/rows", host.parent / copy)
+    if has_snapshot:
+        run("btrfs", "subvolume", "snapshot", "-r", str(host.parent), str(host.parent / "snapshot"))
+    run("sync", "--file-system", str(host.parent))
+    freed = sum(apportioned(usage.size, usage.joint) for usage in trashfiles.usages(trashed, []))
+    assert freed // MIB == (0 if has_snapshot else 30)
 
 
 async def test_a_live_clone_in_the_directory_of_another_class_is_found(disk: Disk) -> None:

@@ -432,10 +432,7 @@ async def test_a_volume_that_needs_the_control_plane_does_not_shield_the_others(
     assert host.names() == ["pvc-1"]
 
 
-SNAPSHOT_UNSEEN = pytest.mark.xfail(strict=True, reason="the search for a block's other holders misses Btrfs snapshots")
-
-
-@pytest.mark.parametrize("copies", [1, pytest.param(2, marks=SNAPSHOT_UNSEEN)])
+@pytest.mark.parametrize("copies", [1, 2])
 async def test_trash_whose_blocks_a_btrfs_snapshot_holds_is_kept(host, monkeypatch, copies):
     """Each volume has `copies` clones of one file. A snapshot marks all blocks as shared, and keeps them allocated."""
     names = ["pvc-1", "pvc-2", "pvc-3"]
@@ -451,6 +448,7 @@ async def test_trash_whose_blocks_a_btrfs_snapshot_holds_is_kept(host, monkeypat
     monkeypatch.setattr(extents, "can_share", lambda _: True)
     monkeypatch.setattr(extents, "shared_extents", shared_extents)
     monkeypatch.setattr(extents, "shared_below", lambda *_: [])  # the snapshot is another subvolume
+    monkeypatch.setattr(extents, "in_snapshots", lambda _, shared: list(shared))
     host.free_mib = 20
     for _ in range(2 * len(names)):  # an erasure takes two ticks
         await host.tick()
