@@ -13,6 +13,7 @@ from control.views.kinds import Container, Pod
 from steersman.selectors import NOTHING, Selector, from_label_selector
 from steersman.types.core import NodeSelector, PreferredSchedulingTerm, Toleration
 from steersman.types.meta import LabelSelector, OwnerReference
+from steersman_common.pods.compose import COMPOSE_PROJECT, PLACEMENT_PREFIX
 from steersman_common.pods.resources import as_integers, reserved_requests
 
 _SCORE_DEFAULTS = {"cpu": "100m", "memory": "200Mi"}  # what a missing request counts as in scores, as in Kubernetes
@@ -24,10 +25,14 @@ HARD_POD_AFFINITY_WEIGHT = 1
 
 @dataclass(frozen=True, slots=True)
 class ClaimName:
-    """A claim in the pod's namespace. An ephemeral claim is created for the pod."""
+    """A claim in the pod's namespace. An ephemeral claim is created for the pod.
+
+    A Compose pod has some claims `only_for_placement`. They belong to other services, and can be deleted with those.
+    """
 
     name: str
     ephemeral: bool = False
+    only_for_placement: bool = False
 
 
 HostPort = tuple[str, str, int]  # protocol, address ("0.0.0.0": any), port
@@ -190,7 +195,8 @@ def claims_of(pod: Pod) -> tuple[ClaimName, ...]:
     claims = []
     for volume in pod.spec.volumes:
         if volume.persistent_volume_claim is not None:
-            claims.append(ClaimName(volume.persistent_volume_claim.claim_name))
+            only_for_placement = volume.name.startswith(PLACEMENT_PREFIX) and COMPOSE_PROJECT in pod.metadata.labels
+            claims.append(ClaimName(volume.persistent_volume_claim.claim_name, only_for_placement=only_for_placement))
         elif volume.ephemeral is not None:
             claims.append(ClaimName(f"{pod.name}-{volume.name}", ephemeral=True))
     by_name = {claim.name: claim for claim in sorted(claims, key=lambda claim: claim.ephemeral)}

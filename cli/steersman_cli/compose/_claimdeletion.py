@@ -1,7 +1,8 @@
 """Deletes a claim that nothing mounts, although other services may still name it for their placement (`_colocation`).
 
 Removing the name from those services would restart them. Nodes ignore such volumes, so their running pods need not
-delay the deletion. Their next pods are scheduled only if the claim exists, so an empty claim takes its place.
+delay the deletion. An empty claim takes its place, so that their next pods still name an existing claim. If the command is
+interrupted before that, the scheduler passes over the missing claim, which members before 0.8.0 do not.
 """
 
 from __future__ import annotations

@@ -9,7 +9,6 @@ that share a namespace count as one service.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from typing import Final
 
 from steersman.document import Document
 from steersman_cli.compose import _groups
@@ -17,8 +16,7 @@ from steersman_cli.compose._binds import ANONYMOUS
 from steersman_cli.compose._sharing import Sharing
 from steersman_cli.compose.project import Project
 from steersman_cli.compose.storage import PodStorage, Storage
-
-_PREFIX: Final = "same-node-"  # of the volumes that a pod has only for its placement
+from steersman_common.pods.compose import PLACEMENT_PREFIX
 
 
 def colocate(
@@ -54,7 +52,7 @@ def colocate(
         needed = together[name] if sharing[name].shares and not conflict(together[name], nodes) else own[name]
         unmounted = needed.union(companions(needed & persistent, groups, nodes)) - own[name]
         for number, claim in enumerate(sorted(unmounted)):
-            volume = f"{_PREFIX}{number}"
+            volume = f"{PLACEMENT_PREFIX}{number}"
             pod.volumes[volume] = {"name": volume, "persistentVolumeClaim": {"claimName": claim}}
     return obstacles
 
@@ -70,7 +68,7 @@ def placement_claims(spec: Document) -> set[str]:
     for volume in spec.get("volumes", ()):
         if "persistentVolumeClaim" not in volume:
             continue
-        if volume["name"].startswith(_PREFIX) and volume["name"] not in attached:
+        if volume["name"].startswith(PLACEMENT_PREFIX) and volume["name"] not in attached:
             placed.add(volume["persistentVolumeClaim"]["claimName"])
         else:
             used.add(volume["persistentVolumeClaim"]["claimName"])

@@ -35,6 +35,8 @@ def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
     static_claims = []
     for name in pod.claims:
         claim = nodes.volumes.claim(pod.namespace, name.name)
+        if name.only_for_placement and (claim is None or claim.deleting):
+            continue
         if reason := _not_ready(pod, name, claim, nodes):
             return (Refusal(reason, np.ones(nodes.size, np.bool_), kind="claim not ready", of_pod=True),)
         assert claim is not None

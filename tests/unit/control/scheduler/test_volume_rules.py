@@ -7,6 +7,7 @@ from control.scheduler.explain import explain
 from control.scheduler.service import VolumeCaches
 from control.scheduler.volumes import unfit
 from steersman.types import storage
+from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.volumes.local import PROVISIONER
 from tests.support.caches import Caches
 from tests.unit.control.scheduler.conftest import make_node as node
@@ -127,6 +128,21 @@ def test_an_ephemeral_claim_must_belong_to_its_pod(cluster, owner, expected):
     claims = [claim("p-tmp", metadata=metadata, storageClassName="csi")] if owner else []
     also_by_name = {"name": "same", "persistentVolumeClaim": {"claimName": "p-tmp"}}
     assert verdict(cluster(*claims), make_pod(volumes=[{"name": "tmp", "ephemeral": {}}, also_by_name])) == expected
+
+
+@pytest.mark.parametrize(
+    ("labels", "objects", "expected"),
+    [
+        ({COMPOSE_PROJECT: "p"}, [], "abc"),
+        ({COMPOSE_PROJECT: "p"}, [claim(metadata=DELETING)], "abc"),
+        ({COMPOSE_PROJECT: "p"}, [BOUND, volume(claimRef=MINE, on="a")], "a"),
+        ({}, [], 'persistentvolumeclaim "data" not found'),
+    ],
+)
+def test_a_compose_pod_does_not_wait_for_a_deleted_claim_that_only_places_it(cluster, labels, objects, expected):
+    """An interrupted `compose down --volumes SERVICE` leaves the claim of that service deleted."""
+    placing = {"name": "same-node-0", "persistentVolumeClaim": {"claimName": "data"}}
+    assert verdict(cluster(*objects), make_pod(volumes=[placing], labels=labels)) == expected
 
 
 def test_each_claim_of_a_pod_needs_its_own_volume_and_takes_the_smallest(cluster):
