@@ -248,7 +248,8 @@ class IngressController:
                 has_listener_sets=any(entry.owner is not entry.gateway for entry in gateways.listeners),
             )
         await self._keep_services(gateways)
-        await self._write([*self._address_writes(translated, addresses), *map(self._status_write, statuses)])
+        writes = await self._ingress_addresses.withdrawals(filter(rule.is_switched_off, self._ingresses.list()))
+        await self._write([*writes, *self._address_writes(translated, addresses), *map(self._status_write, statuses)])
 
     def _cluster_settings(self) -> Mapping[str, str]:
         system = self._feeds.get("Namespace", "kube-system")

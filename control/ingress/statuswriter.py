@@ -13,7 +13,10 @@ from steersman.clock import Clock
 from steersman.types import KubeObject
 from steersman.types.ingress import Ingress
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.components.ingressclass import ACTOR
+from steersman_common.components.services import address_writers
 from steersman_common.network.nodebalancer import OTHER_CONTROLLER
+from steersman_common.notfound import or_none
 
 log = logging.getLogger(__name__)
 
@@ -36,6 +39,7 @@ class IngressAddresses:
     def __init__(self, client: AsyncClient, ingresses: Cache[Ingress], clock: Clock) -> None:
         self._client = client
         self._conflicts = statusconflicts.StatusConflicts(ingresses, _listed, clock)
+        self._foreign: set[tuple[str, str]] = set()  # the UIDs and versions whose addresses others have written
 
     def write_for(self, ingress: Ingress, addresses: Sequence[str]) -> StatusWrite | None:
         """Return the write that gives an Ingress these addresses, if one is due."""
@@ -47,6 +51,28 @@ class IngressAddresses:
         patch = {"metadata": {"resourceVersion": version}, "status": status}
         request = self._client.patch_request(Ingress, ingress.name, patch, ingress.namespace, subresource="status")
         return StatusWrite(ingress, request)
+
+    async def withdrawals(self, unserved: Iterable[Ingress]) -> list[StatusWrite]:
+        """Return the writes that remove our addresses from Ingresses that the proxies do not serve. Raises ApiError.
+
+        Another controller can have the same addresses, so only the field managers show who wrote them.
+        """
+        writes = []
+        foreign = set()
+        for ingress in filter(_listed, unserved):
+            version = ingress.uid, ingress.metadata.resource_version
+            if version in self._foreign or not await self._is_only_writer(ingress):
+                foreign.add(version)
+            elif write := self.write_for(ingress, ()):
+                writes.append(write)
+        self._foreign = foreign
+        return writes
+
+    async def _is_only_writer(self, ingress: Ingress) -> bool:
+        document = await or_none(
+            self._client.get("Ingress", ingress.name, ingress.namespace)
+        )  # views lack managedFields
+        return document is not None and address_writers(document) == {ACTOR}
 
     def has_foreign_address(self, ingress: Ingress) -> bool:
         """Whether another controller has replaced the addresses since the last write."""

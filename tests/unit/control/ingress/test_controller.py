@@ -13,9 +13,11 @@ from control.controllers.framework.statusconflicts import UNDONE_MAX
 from control.ingress import ledger, proxyservice
 from steersman.errors import ApiError
 from steersman_common import foreign
+from steersman_common.components import switches
 from steersman_common.foreign.values import ENABLE_LB
 from steersman_common.network import externaladdresses
 from steersman_common.nodes.nodelabels import EXCLUDED
+from tests.support import addons
 from tests.support.patience import until
 from tests.unit.control.ingress.cluster import NODE, NODE_ADDRESS, TLS_SECRET, Agent, IngressCluster
 from tests.unit.control.sessions.plane import running_plane
@@ -295,3 +297,24 @@ async def test_an_ingress_stays_served_when_its_status_is_left_to_another_contro
     assert await cluster.client.get("ingresses", "web", "default") == theirs
     assert await reports() == [1]
     assert agent.routes(HTTP, "web.example")
+
+
+async def test_disabled_proxies_withdraw_their_own_address_and_no_other(cluster: IngressCluster) -> None:
+    for name in ("ours", "theirs"):
+        await cluster.client.create(addons.ingress(name))
+        await cluster.wait_for_addresses(name, NODE_ADDRESS)
+    await cluster.stop_controller()
+    settings = {"metadata": {"annotations": {switches.CHOICES[switches.INGRESS]: switches.DISABLED}}}
+    await cluster.client.patch("namespaces", "kube-system", settings)
+    status = {"status": {"loadBalancer": {"ingress": [{"ip": "203.0.113.7"}]}}}
+    await cluster.client.patch("ingresses", "theirs", status, "default", subresource="status")
+    cluster.start_controller()
+    await cluster.wait_for_addresses("ours")
+
+    # Behind the built-in load balancer, the owner's controller has the same address.
+    status = {"status": {"loadBalancer": {"ingress": [{"ip": NODE_ADDRESS}]}}}
+    await cluster.client.patch("ingresses", "ours", status, "default", subresource="status")
+    await cluster.create_ingress("later", "later.example")
+    await cluster.wait_for_addresses("later", NODE_ADDRESS)
+    assert await cluster.addresses("ours") == [NODE_ADDRESS]
+    assert await cluster.addresses("theirs") == ["203.0.113.7"]
