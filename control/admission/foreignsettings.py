@@ -1,6 +1,7 @@
 """Warns of settings that are meant for k3s, Traefik, MetalLB or another project that Steersman replaces.
 
-If that project is installed in the cluster, its settings get no warnings.
+If that project is installed in the cluster, its settings get no warnings. Installing MetalLB gets one if that costs
+Services their addresses.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from control.admission.chain import DELETE, Request, View
 from steersman.errors import ApiError
 from steersman.types.ingress import Ingress
 from steersman_common import foreign
-from steersman_common.components import switches
+from steersman_common.components import evidence, services, switches
 from steersman_common.components.ingressclass import Rule, class_controllers
 from steersman_common.foreign.fields import Manifest, mapping, text
 from steersman_common.foreign.findings import METALLB, TRAEFIK
@@ -26,6 +27,7 @@ from steersman_common.wellknown import APP_NAME_LABEL
 CLASSES: Final = {"Ingress": ("IngressClass", TRAEFIK_CLASS), "Gateway": ("GatewayClass", TRAEFIK_CLASS)}
 OWN_OBJECTS: Final = {"traefik": TRAEFIK, "metallb": METALLB}  # by the name label that their charts set
 MAX_FINDINGS: Final = 20  # for each object
+MAX_SERVICES: Final = 5  # that one warning names
 
 
 def admit(request: Request, _view: View) -> ApiError | None:
@@ -42,7 +44,28 @@ def admit(request: Request, _view: View) -> ApiError | None:
 def validate(request: Request, view: View) -> ApiError | None:
     if request.operation != DELETE and not request.subresource and not request.caller.is_member:
         request.warnings += [finding.message for finding in findings(request.subject, view)]
+        if not request.resource.namespaced and request.old is None and evidence.shows_metallb(request.subject):
+            request.warnings += _addresses_at_risk(view)
     return None
+
+
+def _addresses_at_risk(view: View) -> list[str]:
+    """Return a warning if the built-in load balancers serve Services that MetalLB will take over."""
+    keys = [
+        f"{service['metadata']['namespace']}/{service['metadata']['name']}"
+        for service in view.objects("Service", "")
+        if text(service, "spec.type") == "LoadBalancer"
+        and not text(service, "spec.loadBalancerClass")
+        and services.is_served(dict(service))
+    ]
+    if not keys:
+        return []
+    more = f" and {len(keys) - MAX_SERVICES} more" if len(keys) > MAX_SERVICES else ""
+    warning = (
+        "MetalLB removes every address that is not in one of its pools. Create an IPAddressPool and an L2Advertisement "
+        f"as soon as it runs, or these Services will have no address: {', '.join(keys[:MAX_SERVICES])}{more}"
+    )
+    return [warning]
 
 
 def cluster_settings(view: View) -> dict[str, str]:

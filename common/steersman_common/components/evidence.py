@@ -77,10 +77,14 @@ def _balancers(objects: Sequence[Manifest]) -> Iterator[Evidence]:
     for obj in objects:
         if any(map(_may_serve_services, _containers(obj, KUBE_VIP_IMAGES))) and _is_kube_vip_namespace(obj, objects):
             yield _evidence(KUBE_VIP, obj)
-    for obj in objects:
-        is_webhook = obj["kind"] == "ValidatingWebhookConfiguration" and _name(obj) == METALLB_WEBHOOK
-        if is_webhook or (_is_role_of(obj, "metallb") and _name(obj).endswith(("controller", "speaker"))):
-            yield _evidence(METALLB, obj)
+    for obj in filter(shows_metallb, objects):
+        yield _evidence(METALLB, obj)
+
+
+def shows_metallb(obj: Manifest) -> bool:
+    if _name(obj) == METALLB_WEBHOOK:
+        return text(obj, "kind") == "ValidatingWebhookConfiguration"
+    return _name(obj).endswith(("controller", "speaker")) and _is_role_of(obj, "metallb")
 
 
 def _may_serve_services(container: Manifest) -> bool:

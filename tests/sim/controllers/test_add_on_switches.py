@@ -6,7 +6,9 @@ import asyncio
 
 import pytest
 
+from control.api.local import LocalTransport
 from control.api.simulations import Settings
+from control.ca.identity import MASTERS, Caller
 from control.controllers.manager import ControllerManager
 from control.controllers.network import announcer, loadbalancer
 from control.controllers.network.addresspool import parse_pool
@@ -14,6 +16,7 @@ from control.member import bootstrap
 from control.simulation.cluster import SimulatedCluster
 from control.simulation.loop import SimulatedLoop
 from installer.upgradecheck import downgrade
+from steersman import AsyncClient
 from steersman.clock import ManualClock
 from steersman.types import Namespace, Service
 from steersman_cli.commands.admin.defaults import FORECASTS
@@ -194,3 +197,22 @@ def test_rollback_check_names_what_would_open():
 
     assert "components" in downgrade.lost_features("0.8.0", "0.7.0")
     simulate(test, disabled=["traefik", "servicelb"])
+
+
+@BALANCERS
+@pytest.mark.parametrize("part", [addons.metallb_webhook(), addons.cluster_role("metallb-system:controller")])
+def test_installing_metallb_warns_of_the_services_that_would_lose_their_address(pool, part):
+    async def test(cluster):
+        async def warnings():
+            admin = AsyncClient(LocalTransport(cluster.plane.handlers, Caller("admin", frozenset([MASTERS]))))
+            (result,) = await admin.apply(part, dry_run=True)
+            return list(result.warnings)
+
+        await cluster.create(own_class())
+        assert await warnings() == []
+        await cluster.create(addons.load_balancer("old", 80))
+        (warning,) = await warnings()
+        assert warning.startswith("MetalLB removes every address that is not in one of its pools")
+        assert "default/old" in warning
+
+    simulate(test, pool)
