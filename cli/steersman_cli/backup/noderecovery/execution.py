@@ -141,7 +141,13 @@ class Executor:
                 await stack.enter_async_context(restorer.prepared(targets, hold=False))
             except DamagedError as error:
                 self._repository.pass_over(error)
-                other = await choose_data(plan.group, self._repository, self._request, plan.promotion)
+                other = await choose_data(
+                    plan.group,
+                    self._repository,
+                    self._request,
+                    plan.promotion,
+                    has_returned=self._recovery.has_returned,
+                )
                 plan.backup, plan.copies, plan.problems = other.backup, other.copies, other.problems
                 for warning in other.warnings:
                     self._progress.warn(warning)

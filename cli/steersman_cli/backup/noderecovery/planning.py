@@ -158,7 +158,7 @@ async def make_plan(client: AsyncClient, repository: Repository, request: pb.Rec
     holds = {claim_key(claim): decide(UseClaim(KubeObject.from_dict(claim))) for claim in objects.claims}
     for group in survey.groups:
         decision = await promotion.decide(group, listing, repository, request)
-        plan = await choose_data(group, repository, request, decision.promotion)
+        plan = await choose_data(group, repository, request, decision.promotion, has_returned=recovery.has_returned)
         plan.problems |= decision.problems
         plan.warnings += decision.warnings
         for claim in plan.waiting:
@@ -233,7 +233,12 @@ def _check_flags(request: pb.RecoverNodeRequest, objects: Objects, survey: Surve
 
 
 async def choose_data(
-    group: Group, repository: Repository, request: pb.RecoverNodeRequest, promoted: Promotion | None
+    group: Group,
+    repository: Repository,
+    request: pb.RecoverNodeRequest,
+    promoted: Promotion | None,
+    *,
+    has_returned: bool,
 ) -> GroupPlan:
     plan, wanted = GroupPlan(group, promotion=promoted), []
     for claim in plan.unpromoted:
@@ -255,10 +260,16 @@ async def choose_data(
     sources = await asyncio.to_thread(repository.sources_for, wanted, request.node, named=backup, begun=begun)
     plan.backup, plan.copies, plan.warnings = sources.backup, sources.volumes, sources.warnings
     for key, problem in sources.problems.items():
-        advice = f"To continue without its data, add {shell_command('--start-empty {}', key)}"
-        plan.problems[key] = (
-            f"{problem}. {'Repeat the command when that is fixed' if sources.is_unreadable else advice}"
-        )
+        if sources.is_unreadable:
+            advice = "Repeat the command when that is fixed"
+        elif has_returned:
+            advice = (
+                f"Its data is on {request.node}, which has returned. `steer volume list` shows how to switch its pod's "
+                "other claims back to their copies there"
+            )
+        else:
+            advice = f"To continue without its data, add {shell_command('--start-empty {}', key)}"
+        plan.problems[key] = f"{problem}. {advice}"
     for key in plan.copies:
         if plan.backup and request.backups.get(key, plan.backup.manifest.id) != plan.backup.manifest.id:
             plan.problems[key] = (

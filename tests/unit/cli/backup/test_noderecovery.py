@@ -259,6 +259,18 @@ async def test_a_group_that_was_begun_is_finished_after_its_node_has_returned_an
     assert await cluster.actions() == {"data": "Done c", "wal": "Restore c", "db": "Replace"}
 
 
+async def test_a_claim_whose_data_has_returned_is_not_advised_to_start_empty(cluster):
+    marker = json.dumps({"node": "a", "backup": "b1", "group": ["shop/data", "shop/wal"]})
+    for name, on in (("data", "c"), ("wal", "a")):
+        cluster.add_claim(name, size=0, on=on)["metadata"]["annotations"][RECOVERY] = marker
+        cluster.objects.claims[-1]["metadata"]["annotations"] = {SWAPPING: "b1/a"}
+    assert "--start-empty shop/wal" in str(await cluster.plan())
+    cluster.objects.nodes[0] = node("a")
+    plan = str(await cluster.plan())
+    assert "--start-empty" not in plan
+    assert "Its data is on a, which has returned" in plan
+
+
 async def test_a_returned_node_keeps_a_held_claim_that_was_not_switched(cluster):
     cluster.add_claim("data")
     cluster.objects.claims[-1]["metadata"]["annotations"] = {SWAPPING: "b1/a"}
