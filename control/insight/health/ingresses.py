@@ -8,12 +8,13 @@ from typing import Final
 
 from control.ingress import traefik
 from control.ingress.nginx.values import PREFIX
+from control.ingress.reports import HOST_CONFLICT
 from control.insight.health import certificates, foreignsettings, policies
 from control.insight.health.cluster import Cluster
 from control.insight.health.result import HEALTHY, Health, Reason, unknown, waiting, worst, wrong
 from control.insight.health.services import of_backend, port_of
 from control.insight.ref import Ref
-from steersman.types import Secret, Service
+from steersman.types import Event, Secret, Service
 from steersman.types.ingress import Ingress, IngressClass, IngressServiceBackend
 from steersman.types.meta import Condition
 from steersman_common.components.ingressclass import Rule, class_of
@@ -52,8 +53,18 @@ def _parts(ingress: Ingress, cluster: Cluster) -> Iterator[Health]:
         yield wrong(Reason.NOT_SERVED, f"Secret {name} does not exist, or has no key auth")
     if conflict := port_conflict(cluster):
         yield wrong(Reason.NOT_SERVED, conflict.message, PROXIES)
-    if not ingress.status.load_balancer.ingress:
+    if event := whole_refusal(ingress, cluster):
+        yield wrong(Reason.NOT_SERVED, event.message)
+    elif not ingress.status.load_balancer.ingress:
         yield waiting(Reason.PROGRESSING, "it has no address yet")
+
+
+def whole_refusal(ingress: Ingress, cluster: Cluster) -> Event | None:
+    """Return the conflict that has cost an Ingress all its rules, and so its address.
+
+    The event alone shows nothing, because it outlives the conflict.
+    """
+    return None if ingress.status.load_balancer.ingress else cluster.last_event(ingress, (HOST_CONFLICT,))
 
 
 def tls_faults(ingress: Ingress, cluster: Cluster) -> list[certificates.Fault]:

@@ -75,7 +75,10 @@ def examine(view: View, obj: Ingress) -> Iterator[Explanation]:
     hosts = [rule["host"] for rule in spec.get("rules") or () if rule.get("host")]
     hint = Finding(text=f"it serves only requests for {listed(hosts)}; other hosts return 404") if hosts else None
     addresses = [address.ip or address.hostname for address in obj.status.load_balancer.ingress]
-    if is_builtin and not addresses:
+    is_refused = is_builtin and ingresses.whole_refusal(obj, cluster_of(view)) is not None
+    if is_refused and (reason := refusal(view, ingress)):
+        yield reason
+    elif is_builtin and not addresses:
         yield Explanation(grade=Grade.WAITING, state="has no address yet", cause=Cause("awaiting-address"))
     route_name = f"ingress/{namespace}/{name}"
     request_faults, tried = requests.of_object(
@@ -86,7 +89,7 @@ def examine(view: View, obj: Ingress) -> Iterator[Explanation]:
     lacks_route = any(
         request.answered and (request.route is None or request.route.name != route_name) for request in tried
     )
-    if lacks_route and (reason := refusal(view, ingress)):
+    if lacks_route and not is_refused and (reason := refusal(view, ingress)):
         yield reason
     findings = (
         Finding(text="; ".join(routes) or f"Ingress {name} has no rules"),

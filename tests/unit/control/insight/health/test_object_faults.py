@@ -47,6 +47,11 @@ def lost_process(world):
     world.event("Pod", "web-1", "OOMKilling", "a process was killed", container="c")
 
 
+def refused_host(world):
+    world.change("Ingress", "shop", status={"loadBalancer": {"ingress": []}})
+    world.event("Ingress", "shop", "HostConflict", "shop.example/cart is not served: it conflicts with another")
+
+
 def needed_by_config_map(world):
     world.put(service({"tier": "none"}) | {"metadata": {"name": "db"}})
     world.put("{apiVersion: v1, kind: ConfigMap, metadata: {name: env}, data: {URL: 'postgres://db/shop'}}")
@@ -66,6 +71,7 @@ FAULTS = [
         "certificate-unusable",
     ),
     (annotated({f"{NGINX}/auth-type": "basic", f"{NGINX}/auth-secret": "x"}), "Ingress/shop", "NotServed", "not-found"),
+    (refused_host, "Ingress/shop", "NotServed", "ingress-rule-rejected"),
     (put(DENY), "Service/web", "Blocked", "network-policy-blocks"),
     (put(DENY), "Ingress/shop", "Blocked", "network-policy-blocks"),
     (put(service(WEB, "absent")), "Service/web", "NoBackends", "target-port-not-declared"),
