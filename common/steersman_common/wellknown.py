@@ -30,6 +30,7 @@ DISK_PRESSURE_TAINT: Final = "node.kubernetes.io/disk-pressure"
 MEMORY_PRESSURE_TAINT: Final = "node.kubernetes.io/memory-pressure"
 PID_PRESSURE_TAINT: Final = "node.kubernetes.io/pid-pressure"
 NETWORK_UNAVAILABLE_TAINT: Final = "node.kubernetes.io/network-unavailable"
+CACHE_TTL: Final = "node.alpha.kubernetes.io/ttl"  # how many seconds a node may cache Secrets and ConfigMaps
 PREFER_AVOID_PODS: Final = "scheduler.alpha.kubernetes.io/preferAvoidPods"  # a deprecated annotation
 
 # Pods and workloads

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from typing import Any, Final
+from typing import Any
 
 import msgspec
 
@@ -20,13 +20,11 @@ from steersman_common.network.ipfamilies import pod_cidrs
 from steersman_common.nodes import conditionfields
 from steersman_common.nodes.nodelabels import may_label
 from steersman_common.notfound import or_none
-from steersman_common.wellknown import NODE_RESTRICTION
+from steersman_common.wellknown import CACHE_TTL, NODE_RESTRICTION
 
 log = logging.getLogger(__name__)
 
 ENSURE_ATTEMPTS = 6  # attempts to update a Node that is being modified concurrently
-# Kubernetes' annotation for how many seconds a node may cache Secrets and ConfigMaps. Agents watch them instead.
-CACHE_TTL: Final = "node.alpha.kubernetes.io/ttl"
 
 
 class _HelloMetadata(msgspec.Struct):

@@ -9,7 +9,7 @@ from steersman.document import Document
 from steersman.types import Node
 from steersman.version import KUBERNETES_VERSION, VERSION
 from steersman_common.kubelet.nodeconditions import node_conditions
-from steersman_common.wellknown import ARCH_LABEL, BETA_ARCH_LABEL, BETA_OS_LABEL, HOSTNAME, OS_LABEL
+from steersman_common.wellknown import ARCH_LABEL, BETA_ARCH_LABEL, BETA_OS_LABEL, CACHE_TTL, HOSTNAME, OS_LABEL
 
 # Large, so that a chart with a production's requests fits.
 CAPACITY: Final = {"cpu": "32", "memory": "128Gi", "ephemeral-storage": "500Gi", "pods": "250"}
@@ -65,4 +65,5 @@ def completed(document: Document, address: str, now: str) -> Document:
         "addresses": addresses,
         "nodeInfo": node_info,
     }
-    return document | {"metadata": metadata | {"labels": labels}, "status": status | own_status}
+    own_metadata = {"labels": labels, "annotations": {CACHE_TTL: "0", **metadata.get("annotations", {})}}
+    return document | {"metadata": metadata | own_metadata, "status": status | own_status}

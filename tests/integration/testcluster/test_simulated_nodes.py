@@ -332,7 +332,6 @@ def test_refused_websocket_has_the_advice_in_its_status_line(cluster):
         assert SWITCH in connection.getresponse().reason
 
 
-@pytest.mark.xfail(strict=True, reason="only an agent's registration sets it, and not a controller as in Kubernetes")
 def test_a_simulated_node_has_the_ttl_annotation(cluster):
     annotations = [node.metadata.annotations.get("node.alpha.kubernetes.io/ttl") for node in cluster.client.list(Node)]
     assert set(annotations) == {"0"}

@@ -6,7 +6,6 @@ import msgspec
 import pytest
 
 from control.sessions.documents import NodeDocument
-from control.sessions.registration import CACHE_TTL
 from control.sessions.reports import node_status_request
 from net.diagnosis import Problem, has_own_fault
 from net.encryption.keeper import EncryptionStatus
@@ -19,6 +18,7 @@ from steersman.types import Node
 from steersman_common.network.nodebalancer import PortsInUse
 from steersman_common.network.podencryption import CONDITION, PodTrafficEncrypted, PublicKeys, published_keys
 from steersman_common.nodes.conditionfields import ANNOTATION, PodNetworkProblem, annotation
+from steersman_common.wellknown import CACHE_TTL
 from tests.unit.control.sessions.plane import running_plane
 
 KEYS = PublicKeys(4, ("A" * 43 + "=", "B" * 42 + "A="))
