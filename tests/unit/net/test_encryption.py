@@ -114,6 +114,15 @@ def test_a_stalled_disk_delays_the_new_keys_but_no_update(cluster, monkeypatch):
     assert cluster.keys("a").generation == 1
 
 
+@pytest.mark.xfail(strict=True, reason="a node's first keys are saved in the thread that also changes links and routes")
+def test_a_stalled_disk_delays_no_update_while_encryption_is_turned_on(tmp_path, monkeypatch):
+    savers = []
+    monkeypatch.setattr(keys, "save", lambda _path, _keys: savers.append(threading.current_thread()))
+    monkeypatch.setattr(wireguard, "is_available", lambda: True)
+    Encryption(HostNetwork("a", "", state_dir=str(tmp_path)), ManualClock()).update(ON, None)
+    assert threading.current_thread() not in savers
+
+
 def test_a_closed_port_blocks_the_rotation_and_is_reported(cluster):
     cluster.closed_links.add("st-wg1")
     cluster.run(60)
