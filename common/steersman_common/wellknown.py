@@ -57,6 +57,7 @@ CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
 ATTRIBUTES_FINALIZER: Final = "kubernetes.io/vac-protection"
 
 # Namespaces, access and Secrets
+NODE_USER_PREFIX: Final = "system:node:"  # a node's user name is this, followed by the node's name
 NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"  # always has the namespace's name, for selectors
 POD_SECURITY_ENFORCE: Final = "pod-security.kubernetes.io/enforce"
 BOOTSTRAPPING_LABEL: Final = "kubernetes.io/bootstrapping"

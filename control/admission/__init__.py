@@ -53,8 +53,8 @@ from control.admission.chain import (
     View,
     run,
 )
-from control.ca.identity import NODE_PREFIX
 from control.registry import Resource
+from steersman_common.wellknown import NODE_USER_PREFIX
 
 # The steps of each group run in the order listed.
 MUTATING: Final[tuple[Step, ...]] = (
@@ -203,7 +203,9 @@ def applicable_steps(
     steps: tuple[Step, ...], operation: str, resource: Resource, user: str, subresource: str = ""
 ) -> tuple[Step, ...]:
     """Return the steps of `MUTATING` or `VALIDATING` that apply to a user's request: for most writes, one or none."""
-    return _select_steps(steps, operation, resource.plural, resource.group, subresource, user.startswith(NODE_PREFIX))
+    return _select_steps(
+        steps, operation, resource.plural, resource.group, subresource, user.startswith(NODE_USER_PREFIX)
+    )
 
 
 @lru_cache(16)

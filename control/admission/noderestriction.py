@@ -18,11 +18,10 @@ from typing import Any, Final
 
 from control.admission import certificates, nodetokens
 from control.admission.chain import CREATE, DELETE, UPDATE, Request, View
-from control.ca.identity import NODE_PREFIX
 from steersman.errors import ApiError, not_found
 from steersman_common.nodes.nodelabels import may_label, may_unlabel
 from steersman_common.pods.references import pod_references
-from steersman_common.wellknown import KUBELET_CLIENT_SIGNER, KUBELET_SERVING_SIGNER, MIRROR_POD
+from steersman_common.wellknown import KUBELET_CLIENT_SIGNER, KUBELET_SERVING_SIGNER, MIRROR_POD, NODE_USER_PREFIX
 
 LEASE_NAMESPACE: Final = "kube-node-lease"
 NODE_SIGNERS: Final = (KUBELET_SERVING_SIGNER, KUBELET_CLIENT_SIGNER)
@@ -44,9 +43,9 @@ _CLAIM_STATUS: Final = ("capacity", "conditions", "allocatedResources", "allocat
 
 
 def admit(request: Request, view: View) -> ApiError | None:
-    if not request.user.startswith(NODE_PREFIX):
+    if not request.user.startswith(NODE_USER_PREFIX):
         return None
-    node = request.user.removeprefix(NODE_PREFIX)
+    node = request.user.removeprefix(NODE_USER_PREFIX)
     refusal: str | ApiError | None
     match request.resource.plural, request.resource.group:
         case "pods", "":
@@ -208,8 +207,8 @@ def _certificate_request(request: Request, node: str) -> str | None:
     subject = certificates.subject_of(spec.get("request", ""))
     if subject is None:
         return "unable to parse csr"
-    if subject.common_names != (NODE_PREFIX + node,):
-        return f"can only create a node CSR with CN={NODE_PREFIX}{node}"
+    if subject.common_names != (NODE_USER_PREFIX + node,):
+        return f"can only create a node CSR with CN={NODE_USER_PREFIX}{node}"
     return None
 
 

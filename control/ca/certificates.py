@@ -24,11 +24,12 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from control.ca.identity import MEMBER_PREFIX, MEMBERS, NODE_PREFIX, NODES
+from control.ca.identity import MEMBER_PREFIX, MEMBERS, NODES
 from steersman._privatekeys import in_sec1_form
 from steersman._validity import Validity
 from steersman._wallclock import MAX_SKEW
 from steersman.clock import Clock
+from steersman_common.wellknown import NODE_USER_PREFIX
 
 DAY = dt.timedelta(days=1)
 CA_LIFE: Final = 3652 * DAY
@@ -121,7 +122,7 @@ class CertificateAuthority:
 
     def issue_user(self, name: str, groups: Sequence[str], life: dt.timedelta = USER_LIFE) -> CertificatePair:
         """Issue a user certificate. Raises CertificateError if the name is reserved for members or nodes."""
-        if name.startswith((MEMBER_PREFIX, NODE_PREFIX)):
+        if name.startswith((MEMBER_PREFIX, NODE_USER_PREFIX)):
             raise CertificateError(f"{name!r} is reserved for members and nodes: choose another user name")
         key = ec.generate_private_key(ec.SECP256R1())
         return CertificatePair(self._sign(key.public_key(), name, groups, life), in_sec1_form(_key_pem(key)))
@@ -132,7 +133,7 @@ class CertificateAuthority:
         Raises:
             CertificateError: the request is malformed or not signed by its key, or the key is too weak.
         """
-        return self._sign(requested_key(csr_pem), NODE_PREFIX + node, (NODES,), NODE_LIFE)
+        return self._sign(requested_key(csr_pem), NODE_USER_PREFIX + node, (NODES,), NODE_LIFE)
 
     def verified(self, certificate_pem: bytes, description: str) -> x509.Certificate:
         """Parse a certificate and check that a trusted CA signed it, ignoring expiry. Raises CertificateError."""
@@ -153,7 +154,7 @@ class CertificateAuthority:
         key = old.public_key()
         if old.subject == old.issuer or not names or not isinstance(key, ec.EllipticCurvePublicKey | rsa.RSAPublicKey):
             raise CertificateError(f"{description} is not a user's certificate")
-        if names[0].startswith((MEMBER_PREFIX, NODE_PREFIX)):
+        if names[0].startswith((MEMBER_PREFIX, NODE_USER_PREFIX)):
             raise CertificateError(
                 f"{description} is not a user certificate: members and nodes renew their certificates automatically"
             )

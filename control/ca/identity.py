@@ -15,6 +15,8 @@ from typing import Any, Final
 
 import msgspec
 
+from steersman_common.wellknown import NODE_USER_PREFIX
+
 MASTERS: Final = "system:masters"  # may do everything
 MEMBERS: Final = "system:members"  # the control plane's own processes
 NODES: Final = "system:nodes"  # the agents
@@ -26,7 +28,6 @@ ACCOUNT_PREFIX: Final = "system:serviceaccount:"  # the prefix of service accoun
 UID_OID: Final = "1.3.6.1.4.1.57683.2"  # Kubernetes' attribute for the user's UID in a certificate's subject
 CREDENTIAL_ID: Final = "authentication.kubernetes.io/credential-id"  # key in `extra` for the certificate or token
 MEMBER_PREFIX: Final = "system:member:"
-NODE_PREFIX: Final = "system:node:"
 
 _DER_START: Final = (b"\x30\x81", b"\x30\x82", b"\x30\x83")  # an ASN.1 sequence of more than 127 bytes
 
@@ -85,7 +86,8 @@ class Caller(msgspec.Struct, frozen=True):
     @property
     def node(self) -> str:
         """The name of the calling agent's node, or "" if the caller is not an agent."""
-        return self.user.removeprefix(NODE_PREFIX) if NODES in self.groups and self.user.startswith(NODE_PREFIX) else ""
+        is_agent = NODES in self.groups and self.user.startswith(NODE_USER_PREFIX)
+        return self.user.removeprefix(NODE_USER_PREFIX) if is_agent else ""
 
 
 def user_info(caller: Caller) -> dict[str, Any]:

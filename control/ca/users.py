@@ -17,8 +17,9 @@ import msgspec
 from msgspec.structs import replace
 
 from control.ca.certificates import BACKDATED, USER_LIFE
-from control.ca.identity import NODE_PREFIX, Caller, ClientCertificate
+from control.ca.identity import Caller, ClientCertificate
 from control.store.interface import Cause, Committed, Delete, OverloadedError, Put, Store, Txn
+from steersman_common.wellknown import NODE_USER_PREFIX
 
 PREFIX: Final = "/bootstrap/users/"
 MAX_CONFLICT_RETRIES: Final = 16
@@ -90,7 +91,7 @@ _decoder = msgspec.json.Decoder(UserRecord)
 
 def node_revocation(node: str, now: dt.datetime) -> Put:
     """The write that revokes every certificate that a node has now."""
-    return Put(PREFIX + NODE_PREFIX + node, msgspec.json.encode(UserRecord(revoked_at=now)))
+    return Put(PREFIX + NODE_USER_PREFIX + node, msgspec.json.encode(UserRecord(revoked_at=now)))
 
 
 class UserRecords:
@@ -114,7 +115,7 @@ class UserRecords:
         return {
             stored.key.removeprefix(PREFIX): _decoder.decode(stored.value)
             for stored in self._store.present(PREFIX).kvs
-            if not stored.key.startswith(PREFIX + NODE_PREFIX)
+            if not stored.key.startswith(PREFIX + NODE_USER_PREFIX)
         }
 
     async def change(self, name: str, changed: Callable[[UserRecord], UserRecord], actor: str) -> None:
@@ -132,7 +133,7 @@ class UserRecords:
         """Remove the nodes' records whose revoked certificates have all expired. Raises StoreError."""
         deletions = [
             Txn((Delete(stored.key, expect=stored.mod_revision),), Cause(0, "node-certificates"))
-            for stored in self._store.present(PREFIX + NODE_PREFIX).kvs
+            for stored in self._store.present(PREFIX + NODE_USER_PREFIX).kvs
             # A node's certificate from a CertificateSigningRequest can last as long as a user's.
             if (_decoder.decode(stored.value).revoked_at or now) + USER_LIFE < now
         ]

@@ -22,7 +22,7 @@ from control.ca.certificates import (
     server_names,
 )
 from control.ca.files import PkiFolder
-from control.ca.identity import MEMBER_PREFIX, NODE_PREFIX, Caller, holder_of
+from control.ca.identity import MEMBER_PREFIX, Caller, holder_of
 from control.ca.node_keys import NodeKeys, fingerprint, refusal
 from control.ca.tokens import JoinTokens, TokenError
 from control.ca.users import UserRecord, UserRecords
@@ -40,12 +40,12 @@ from steersman.v1 import node_pb2
 from steersman_common.network.ipfamilies import host_of
 from steersman_common.network.nat import Addresses
 from steersman_common.notfound import or_none
-from steersman_common.wellknown import CONTROL_PLANE_LABEL
+from steersman_common.wellknown import CONTROL_PLANE_LABEL, NODE_USER_PREFIX
 
 log = logging.getLogger(__name__)
 
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9.]*[a-z0-9])?")
-MAX_NAME = 64 - len(NODE_PREFIX)  # an X.509 common name holds 64 characters
+MAX_NAME = 64 - len(NODE_USER_PREFIX)  # an X.509 common name holds 64 characters
 
 
 class Bootstrap:
@@ -101,7 +101,7 @@ class Bootstrap:
                     f'node "{name}" is already connected: choose another name, or stop its agent and try again'
                 )
             certificate = self._authority.sign_node(request.csr_pem, name)
-            await self._tokens.use(request.token, f"{NODE_PREFIX}{name}")
+            await self._tokens.use(request.token, f"{NODE_USER_PREFIX}{name}")
             await self._revoke_earlier(name, certificate)
         except CertificateError as error:
             raise bad_request(str(error)) from None

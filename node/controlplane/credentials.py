@@ -27,6 +27,7 @@ from steersman.errors import ApiError
 from steersman.v1 import node_pb2, node_pb2_grpc
 from steersman_common.network.ipfamilies import canonical, host_of, host_port
 from steersman_common.transport import networkerrors
+from steersman_common.wellknown import NODE_USER_PREFIX
 
 BOOTSTRAP_PORT_OFFSET = 2  # a member's bootstrap port is its gRPC port plus this offset (node.proto)
 MEMBER_NAME = "kubernetes.default.svc"
@@ -163,7 +164,7 @@ def certificate_request(key: bytes, node_name: str) -> bytes:
 
     private_key = serialization.load_pem_private_key(key, password=None)
     assert isinstance(private_key, ec.EllipticCurvePrivateKey)
-    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"system:node:{node_name}")])
+    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, NODE_USER_PREFIX + node_name)])
     request = x509.CertificateSigningRequestBuilder().subject_name(name).sign(private_key, hashes.SHA256())
     return request.public_bytes(serialization.Encoding.PEM)
 

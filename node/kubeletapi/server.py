@@ -21,9 +21,9 @@ from node.volumes.failover.sender import Sender
 from steersman_common.transport import httpserver
 from steersman_common.transport.httpserver import NOT_FOUND, PLAIN, Request, Response
 from steersman_common.volumes import failover
+from steersman_common.wellknown import NODE_USER_PREFIX
 
 PATHS: Final = PUBLIC | {"pods", "configz"}
-NODE_USER_PREFIX: Final = "system:node:"
 READ_ONLY: Final = Response(
     405, PLAIN, b"This kubelet API is read-only. Use the API server for exec, attach and port forwarding.\n"
 )

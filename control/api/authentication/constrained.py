@@ -14,8 +14,9 @@ from typing import Final, NamedTuple
 
 from control.api.authorization import Access, Authorizer
 from control.api.authorization.authorizer import is_superuser
-from control.ca.identity import ACCOUNT_PREFIX, NODE_PREFIX, Caller
+from control.ca.identity import ACCOUNT_PREFIX, Caller
 from control.registry import formats
+from steersman_common.wellknown import NODE_USER_PREFIX
 
 GROUP: Final = "authentication.k8s.io"
 NODE_NAME: Final = "authentication.kubernetes.io/node-name"  # key in the `extra` of a pod's token
@@ -41,8 +42,8 @@ def allows(authorizer: Authorizer, caller: Caller, modes: Iterable[Mode], reques
 def modes_for(caller: Caller, other: Caller, parts: list[Access]) -> Iterator[Mode]:
     """Yield the modes that can allow an identity. `parts` are the permissions that plain impersonation needs for it."""
     has_only_a_name = len(parts) == 1
-    if other.user.startswith(NODE_PREFIX):
-        node = other.user.removeprefix(NODE_PREFIX)
+    if other.user.startswith(NODE_USER_PREFIX):
+        node = other.user.removeprefix(NODE_USER_PREFIX)
         if has_only_a_name and not formats.dns_subdomain(node):
             if caller.extra.get(NODE_NAME) == (node,) and caller.user.startswith(ACCOUNT_PREFIX):
                 yield Mode("associated-node", [Access("", resource="nodes", name="*")])

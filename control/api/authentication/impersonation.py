@@ -27,7 +27,6 @@ from control.ca.identity import (
     ACCOUNTS,
     ANONYMOUS,
     AUTHENTICATED,
-    NODE_PREFIX,
     NODES,
     UNAUTHENTICATED,
     Caller,
@@ -35,6 +34,7 @@ from control.ca.identity import (
 from control.registry.formats import dns_label
 from steersman.errors import bad_request
 from steersman_common.text.names import dns_subdomain
+from steersman_common.wellknown import NODE_USER_PREFIX
 
 PREFIX: Final = "impersonate-"
 USER, GROUP, UID, EXTRA = f"{PREFIX}user", f"{PREFIX}group", f"{PREFIX}uid", f"{PREFIX}extra-"
@@ -118,7 +118,7 @@ def impersonated(
     ):
         for part in parts:
             require(authorizer, caller, part)
-    if other.user.startswith(NODE_PREFIX):
+    if other.user.startswith(NODE_USER_PREFIX):
         other = msgspec.structs.replace(other, groups=other.groups | {NODES})
     return msgspec.structs.replace(other, behind=caller)
 

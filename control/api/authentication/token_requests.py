@@ -21,12 +21,13 @@ from control.api.authentication.service_accounts import (
     ServiceAccountTokens,
 )
 from control.api.context import ApiContext
-from control.ca.identity import NODE_PREFIX, NODES, Caller, from_certificate
+from control.ca.identity import NODES, Caller, from_certificate
 from control.registry import Resource, codec
 from control.registry.fielderrors import ErrorList
 from steersman.document import Document
 from steersman.errors import bad_request, conflict, not_found
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.wellknown import NODE_USER_PREFIX
 
 API_VERSION, KIND = "authentication.k8s.io/v1", "TokenRequest"
 _KINDS: Final = {"Pod": "pod", "Secret": "secret", "Node": "node"}
@@ -114,7 +115,7 @@ class TokenRequests:
         accounts = self._context.registry.find(api_version="v1", kind="ServiceAccount")
         document: Document = {"spec": spec}
         stored = await self._read(self._context.registry.find(api_version="v1", kind="Pod"), namespace, pod)
-        agent = from_certificate(NODE_PREFIX + stored["spec"].get("nodeName", ""), (NODES,))
+        agent = from_certificate(NODE_USER_PREFIX + stored["spec"].get("nodeName", ""), (NODES,))
         self._context.require_own(agent, accounts, namespace, account, "token", document)
         response = await self.act(accounts, namespace, account, document, agent, pb.WriteOptions())
         return response["status"]["token"], response["spec"]["expirationSeconds"]

@@ -10,12 +10,13 @@ from control.api.authorization import require
 from control.api.context import ApiContext
 from control.api.errors import as_api_errors
 from control.ca.certificates import USER_LIFE, CertificateAuthority, CertificateError
-from control.ca.identity import ANONYMOUS, MEMBER_PREFIX, MEMBERS, NODE_PREFIX, NODES, Caller, holder_of
+from control.ca.identity import ANONYMOUS, MEMBER_PREFIX, MEMBERS, NODES, Caller, holder_of
 from control.ca.users import UserRecord, UserRecords
 from steersman.clock import rfc3339
 from steersman.errors import bad_request
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.text.shell import shell_command
+from steersman_common.wellknown import NODE_USER_PREFIX
 
 MAX_NAME = 253  # the maximum length of a user name. Names in certificates are shorter, but names in tokens need not be
 
@@ -112,10 +113,9 @@ def _check_name(name: str) -> None:
         raise bad_request(
             f"invalid user name {name[:MAX_NAME]!r}: use 1 to {MAX_NAME} printable characters, without surrounding spaces"
         )
-    if name.startswith(NODE_PREFIX):
-        raise bad_request(
-            f"{name} is a node: `{shell_command('steer delete node {}', name.removeprefix(NODE_PREFIX))}` revokes its certificate"
-        )
+    if name.startswith(NODE_USER_PREFIX):
+        command = shell_command("steer delete node {}", name.removeprefix(NODE_USER_PREFIX))
+        raise bad_request(f"{name} is a node: `{command}` revokes its certificate")
     if name.startswith(MEMBER_PREFIX) or name == ANONYMOUS:
         raise bad_request(f"{name} is reserved for the control plane, and cannot be added or revoked")
 

@@ -24,7 +24,7 @@ from typing import Any, ClassVar, Final
 from msgspec import field
 
 from control.ca.certificates import CertificateError, RequestedSubject, requested_subject
-from control.ca.identity import NODE_PREFIX, NODES
+from control.ca.identity import NODES
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, enqueue_changed
 from steersman._reconciliation.intents import Delete, Failure, Patch, Plan, Result, UpdateStatus
 from steersman._wallclock import elapsed_s, is_future
@@ -32,6 +32,7 @@ from steersman.clock import rfc3339
 from steersman.types import KubeObject
 from steersman.types import View as PartView
 from steersman_common import wellknown
+from steersman_common.wellknown import NODE_USER_PREFIX
 
 NAME: Final = "certificate-controller"
 SIGNERS: Final = (
@@ -201,8 +202,8 @@ def problem_of(signer: str, subject: RequestedSubject, usages: Sequence[str]) ->
 def _node_problem(subject: RequestedSubject) -> str:
     if subject.organisations != (NODES,):
         return f"subject organization is not {NODES}"
-    if len(subject.common_names) != 1 or not subject.common_names[0].startswith(NODE_PREFIX):
-        return f"subject common name does not begin with {NODE_PREFIX}"
+    if len(subject.common_names) != 1 or not subject.common_names[0].startswith(NODE_USER_PREFIX):
+        return f"subject common name does not begin with {NODE_USER_PREFIX}"
     return ""
 
 

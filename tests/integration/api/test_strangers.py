@@ -16,10 +16,10 @@ from google.protobuf.descriptor import MethodDescriptor
 from google.protobuf.message import Message
 
 from control.api import forwarding_pb2
-from control.ca.identity import NODE_PREFIX
 from control.sessions import relay_pb2
 from steersman.transport import credentials
 from steersman.v1 import cluster_pb2, encryption_pb2, node_pb2, objects_pb2, streams_pb2
+from steersman_common.wellknown import NODE_USER_PREFIX
 from tests.support.patience import PATIENCE_S
 
 MODULES = (objects_pb2, cluster_pb2, encryption_pb2, streams_pb2, node_pb2, forwarding_pb2, relay_pb2)
@@ -117,11 +117,11 @@ async def refusal_of(channel: grpc.aio.Channel, method: MethodDescriptor) -> grp
 
 def credentials_of(control: Any, user: str) -> grpc.ChannelCredentials:
     folder = control.folder
-    if user.startswith(NODE_PREFIX) and not (folder / f"{user}.crt").exists():
+    if user.startswith(NODE_USER_PREFIX) and not (folder / f"{user}.crt").exists():
         key = ec.generate_private_key(ec.SECP256R1())
         csr = x509.CertificateSigningRequestBuilder().subject_name(x509.Name([])).sign(key, hashes.SHA256())
         pem = csr.public_bytes(serialization.Encoding.PEM)
-        (folder / f"{user}.crt").write_bytes(control.authority.sign_node(pem, user.removeprefix(NODE_PREFIX)))
+        (folder / f"{user}.crt").write_bytes(control.authority.sign_node(pem, user.removeprefix(NODE_USER_PREFIX)))
         plain = serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
         (folder / f"{user}.key").write_bytes(key.private_bytes(serialization.Encoding.PEM, *plain))
     return credentials(folder / "ca" / "ca.crt", folder / f"{user}.crt", folder / f"{user}.key")

@@ -8,7 +8,13 @@ from tests.unit.source.modules import modules
 
 QUALIFIED_NAME = re.compile(r"(?:[a-z0-9-]+\.)+(?:io|sh|tf)/[A-Za-z0-9][-\w.]*")
 API_VERSION = re.compile(r".*/v\d\w*")
-UNQUALIFIED_NAMES = ("ContainerStatusUnknown", "controller-revision-hash", "controller-uid", "pod-template-hash")
+UNQUALIFIED_NAMES = (
+    "ContainerStatusUnknown",
+    "controller-revision-hash",
+    "controller-uid",
+    "pod-template-hash",
+    "system:node:",
+)
 
 
 def is_name(text: str) -> bool:

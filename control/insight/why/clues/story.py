@@ -19,6 +19,7 @@ from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman_common.backups.results import SCHEDULE_USER
 from steersman_common.changes import ABSENT, Change, changes
+from steersman_common.wellknown import NODE_USER_PREFIX
 
 MAX_CHAIN_LENGTH: Final = 24  # a longer chain is probably a feedback loop
 FIELDS_PER_WRITE: Final = 2  # shown for each write
@@ -44,8 +45,8 @@ def writer(actor: str) -> str:
         return f"the agent of node {name}"
     if kind == "user" and name.startswith("system:serviceaccount:"):
         return f"service account {name.removeprefix('system:serviceaccount:').replace(':', '/')}"
-    if kind == "user" and name.startswith("system:node:"):
-        return f"the agent of node {name.removeprefix('system:node:')}"
+    if kind == "user" and name.startswith(NODE_USER_PREFIX):
+        return f"the agent of node {name.removeprefix(NODE_USER_PREFIX)}"
     if kind == "user":
         return name
     if actor.startswith("system:member:"):
@@ -55,7 +56,7 @@ def writer(actor: str) -> str:
 
 def is_person(actor: str) -> bool:
     """Return whether an actor is an API client, and not a node or a part of the control plane."""
-    return actor.startswith("user:") and not actor.startswith(("user:system:node:", f"user:{SCHEDULE_USER}"))
+    return actor.startswith("user:") and not actor.startswith((f"user:{NODE_USER_PREFIX}", f"user:{SCHEDULE_USER}"))
 
 
 def fields(before: bytes, after: bytes) -> list[Change]:
