@@ -18,7 +18,8 @@ import grpc.aio
 
 from control.sessions import relay_pb2
 from control.sessions.coordinator import Endpoint, settings_digest
-from control.sessions.feed import Feed, Feeds
+from control.sessions.feed import Feeds
+from control.sessions.nodefeed import Feed
 from steersman.errors import ApiError, bad_request, forbidden, unavailable
 from steersman.v1 import node_pb2
 

@@ -15,9 +15,10 @@ from control.api.leadership import Leadership
 from control.api.local import LocalTransport
 from control.ca.identity import member
 from control.sessions.coordinator import Coordinator
-from control.sessions.feed import Feed, Feeds
+from control.sessions.feed import Feeds
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.lease import NodeLease
+from control.sessions.nodefeed import Feed
 from control.sessions.registration import ensure_node
 from control.sessions.reports import StatusWriter
 from control.sessions.returns import Returns
