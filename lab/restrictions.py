@@ -3,6 +3,9 @@
 Lab hosts have no systemd. Their members still run as an unprivileged user under the settings in
 `control/member/restrictions.conf`, which Ansible puts into the unit. A member that breaks under those settings
 therefore breaks in a lab too. A setting that this module does not know is an error.
+
+Members run as root instead, with a warning, if a flag names a file that they could not read, without `libseccomp2`, or
+if other users cannot read Steersman's installation.
 """
 
 from __future__ import annotations

@@ -10,6 +10,8 @@ ever. Every `PERIOD_S`, each connection is therefore made to send an ACK (`net.k
   Service, and the member's host has not answered this node for `ATTEMPTS` * `ATTEMPT_S`.
 
 All state is in the kernel, so a member that fails while the agent is down is found too.
+
+This needs the proxy mode `nftables` or `iptables`. In the other modes, an idle client needs its own keepalive.
 """
 
 from __future__ import annotations

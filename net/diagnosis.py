@@ -1,4 +1,8 @@
-"""Turns a failed self-test into its cause and its fix, for the node's condition. Pure."""
+"""Turns a failed self-test into its cause and its fix, for the node's condition. Pure.
+
+For each failed path, the node reports whether the other node is reachable, and the largest packet that passes. Both
+ends report a broken pair. A node that reaches no other node reports that alone, unless the cause is NAT.
+"""
 
 from __future__ import annotations
 

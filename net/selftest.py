@@ -8,6 +8,8 @@ wait. Only the DNS query depends on another process, so it is given much longer.
 
 The paths to other nodes are tested with pings inside the tunnel, which the other node's kernel answers whatever its agent
 is doing. `net.paths` chooses the nodes, and decides when a failure counts.
+
+The pings do not notice a fault that affects only TCP or UDP, such as a network card's broken checksum offload.
 """
 
 from __future__ import annotations

@@ -5,6 +5,16 @@ down, because that metric might need the pods. If all metrics are unavailable, n
 ScalingActive condition gives the reason. A target without replicas is started only if the autoscaler has scaled it to zero.
 
 Source: KEP-117, and Kubernetes' documentation and controller for horizontal pod autoscaling.
+
+Deliberate differences from Kubernetes:
+
+- Without `behavior`, an earlier, higher recommendation only keeps the existing pods. No pods start for a peak that is
+  over.
+- Succeeded pods are ignored like failed ones, so a finished Job with the same labels cannot stop the autoscaler.
+- A workload that was scaled to zero, and then started and stopped by hand, stays stopped.
+- At zero, scale-up policies that are all of type `Percent` start one pod. In Kubernetes they never start any.
+- With a `Value` target and `minReplicas: 0`, pods that are not ready yet are kept while there is load.
+- Two autoscalers with the same target both stop at once, so they do not undo each other's changes.
 """
 
 from __future__ import annotations

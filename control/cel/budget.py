@@ -3,6 +3,8 @@
 A *frame* is the list that holds one run's state (see `compiler`). Its first item is the number of steps that are left.
 Values can share their parts: after thirty rounds of `map(a, [a, a])` a list takes a few hundred bytes and has a billion
 leaves. So nothing may walk a nested value without paying for each part as it goes.
+
+Each iteration, each item that is created or compared, and every ten characters that a function reads cost a step.
 """
 
 from __future__ import annotations

@@ -16,6 +16,8 @@ closed to other namespaces on the other. Claims that a version without this rule
 A wildcard rule keeps its paths on all hosts that it covers. A rule without a host owns no host, and gives way when a
 namespace names one. A Gateway with its own address conflicts with no other, but reservations apply to it. A Gateway's
 namespace does not conflict with the routes that the Gateway admits.
+
+On such a host, another namespace's TCP listener cannot take the other of the ports 80 and 443 either.
 """
 
 from __future__ import annotations

@@ -6,6 +6,20 @@ begins with `FULL` in every batch of messages. The functions here are pure, and 
 While a majority of the voters has free space, the cluster does not depend on the others. Without such a majority, each
 write consumes some member's reserve, so only writes that free space are accepted. An unreachable member counts as having
 no space, but only if some member is known to be full. Otherwise the problem is quorum, not disk space.
+
+The member reserves space in advance for the current segment, one spare segment, and the next snapshot. As the disk
+fills, it reacts in stages:
+
+1. It writes snapshots earlier, while they still fit. If a snapshot does not fit, it drops the older half of the history
+   and tries again.
+2. When no new segment fits, the log continues in the spare segment, and the member reports a full disk. A leader hands
+   over to a member with free space. Clients are not affected while a majority has space.
+3. When no majority has space, the leader accepts only deletes and updates to objects that are being deleted. Other
+   writes fail with `507 InsufficientStorage`. The spare segment holds about 50,000 deletes, and each snapshot frees
+   segments.
+4. When the spare segment is full too, the member halts.
+
+The member returns to normal by itself, about a second after space becomes available.
 """
 
 from __future__ import annotations

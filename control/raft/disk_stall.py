@@ -13,6 +13,10 @@ otherwise. The successor's disk must not be slow, so leadership does not circle 
 successor delays no write.
 
 An idle member writes nothing, so it notices a hung disk only at the next write.
+
+With 64 MiB unwritten, or when it needs a snapshot, the member halts, so that clients use another one. It resumes when
+the disk does. A member that must read its code or certificates from a hung disk stops responding, and is treated like a
+dead one.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 It removes the fields that only the last applied manifest has, merges in the new manifest, and keeps the fields that
 other clients set.
+
+A list with duplicate keys, such as two variables with one name, follows the manifest. kubectl moves the duplicates
+together, and removing one removes both.
 """
 
 from __future__ import annotations

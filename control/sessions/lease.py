@@ -8,6 +8,9 @@ cannot reach the agent. Therefore:
 
 - A longer lease is written to the store before any agent receives it.
 - A shorter lease goes only to new sessions. The leader assumes it only when every node has confirmed such a session.
+
+Above 100 nodes, heartbeats become less frequent, down to four per lease. A load balancer address moves after two missed
+heartbeats.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 A rule has selectors, which must all match, and settings. A later rule overrides the settings that it names, and adds
 to the log. Rules come from the SDK, and as YAML or JSON from the annotation steersman.io/simulate.
+
+A container with `exit_code` exits after half a second. A failing one is never ready, unless the rule has `run_seconds`.
+Text in `log` is printed when a container starts, and when the text changes. A fixture's rule that matched nothing is
+judged when the cluster ends, and never fails a run with `-W error`.
 """
 
 from __future__ import annotations
@@ -24,7 +28,7 @@ Seconds = Annotated[float, msgspec.Meta(ge=0)]
 
 
 class Rule(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
-    """The fields are described in the guide to simulated nodes. None leaves a setting as it is."""
+    """`Cluster.simulate_pods` in the SDK describes the fields. None leaves a setting as it is."""
 
     labels: str = ""
     image: str = ""

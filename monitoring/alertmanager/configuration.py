@@ -8,6 +8,8 @@ no closing message clears that entry, and the next outage would be taken for the
 restarts Alertmanager together with Prometheus, and without that log. Alerts that still fire are then sent again.
 
 The test alert goes to a copy of each integration. Alertmanager's log names the copy, and so tells what became of the test.
+
+A failure that returns within a minute of its end can count as the same one.
 """
 
 from __future__ import annotations

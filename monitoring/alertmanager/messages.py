@@ -3,6 +3,8 @@
 They are part of the configuration, so that it is a single file. A service refuses or drops a message that is too large,
 and old Alertmanagers cut none. The text therefore has the details of the first alerts, the summaries of further ones,
 and says when it leaves some out. Its size is measured after `js`, which escapes at least as much as JSON does.
+
+A chat message has at most 3,700 bytes.
 """
 
 from __future__ import annotations

@@ -3,6 +3,15 @@
 As in CoreDNS, the server block with the longest matching zone handles a query, and its plugins run in a fixed order.
 Unlike in CoreDNS, every block answers the cluster's own names, so a block for "local" cannot hide the Services by
 accident.
+
+Further differences from CoreDNS:
+
+- A mistake disables only its own directive, or its key if the braces do not match.
+- The answer to a rewritten query always has the name that the client asked for.
+- `hosts` always falls through in an `.override` key. In a server block without `fallthrough`, an unknown name gets
+  NXDOMAIN instead of SERVFAIL.
+- Each node forwards from its own address, tries the servers in order, and does not cache their answers. With `tls://`,
+  each query opens a connection.
 """
 
 from __future__ import annotations

@@ -1,6 +1,10 @@
 """The tables `steersman-firewall`, one for each family, which mark the packets that the host's firewall must let through. Pure.
 
 The mark is set before the usual filter chains run, and cleared after them, so it has no effect on routing.
+
+They mark the pods' traffic, Services, cluster DNS, Ingresses and health checks, and VXLAN and the kubelet API only from
+the cluster itself. WireGuard answers only the cluster's nodes, so its ports are open to every source while encryption
+is on.
 """
 
 from __future__ import annotations

@@ -12,6 +12,9 @@ to the first Ready node that has it.
 
 Egress policies see a Service's endpoint, as always. For the other ports they see the external address, because the
 bridge address means nothing to a policy's author.
+
+A `hostPort` counts only without a `hostIP`. The node's condition `ExternalPorts` lists at most 256 ports. A node's own
+processes need a route that covers the address, such as a default route.
 """
 
 from __future__ import annotations

@@ -6,6 +6,9 @@ has sent its devices is used, and the previous one takes over again if the newes
 When the last plug-in stops, its resource is no longer allocatable, but keeps its capacity for a grace period. The
 names of all resources are kept on disk. After a restart, the agent therefore knows that a container must wait for a
 plug-in, and does not start it without its devices.
+
+The agent remembers a removed plug-in's resource. To advertise that name by hand, delete `device-resources.json` in the
+agent's data directory, and restart the agent.
 """
 
 from __future__ import annotations

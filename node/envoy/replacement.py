@@ -10,6 +10,9 @@ processes share their ports with SO_REUSEPORT.
 4. A drained Envoy still gets new routes and endpoints. It is stopped when its last connection ends, or after `LINGER_S`.
 
 Steps 3 and 4 need no record, so the next agent finishes a replacement that was interrupted at any point.
+
+The Node gets the event `ProxyNotReplaced` if step 2 fails, and `ProxyConnectionsClosed` if step 4 closes connections.
+The agent turns on `net.ipv4.tcp_migrate_req`.
 """
 
 from __future__ import annotations

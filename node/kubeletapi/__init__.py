@@ -8,4 +8,8 @@
 Other nodes download images here (`node.runtime.images.sharing`).
 
 The control plane never uses this port. Logs, exec and `nodes/proxy` go through streams that the agent opens.
+
+The agent remembers an allowed request for 60 seconds, and a refused request for 5 seconds. It returns 429 above 20
+requests with new credentials in one second, and 503 if it cannot reach the leader. Each connection carries one request.
+The serving certificate is for the node's `--address` and name, and lasts one day.
 """

@@ -2,6 +2,9 @@
 
 The agent reads as root, and the pod's containers can change the volume at any time. So a path is resolved one directory
 descriptor at a time, with the volume as its root, and only a regular file of limited size is opened.
+
+An optional variable whose file does not exist is left out, as the field's documentation promises. The kubelet does not
+start the container.
 """
 
 from __future__ import annotations

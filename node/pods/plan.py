@@ -12,6 +12,9 @@ ended. It repeats a hook that had not returned, and keeps the deadline.
 
 Sources: SyncPod, killContainer and terminationOrdering in k8s.io/kubernetes/pkg/kubelet/kuberuntime. Unlike the kubelet,
 we never let a postStart hook block a stop for good, and we honour a grace period that is shortened later.
+
+A deletion waits for a postStart hook for at most half of the grace period. A container whose PID 1 has no handler for
+its stop signal never receives it, and so does not get those two seconds.
 """
 
 from __future__ import annotations

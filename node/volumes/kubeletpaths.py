@@ -5,6 +5,8 @@
 Each path is a bind mount. The data stays where it is, and containers do not use these mounts. So a pod of an earlier
 release gets its paths when it is adopted, and a mount that fails is only logged. CSI drivers mount their volumes in the
 same tree themselves. The mounts hold users' data, so nothing is ever deleted here but empty directories.
+
+If the directory belongs to a real kubelet, the agent mounts only CSI volumes there, and logs a warning.
 """
 
 from __future__ import annotations

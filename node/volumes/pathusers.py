@@ -1,4 +1,7 @@
-"""Lists the volumes and pods that refer to this node's paths, for the gate. No function touches a disk."""
+"""Lists the volumes and pods that refer to this node's paths, for the gate. No function touches a disk.
+
+A mount of a directory above a trashed volume does not count as a use of that volume, unless it has a literal `subPath`.
+"""
 
 from __future__ import annotations
 

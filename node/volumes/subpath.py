@@ -2,6 +2,9 @@
 
 Without that mount, another container of the pod could replace the subPath with a link to the host's files just before
 the runtime mounts it.
+
+Each container gets a copy of its subPath of a configMap or similar volume. So, unlike under the kubelet, it keeps its
+files when the volume is updated, and a file can be mounted inside another such volume.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 A read goes over a second, blocking connection, but only to a member that has just answered. Everything else, such as
 retries, failover and renewing credentials, is left to the `GrpcTransport` in the loop's thread.
+
+Ctrl-C during a blocking read leaves one connection open, because gRPC never releases that call.
 """
 # ruff: noqa: SLF001 - this is a part of GrpcTransport
 

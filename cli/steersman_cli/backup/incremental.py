@@ -2,6 +2,9 @@
 
 A copy builds on the volume's newest copy that is consistent and not damaged. It reuses no layer that is missing, that a
 damaged copy needs, or that is older than `layers.MAX_AGE`. Whatever it does not reuse, the node reads again.
+
+A restore must also stay cheap. If it would read from more than 64 backups, or over three times the volume's size, the
+files of the backups that contribute least are read again.
 """
 
 from __future__ import annotations

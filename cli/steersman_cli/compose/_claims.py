@@ -3,6 +3,11 @@
 As with Docker, a volume's identity is its `name`, which defaults to PROJECT_KEY. The annotation `VOLUME` records it on
 the claim. The claim itself is named after the key if that name is free. Versions up to 0.4.0 always used the key and
 recorded nothing, so their claims are recognized by the project's label, or because the project's services mount them.
+
+`up` mounts an existing claim of a volume's name with a warning, and never shrinks a claim. It fails without changes if
+another project in the namespace has a different service, config or secret of the same name. `down --volumes` keeps a
+claim that no enabled service mounts. `down` deletes a namespace that `up` created, once it is empty. Two running
+projects that already shared a claim before an upgrade continue to share it, with a warning.
 """
 
 from __future__ import annotations

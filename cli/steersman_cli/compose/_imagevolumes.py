@@ -1,4 +1,7 @@
-"""Treats the VOLUME directories of a service's image as anonymous volumes, as Docker does. Pure."""
+"""Treats the VOLUME directories of a service's image as anonymous volumes, as Docker does. Pure.
+
+If an image loses a `VOLUME` and later regains it, the old data is mounted again. With Docker, the volume starts empty.
+"""
 
 from __future__ import annotations
 

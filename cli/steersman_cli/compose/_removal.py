@@ -1,4 +1,8 @@
-"""Stops and removes a project's services, and deletes what they no longer need."""
+"""Stops and removes a project's services, and deletes what they no longer need.
+
+`down --volumes` keeps claims that the project did not create. With the name of a service, it deletes only the volumes
+that no other service mounts, and the other services keep running.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,13 @@
 Each service keeps its own pod, so that it starts, stops and is replaced alone, as with Docker. Pod affinity puts the
 pods on one node, whose agent starts the container in the namespace of its *owner* (`node/pods/sharing.py`). A pod that
 joins a network has none of its own, and a NetworkPolicy isolates it in a cluster that ignores the container options.
+
+What happens to a service in another's network, such as the client of a VPN:
+
+- The owner's container exits: the client loses its network at once, and `ps` shows `no network`.
+- The owner runs again: the client is restarted in the new network. A container from `run`, or a Job, stays
+  disconnected.
+- The owner is stopped or on another node for a minute: the client's pod is replaced, and starts beside the owner.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Locates keys in a project's files, and detects mistakes that docker-compose explains badly or not at all."""
+"""Locates keys in a project's files, and detects mistakes that docker-compose explains badly or not at all.
+
+The `environment` of a secret in an included file can be set only by the shell and the main project's env files.
+Otherwise `up` fails. With Docker, the included project's env files can set it too.
+"""
 
 from __future__ import annotations
 

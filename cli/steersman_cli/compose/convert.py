@@ -7,6 +7,16 @@
 | published ports | a Service of type LoadBalancer |
 | named volume, config, secret | PersistentVolumeClaim, ConfigMap, Secret |
 | networks | NetworkPolicies, where they keep services apart |
+
+A service runs once if it has an explicit `restart: "no"`, or if other services wait for its completion. Further keys:
+
+- `build`: an image in the cluster's registry. After a new build, `up` replaces the containers.
+- A named volume with `driver_opts` for `bind` or `nfs`: a bind mount, or an NFS volume.
+- `depends_on`: the order in which `up` starts the services.
+- `healthcheck`, or the image's `HEALTHCHECK`: the pod's readiness.
+- GPU reservations: a limit of `nvidia.com/gpu`, which needs NVIDIA's device plug-in.
+- `network_mode`, `pid` and `ipc` with another service of the project: pod affinity, and container options.
+- `deploy`: replicas, resource limits, placement and update order, as in Swarm.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 A step that fails ends the checks, so the cause is reported without its consequences, and a cluster that is down costs
 one connection timeout at most.
+
+A node that was silent more than once in 24 hours gets a warning, unless it was cordoned then. So does a member whose
+disk is stalled, and three or more unplanned leader elections within an hour. Upgrades and
+`steer cluster transfer-leader` do not count.
 """
 
 from __future__ import annotations

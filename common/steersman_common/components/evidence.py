@@ -6,6 +6,9 @@ stay after a removal, and arrive with a migration.
     Traefik    its IngressClass, its ClusterRole, or its CRDs together with a workload that runs its image
     MetalLB    its webhook configuration, or the ClusterRole of its controller or speaker
     kube-vip   a workload in Service mode, in kube-system or in a namespace that an administrator has set up for it
+
+While Traefik's CRDs exist, any user who can run its image can cause the detection. That stops no other team's Ingress,
+but new ones need the class `steersman`. The owner's choice overrides the detection.
 """
 
 from __future__ import annotations

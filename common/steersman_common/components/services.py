@@ -1,4 +1,9 @@
-"""Decides which LoadBalancer Services the built-in load balancers may serve."""
+"""Decides which LoadBalancer Services the built-in load balancers may serve.
+
+With MetalLB, the built-in load balancer also gives up the Services with a MetalLB annotation. kube-vip never gets
+nodes' addresses, even after `--enable servicelb`. Services of the built-in class, or with `kube-vip.io/ignore: "true"`,
+keep them.
+"""
 
 from __future__ import annotations
 

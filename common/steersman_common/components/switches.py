@@ -6,6 +6,9 @@ A component is named as in k3s's `--disable`. It always serves the objects that 
     the owner has disabled it     it serves none
     an add-on was detected        it serves those that it served then. This lasts after the add-on's removal.
     otherwise                     it serves them
+
+Without the default `detect-add-ons`, Steersman yields only to an IngressClass and for Services with a MetalLB
+annotation, and only while the add-on is installed.
 """
 
 from __future__ import annotations

@@ -2,6 +2,19 @@
 
 The leader writes it when the node returns (`control/sessions/returns.py`). The Node keeps its latest silences in an
 annotation. Each of its pods gets an Event with the same annotation, because most users may not read Nodes.
+
+The causes, and their evidence:
+
+- `reboot`: the node has a new boot ID.
+- `agent-down`: the agent was not running, or was still starting.
+- `pause`: the agent got no time to run, or the machine's clock stopped.
+- `disk`: the agent was held up by a wait for its disk.
+- `network`: the agent ran, but did not reach the control plane. The fault can be at either end.
+- `control-plane`: all nodes, and at least two, fell silent together.
+- `unknown`: nothing accounts for half of the silence, or the agent is older than 0.8.0.
+
+Nothing is recorded for the time in which the control plane has no leader. Answers about pods and workloads need the
+events and the history, which last an hour by default.
 """
 
 from __future__ import annotations

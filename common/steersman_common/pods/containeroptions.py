@@ -3,6 +3,9 @@
 They are one pod annotation with a JSON object, and apply to the pod's regular containers. None grants a privilege: a pod
 could get the same effect from another image or command, and it can join only a pod of its namespace that allows it.
 So pod security admission does not need to read them.
+
+`fill` is ignored with `runAsNonRoot` or `hostUsers: false`. A pod with `shares` must have a single container, which
+gets new namespaces at each restart.
 """
 
 from __future__ import annotations

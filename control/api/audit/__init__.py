@@ -10,6 +10,8 @@
 A request is logged by the member that received it, not by the leader that carried it out; the leader's annotations come
 back with the response (`forwarding_server`). The control plane's own requests (controllers, scheduler, members'
 gRPC calls) are not logged.
+
+The annotations of admission can be missing from the event of a batch, or of a request above 256 KiB.
 """
 
 from __future__ import annotations

@@ -11,6 +11,8 @@ The objects that a node's pods refer to are looked up on demand: the store's ind
 references are decoded once per revision of a pod. A cluster whose agents never ask pays nothing.
 
 Source: KEP-279 (limit node access), plugin/pkg/auth/authorizer/node.
+
+Unlike in Kubernetes, no role lets a node delete its own Node. It could register again without its taints and labels.
 """
 
 from __future__ import annotations

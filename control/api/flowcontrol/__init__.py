@@ -15,6 +15,8 @@ whose they are. A request that finds a free seat is only counted. It waits in a 
 The control plane's own calls, and requests that another member has already admitted, take no seat.
 
 Source: KEP-1040, API Priority and Fairness.
+
+Every request takes one seat. In Kubernetes a large list takes up to ten, but here its items are cached as JSON.
 """
 
 from __future__ import annotations

@@ -9,4 +9,6 @@ is disabled, and its status says why.
     admission.py     functions that refuse or change writes
     controllers.py   functions that create dependent objects
     extender.py      functions that filter or score nodes for the scheduler
+
+On macOS, policies run only in tests, where they have no memory limit and ten times their time limit.
 """

@@ -3,6 +3,10 @@
 The cluster has no index of them, so a search asks every node, and depends on neither the history nor the leader's memory.
 Both calls need the permission for `pods/log`: of the pod, or of the whole namespace for a search by workload. Nodes are
 asked for the UID that the namespace has now, so nobody reads the logs of an earlier namespace with that name.
+
+`steer logs --previous` reads a deleted pod's log if no existing pod has restarted. A pod has failed if a container
+exited with an error by itself or was failing its readiness probe, or if its node evicted it. With more than 100 nodes,
+`steer why` reads kept logs only for deleted objects and failed Jobs.
 """
 
 from __future__ import annotations

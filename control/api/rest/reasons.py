@@ -9,6 +9,16 @@
     POST /undo/PATH|REVISION  undoes a change
 
 Any authenticated user may ask; each object is read, and written, with the caller's own rights.
+
+The parameters:
+
+- `/why/PATH`: `at`, `since`, `client`, `verb`, `refusal`.
+- `/why`: `namespace`, and `at` or `url`. The answer's `problems` and `notes` have an answer for each row, and a problem
+  has its effects in its own `problems`.
+- `/problems`: `namespace`, `since`.
+- `/changes`: `namespace`, `limit`. The findings come newest first.
+- `/undo`: `dryRun=All`, `partial=true`, `confirm`. `confirm=all` accepts any losses. An undo by revision is always safe
+  to repeat.
 """
 
 from __future__ import annotations

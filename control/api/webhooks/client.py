@@ -7,6 +7,8 @@ The certificate must be for `NAME.NAMESPACE.svc`, signed by `caBundle`, or, with
 trusts.
 
 Response sizes are limited. A webhook's path is cleaned as client-go does, and a redirect within its server is followed.
+
+Unlike in Kubernetes, a redirect to another server fails, so objects go only to the server that the configuration names.
 """
 
 from __future__ import annotations

@@ -6,6 +6,10 @@ object is removed at once. Its addresses, ports and pod ranges are freed in the 
 
 A pod that needs no grace period is first stored with its deletionTimestamp, and removed by a second write, because
 watchers expect both events. If the second write is lost, `control.controllers.cleanup.deletedpods` removes the pod.
+
+Two requests are safer than in Kubernetes. A path with an empty namespace, such as `/api/v1/namespaces//pods`, is
+refused, so that an unset variable cannot empty the cluster. Options in the query count beside those in a body, so that
+a dry run never deletes.
 """
 
 from __future__ import annotations

@@ -6,6 +6,9 @@ apply. Kubernetes has deprecated Endpoints since 1.33. Its limit of 1,000 addres
 If a Service loses its selector, its Endpoints and slices stay, so it keeps serving. The Endpoints then belong to the
 user, and are mirrored. Once the user changes or deletes them, the old slices are deleted, so that they do not send
 traffic to the addresses of pods that may be gone.
+
+Unlike in Kubernetes, Endpoints that a user wrote are kept while their Service is deleted or does not exist yet. So
+recreating a Service does not lose its backends.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 A balancer that yields writes a condition with the reason OtherController, so that later leaders do not start again. It
 writes the condition only once, because the other controller may remove that too.
+
+Nodes also stop announcing a Service when MetalLB adopts an address from the pool. For an Ingress, Steersman tries again
+when its spec or the leader changes.
 """
 
 from __future__ import annotations

@@ -13,6 +13,9 @@ removed when the agent has stopped it. A lost node may still be running its pods
 - The exception is a controller's pod whose claims are all attached to the node. It is evicted, because a storage driver
   waits for that before it cuts the node off. Until then, the Terminating pod keeps its name and its attachments.
 - A pod that opts in to lease fencing by annotation is stopped by its own node. See `fence_over`.
+
+Outside a StatefulSet, a pod does not become Terminating if its ReadWriteOnce claim has a volume that also allows many
+nodes, because its replacement would be a second writer.
 """
 
 from __future__ import annotations

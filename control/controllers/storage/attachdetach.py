@@ -2,6 +2,9 @@
 
 A volume is identified by its driver and handle, because several PersistentVolumes may name it. An attachment that has
 outlived all of them is detached by the same rules.
+
+If a CSIDriver is created again with `attachRequired: false`, a mounted volume stays attached until its pods end.
+Kubernetes detaches it at once, which could lose data.
 """
 
 from __future__ import annotations

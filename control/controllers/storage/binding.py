@@ -8,6 +8,9 @@ completes later, and so does a binding that a user has erased by replacing the v
 With WaitForFirstConsumer, binding waits until the scheduler or the pod's `nodeName` has selected a node. If no volume
 matches, the claim goes to its class's provisioner (`provisioning`). A claim without a class gets the default class as
 soon as one exists.
+
+Unlike in Kubernetes, a claim of the default class binds to a volume without a class that it names, with the warning
+event `StorageClassIgnored`. So manifests for clusters without a default class work unchanged.
 """
 
 from __future__ import annotations

@@ -5,6 +5,13 @@ creates their replacements. With `maxSurge`, it creates the new pod first, and d
 available. An unavailable old pod is replaced at once. With OnDelete, users delete old pods themselves.
 
 Source of the rules: k8s.io/kubernetes/pkg/controller/daemon, KEP-1591.
+
+Deliberate differences from Kubernetes:
+
+- Adopted pods are compared by their template, not by `pod-template-generation`. So a DaemonSet that is recreated with
+  another template after `--cascade=orphan` rolls it out.
+- A failed pod is replaced when it is 10 seconds old, not after a delay of up to 15 minutes. So the daemon returns soon
+  after its node recovers.
 """
 
 from __future__ import annotations

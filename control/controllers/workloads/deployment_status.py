@@ -4,6 +4,9 @@ The reasons and messages are Kubernetes', because `kubectl rollout status` and u
 Progressing describes the rollout of the newest template. It is True during progress and after completion, False after
 progressDeadlineSeconds without progress, and Unknown while paused, unless the deadline was exceeded before. Its
 `lastUpdateTime` is the time of the last progress.
+
+The rollback of a `Recreate` Deployment that gets no available pod times out too. Kubernetes keeps the reason
+NewReplicaSetAvailable, and so reports it as complete.
 """
 
 from __future__ import annotations

@@ -10,6 +10,9 @@ it, and cause a warning event. If a running pod has a controller without a scale
 disruption is allowed.
 
 Source: KEP-85, Kubernetes' disruption controller.
+
+Unlike in Kubernetes, a Job's finished pod is ignored, so that a completed migration with the application's labels does
+not block a drain.
 """
 
 from __future__ import annotations

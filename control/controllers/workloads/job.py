@@ -15,6 +15,9 @@ terminated. It gets Complete or Failed when no pod runs and all pods are counted
 controller is ignored.
 
 Source of the rules: k8s.io/kubernetes/pkg/controller/job.
+
+Unlike in Kubernetes, the back-off is computed from the existing pods, so it survives a change of leader. A deleted pod
+counts as failed, but is replaced without a delay, so a drain does not delay the Job.
 """
 
 from __future__ import annotations

@@ -15,6 +15,9 @@ A pod whose container has exited for good is not replaced: see `steersman_common
 
 If the API rejects new pods, for example because of a quota, the controller sets the ReplicaFailure condition. It then
 tries one pod at a time until a pod is accepted.
+
+A lost node's pod can compete with its own replacement. So among unready pods, unlike in Kubernetes, those that were
+ready on a silent node and those with a running container are kept first.
 """
 
 from __future__ import annotations

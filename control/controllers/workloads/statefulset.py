@@ -9,6 +9,9 @@ pods of older templates are replaced first. They serve no traffic, and a bad tem
 (Kubernetes waits until a user deletes such a pod.)
 
 Source of the rules: k8s.io/kubernetes/pkg/controller/statefulset, KEP-961, KEP-1847, KEP-3335.
+
+A name of more than 52 characters works with a warning, while Kubernetes creates no pods for it. A name that leaves no
+room for the ordinal in a host name of 63 characters is refused.
 """
 
 from __future__ import annotations

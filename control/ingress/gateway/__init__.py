@@ -16,4 +16,15 @@
     translation     runs all of these steps
 
 A Gateway has no machine or process of its own. The nodes' proxies serve all Gateways and Ingresses.
+
+Choices where the specification leaves room:
+
+- ListenerSets: a listener cannot take a port or hostname that another namespace already uses at the Gateway, even if
+  its ListenerSet is older. It gets the condition `Conflicted`.
+- Redirects: a redirect with a scheme and no port goes to the scheme's default port. Without a scheme, it goes to the
+  listener's port. At the shared address, a redirect within a host keeps the port of the `Host` header.
+- `Host` header: a rule's `RequestHeaderModifier` can set it. Any other change of that header makes the rule return 500.
+- CORS: the proxy answers every preflight request itself. An origin that is not allowed gets no CORS headers.
+- Retries: a rule with `retry` is also retried if the backend disconnects or exceeds `timeouts.backendRequest`.
+- UDP weights: the client's port selects the backend, so a flow stays with one backend.
 """

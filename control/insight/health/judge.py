@@ -1,4 +1,27 @@
-"""Chooses the health rule for an object's kind."""
+"""Chooses the health rule for an object's kind.
+
+Besides the obvious failures, an object is `wrong` in these cases:
+
+- Pod: it has lost a process to an OOM kill in the last ten minutes, or a device, its node's pod network or a volume has
+  failed.
+- Deployment: a pod of its current template was evicted for exceeding its own limit, and the replacement is less than
+  ten minutes old.
+- CronJob: it started no Job for a scheduled time, unless `concurrencyPolicy` skipped it.
+- Service: no pod has any of its named ports, a NetworkPolicy closes all of its ports, or it lacks its load balancer
+  address.
+- Ingress, route, Gateway: its class, Gateway, backend or port does not exist, a backend or listener is `wrong`, or a
+  TLS Secret is missing or has expired.
+- Custom resource: a workload, pod or claim that it controls is `wrong`. While it is not `fine`, those that its status
+  lists count too.
+- Claim: no volume can match it, it is held, or its volume's node is down.
+
+A claim whose failover copy is missing or too old is `fine`, because its pods work. It has the reason
+`FailoverCopyBehind`, and an alert of its own.
+
+A Service without pods is `unknown` with the reason `Unused`, and a NetworkPolicy may close a Service, unless something
+needs that Service. A Service is needed if it is a NodePort or LoadBalancer, or if an Ingress, a route, or a pod's
+variables, arguments or ConfigMaps name it. A selector that has missed a pod without a Service is `wrong` too.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Recognizes pods that are unready on purpose. Only their owner can know that, so it takes an annotation."""
+"""Recognizes pods that are unready on purpose. Only their owner can know that, so it takes an annotation.
+
+Without the annotation, a pod that fails its readiness probe is `wrong`. One that exits with 0 after ten seconds or more
+and is restarted is `unknown`, and so is one that finds no node and has a negative priority.
+"""
 
 from __future__ import annotations
 

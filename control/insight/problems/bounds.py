@@ -2,6 +2,8 @@
 
 A namespace that is at its limit loses one of its own records. When the cluster is at its limit, the namespace with the
 most records loses one, so nobody can push out the records of a namespace that has fewer.
+
+A record has at most 8 reasons of health and 8 of warnings. `steer why --since` warns if a namespace is at its limit.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Finds custom resources that came back without their status, for example because Argo CD created them again.
 
 Such a resource must not get its old dependents. Its operator would find data without knowing which copy is the newest.
+
+To get its dependents back, the user deletes it with `--cascade=orphan`, and repeats the undo by its revision.
 """
 
 from __future__ import annotations

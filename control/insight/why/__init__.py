@@ -12,4 +12,7 @@ An explanation has a `Cause` (`cause.py`), which stays a value until the last st
 share the look-ups in `clues/`.
 
 An examiner must not guess, because a wrong cause costs more than "not known".
+
+The work is bounded: 10 ready and 10 unready pods of a workload, each pod's last 64 DNS queries, 1,000 settings, 100
+versions of an object, and values up to 64 KiB.
 """

@@ -1,6 +1,11 @@
 """How a rule of `steer why` states its remedy: as text, as `Advice` with a command, or as a `Fix` to an object.
 
 `offers.py` turns each form into the fields of an answer. Text may quote users, so it is never searched for a command.
+
+`--fix` changes nothing if the object has changed since the fix was shown, if a manager such as Helm would revert it, if
+it needs the user's decision, or if the cause is in another namespace. A Job, a pod without a controller and an unbound
+claim are deleted and created again. No patch is offered if such a Job or pod owns a claim or has completions, or for a
+StatefulSet's claim. The forecast names an emptyDir whose files would be lost. A Secret's value is never shown.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 Kubernetes does not parse a column's JSONPath when the definition is written, and public charts contain paths that do not
 parse. Such a definition is accepted with a warning. As in Kubernetes, the table then ends before that column.
+
+A cell's text is truncated at 32,768 characters.
 """
 
 from __future__ import annotations

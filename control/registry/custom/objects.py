@@ -1,4 +1,8 @@
-"""Validates a custom object: its values, the fields behind its scale subresource, and its CEL rules."""
+"""Validates a custom object: its values, the fields behind its scale subresource, and its CEL rules.
+
+Kubernetes prunes the fields of nested objects under `additionalProperties: true`. We keep them, because schema authors
+do not intend that.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 Other nodes never fail a pull: whatever they do not deliver comes from the registry. They do not authorize anything
 either. The caller must first resolve the image at the registry, and must verify what it receives.
+
+A node that stalls, or sends less than 200 kB/s, is given up for the registry.
 """
 
 from __future__ import annotations

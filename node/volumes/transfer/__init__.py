@@ -5,4 +5,7 @@ volumecopy.py the copy of one of them
 changes.py    finds the files that an earlier backup already has
 restore.py    a new volume that replaces the old one when it is complete
 streams.py    serves the call `Streams.Volumes` with these
+
+Paths can have any length. The parent directories of a path over 3,000 bytes can get new modification times, and their
+other files can inherit a default ACL.
 """

@@ -7,6 +7,8 @@ Their files are not part of this repository. Put them into a directory, and set 
   github.com/prometheus-operator/kube-prometheus.
 
 A query has data if it has a sample that is a number. The test prints the queries without data.
+
+In a healthy lab, nine in ten queries have data.
 """
 
 from __future__ import annotations

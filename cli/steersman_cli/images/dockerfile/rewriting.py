@@ -2,6 +2,12 @@
 
 An instruction that cannot be rewritten is refused before the build starts, with its line and a remedy. All other lines
 stay as they are, at their line numbers.
+
+These differences from a current Docker remain with buildah and Podman:
+
+- `RUN --network=none` can reach the network, and `HEALTHCHECK --start-interval` may be dropped. Both give a warning.
+- `COPY --link` may be an ordinary `COPY`, and `# syntax=` is ignored.
+- Here-documents in `RUN`, and secrets with `env=`, need a POSIX shell in the image.
 """
 
 from __future__ import annotations

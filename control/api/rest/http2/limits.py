@@ -1,4 +1,15 @@
-"""What one HTTP/2 connection may use. `docs/reference/limits.md` lists these limits for users."""
+"""What one HTTP/2 connection may use.
+
+Besides the constants below, these limits apply:
+
+- A request has at most 256 headers, with 64 KiB each and 1 MiB in all after decompression. More get 431. The connection
+  is closed above 2 MiB, or if one header exceeds its limit even when compressed.
+- At most 1,000 acknowledgements wait for a client that does not read.
+- A complete response that is not read is reset after about 3 minutes.
+- The connection is closed if the client's host does not respond for about a minute.
+
+When a client certificate expires, its connection accepts no more requests. Open watches continue.
+"""
 
 from __future__ import annotations
 

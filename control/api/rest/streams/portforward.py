@@ -9,6 +9,9 @@ bytes.
 
 A connection's error is reported on its own error stream, and does not affect other connections. When the client closes,
 each connection delivers the rest of its input before it ends.
+
+A connection whose client has closed its sending half may still be waiting for a response. It is closed after one to two
+minutes without output, and in Kubernetes after a second.
 """
 
 from __future__ import annotations

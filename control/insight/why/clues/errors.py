@@ -3,6 +3,15 @@
 A program that gives up prints a burst of errors, and then at most that it shuts down. The decisive error is the first
 of the most severe ones in that burst. A line that only sums up, such as "Aborting", comes last. Errors that a healthy
 replica logs too explain nothing.
+
+The log is plain text, JSON or logfmt: its last 400 lines, or the last 40 if those exceed 64 KiB. The answer quotes:
+
+- of a traceback, the exception. In a chain, that is Python's last exception, or the innermost `Caused by`;
+- of several errors, the decisive one, and up to two others;
+- for an error that a server of the pod logs too, also the name of that server's pod;
+- without an error, the last message.
+
+A quotation has the code `program-error`.
 """
 
 from __future__ import annotations

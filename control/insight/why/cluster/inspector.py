@@ -11,6 +11,8 @@
 
 Callers pass objects, never addresses, so that packets go only to a Service with a selector, to its pods, or to a node's own
 proxy. A question that cannot be asked or answered returns `Unchecked`, and a rule then draws no conclusion.
+
+At most ten pods and ten proxies are asked.
 """
 
 from __future__ import annotations

@@ -1,6 +1,10 @@
 """Follows a custom resource to the objects that it manages, and a missing object to the resource that should write it.
 
 Both rest on conventions, and know no product.
+
+A resource leads to the objects that it owns, to those in `status.resources` or `status.inventory`, and to its
+references, such as `issuerRef`. The writer of a missing object is a resource whose kind ends in Secret or ConfigMap,
+such as SealedSecret, or one that names the object in a field such as `spec.secretName` or `spec.target.name`.
 """
 
 from __future__ import annotations
