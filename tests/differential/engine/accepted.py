@@ -21,7 +21,7 @@ _OBJECT_IN_REVIEW = re.compile(r"^\.reviews\.\w+\[\]\.(object|oldObject)(?=\.(ob
 
 
 class Entry(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
-    category: Literal["documented", "wording", "timing", "version", "kubernetes-fault"]
+    category: Literal["documented", "harmless", "wording", "timing", "version", "kubernetes-fault"]
     field: str
     row: str = ""
     reason: str = ""

@@ -16,7 +16,9 @@ from tests.differential.nodes.facts import Difference
 
 
 class Entry(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
-    category: Literal["documented", "equivalent", "minor", "wording", "timing", "version", "kubernetes-fault"]
+    category: Literal[
+        "documented", "harmless", "equivalent", "minor", "wording", "timing", "version", "kubernetes-fault"
+    ]
     fact: str
     row: str = ""
     reason: str = ""
