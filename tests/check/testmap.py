@@ -230,7 +230,7 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     "steersman_servers.py": ("e2e/hosts/test_lab_command.py",),
     "bench/crowd.py": ("e2e/cluster/test_scale.py",),
     # Tests that use a file without importing or naming it.
-    "docs/guides/grpc.md": ("integration/clients/test_node.py",),
+    "examples/grpc/node/": ("integration/clients/test_node.py",),
     "docs/guides/python-sdk.md": ("e2e/clients/test_sdk.py",),
     "tests/check/": ("unit/check", "integration/check"),
     "tests/mutation/": ("integration/check",),

@@ -1,4 +1,4 @@
-"""The Node.js client of the gRPC guide, against a real member."""
+"""The Node.js client in `examples/grpc/node`, against a real member."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 
 import steersman
 from tests.integration.served import config_map
-from tests.support.manual import ROOT, blocks
+from tests.support.manual import ROOT
 from tests.support.patience import PATIENCE_S
 
 
@@ -50,9 +50,7 @@ async def run_client(cluster, rest, namespace, tmp_path):
     }
     await rest.made(f"/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}/rolebindings", binding)
     (tmp_path / "token").write_text((await rest.made(f"{accounts}/node/token", {"spec": {}}))["status"]["token"])
-    (tmp_path / "watch.js").write_text(
-        next(block.text for block in blocks("docs/guides/grpc.md") if block.language == "js")
-    )
+    shutil.copy(ROOT / "examples/grpc/node/watch.js", tmp_path)
     shutil.copy(cluster.folder / "ca" / "ca.crt", tmp_path)
 
     @asynccontextmanager
