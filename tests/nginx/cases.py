@@ -1,7 +1,7 @@
 """The Ingresses and requests of the comparison. Each host has one subject.
 
-A request's `differs` names a difference that docs/reference/ingress-nginx.md lists. Its `report` is the public bug report
-that it was written after.
+A request's `differs` names a difference that docs/reference/ingress-nginx.md or `control.ingress.nginx` lists.
+Its `report` is the public bug report that it was written after.
 """
 
 from __future__ import annotations
