@@ -1,4 +1,19 @@
-"""For all tests: time limits that suit the machine, the order of the tests, and the one lab that a process shares."""
+"""For all tests: time limits that suit the machine, the order of the tests, and the one lab that a process shares.
+
+These settings differ from what users have, in all tests or in labs that many tests share. A test with a lab of its own
+states its flags.
+
+- `STEERSMAN_OFFLINE` is set, except in the test world, because no test may reach the internet.
+- `STEERSMAN_BUILDER` is buildah, because a Docker daemon is outside the test world. The suites `docker` and `podman`
+  test the others.
+- `GOGC` and `OPENBLAS_NUM_THREADS` are set and inherited by labs, to save CPU time.
+- `--metrics-interval` and `--autoscaler-sync-period` are 1 or 2 seconds in the labs for metrics and kubectl. Otherwise
+  each test would wait for several periods of 15 seconds.
+- `--follower-sessions-from` is 0 in the shared lab with three members, because no lab is large enough for the default.
+- Tests run as root, except in the test world, because they create namespaces.
+- `steer` is usually forked from a process that has imported it, to save CPU time.
+- Public images are made from this machine's programs. Grafana's only answers health checks.
+"""
 
 import gc
 import os

@@ -3,6 +3,16 @@
 They are on a lab's segment (`lab.topology`), beside its registry, and are set up over SSH: by Ansible, in the
 tests of `ansible/`. They boot within two seconds. Packages that this machine lacks (a server for SSH, chrony) are
 installed once into a layer of their own, kept in `LAYERS`; this machine's own packages stay as they are.
+
+They differ from real hosts, and from the guests of the suites `host` and `guests`, in these ways:
+
+- They use this machine's kernel, without AppArmor, udev, loading of modules or setting of the clock.
+- In a reboot, systemd stops its units, and the test boots the host again with a new boot ID.
+- Packages are installed beforehand, with all of this machine's, because the hosts have no package source.
+- SSH uses cheap algorithms, to save CPU time.
+- They have no internet. So `steersman_registry_mirrors` names a registry with the labs' images, except in `archive`,
+  and `monitoring_grafana_repository` is empty.
+- The release is built for their own Python, and often unpacked beforehand, except in `archive`.
 """
 
 from __future__ import annotations

@@ -17,8 +17,8 @@ PAGE = "docs/internals/test-differences.md"
 FIRST_START = {"--initial-cluster"}  # a unit reads it from a file
 
 
-def unlisted(names: set[str]) -> set[str]:
-    return names - set(re.findall(r"`([\w-]+)`", (ROOT / PAGE).read_text()))
+def unlisted(names: set[str], file: str = PAGE) -> set[str]:
+    return names - set(re.findall(r"`([\w-]+)`", (ROOT / file).read_text()))
 
 
 @pytest.mark.parametrize("offline", [True, False])
@@ -40,10 +40,12 @@ def test_the_settings_of_all_tests_and_of_shared_labs_are_listed():
     source = "".join((ROOT / "tests" / path / "conftest.py").read_text() for path in ("", "e2e", "kubectl"))
     variables = re.findall(r'os\.environ(?:\[|\.setdefault\()"(\w+)"', source)
     flags = re.findall(r"--(?:node|control)-flag=(--[\w-]+)", source)
-    assert unlisted({*variables, *flags}) == {"PATH", "PYTEST_TIMEOUT"}, f"remove the others, or add them to {PAGE}"
+    missing = unlisted({*variables, *flags}, "tests/conftest.py")
+    assert missing == {"PATH", "PYTEST_TIMEOUT"}, "remove the others, or add them to the docstring of tests/conftest.py"
 
 
 def test_the_settings_that_bare_hosts_add_to_the_example_inventory_are_listed():
     variables = BareLab(Topology("lab", 1, 1)).inventory()["all"]["vars"]
     settings = {name for name in variables if not name.startswith("ansible_")}
-    assert unlisted(settings) == {"steersman_cluster"}, f"remove the others, or add them to {PAGE}"
+    missing = unlisted(settings, "tests/provisioning/bare_hosts.py")
+    assert missing == {"steersman_cluster"}, "remove the others, or add them to the docstring of bare_hosts.py"
