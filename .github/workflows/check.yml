@@ -1,4 +1,3 @@
-# This workflow passes actionlint, but has never run on GitHub.
 name: Check
 
 on:
