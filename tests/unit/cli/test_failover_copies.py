@@ -6,10 +6,13 @@ from unittest.mock import AsyncMock
 import pytest
 
 from steersman.types import Node
+from steersman_cli.backup.noderecovery.placing import Placer
+from steersman_cli.backup.noderecovery.survey import Claim, Group
+from steersman_cli.backup.restic import BackupError
 from steersman_cli.volumes import listing, removal
 from steersman_common.volumes import builder, failover, local
 from steersman_common.volumes.failover import FailoverCopy
-from steersman_common.volumes.listing import Disks
+from steersman_common.volumes.listing import Disks, Listing, Volume
 
 CLAIM = {
     "metadata": {"namespace": "shop", "name": "db"},
@@ -60,6 +63,15 @@ async def test_a_node_with_what_may_be_the_last_copy_is_not_removed(monkeypatch,
     refusal = await refusal_for_n2(monkeypatch, volumes, answer)
     assert "may be the last copy" in refusal
     assert advice in refusal
+
+
+@pytest.mark.parametrize("status", ["Bound", "Released"])
+async def test_no_copy_is_promoted_into_the_directory_of_another_volume(status):
+    """The other volume is the orphan of an earlier recovery, which a second claim has adopted."""
+    adopted = Volume("pvc-a-n2", status, "n2", PATH, "shop/lost-writes")
+    placer = Placer(AsyncMock(), Listing([adopted], {}), "n1", bound_claims=(), empty=())
+    with pytest.raises(BackupError, match=r"n2 has the volume pvc-a-n2 .* Clone or back up that volume"):
+        await placer.place(Group([Claim("shop/db", replicated())]), {}, required="n2")
 
 
 def test_a_restored_volume_is_replicated_but_has_no_state_of_the_saved_one():

@@ -70,7 +70,7 @@ class Placer:
         obstacles = []
         for node in sorted(nodes, key=lambda node: (node not in attempted, self._has_orphan(group, node))):
             try:
-                self._check_unoccupied(group, node)
+                self._check_unoccupied(group, node, has_failover_copy=bool(required))
                 self._promised += await self._check_room(group, sizes, node)
             except BackupError as error:
                 obstacles.append(str(error))
@@ -112,7 +112,7 @@ class Placer:
             (copy.node, copy.status) == (node, ORPHANED) and copy.path in paths for copy in self._listing.volumes
         )
 
-    def _check_unoccupied(self, group: Group, node: str) -> None:
+    def _check_unoccupied(self, group: Group, node: str, *, has_failover_copy: bool) -> None:
         """Raise BackupError if a node has, or may have, data where the volumes would go that cannot be renamed."""
         if reason := self._listing.unsearched.get(node):
             raise BackupError(f"{node} does not answer ({reason})")
@@ -129,9 +129,14 @@ class Placer:
                         f"{node} has an orphaned copy of {claim.key}, which `steer volume list` describes"
                     )
                 if other.status != ORPHANED and other.name not in (own, local.journal_name(own)):
+                    advice = "Add a node, or use `steer backup restore` with --claim and --into"
+                    if has_failover_copy:
+                        advice = (
+                            "The failover copy is on that node. Clone or back up that volume, delete its claim, erase "
+                            "it with `steer volume delete`, and repeat this command"
+                        )
                     raise BackupError(
-                        f"{node} has the volume {other.name} in the directory that {claim.key} needs. Add a node, or "
-                        "use `steer backup restore` with --claim and --into"
+                        f"{node} has the volume {other.name} in the directory that {claim.key} needs. {advice}"
                     )
 
     async def _check_room(self, group: Group, sizes: Mapping[str, int], node: str) -> Counter[tuple[str, int]]:
