@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import re
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -44,6 +45,8 @@ def _prepare(user: History) -> str:
         return ""
     keys = [key for key, volume in model.seen.volumes.items() if volume.storage_class == classes.REPLICATED]
     keys = [key for key in keys if model.ledger.rows(model.contents(key)) is not None and databases.can_run(user, key)]
+    users = Counter(volume.directory for volume in model.seen.volumes.values())
+    keys = [key for key in keys if users[model.seen.volumes[key].directory] == 1]  # an adopted orphan is in the way
     for copy in user.unclaimed(*volumes.UNCLAIMED):
         is_in_the_way = any(model.seen.volumes[key].directory == copy.directory for key in keys)
         if is_in_the_way or user.cluster.disks[copy.node].spare()[0] < 2 * ROOM_BYTES:
