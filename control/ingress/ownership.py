@@ -11,13 +11,12 @@ without these rules. They remain served beside each other, so that an upgrade in
 A domain's tenants are the namespaces with routes on it. A namespace's tenure is the number of its first claim there.
 
 A visitor takes http://HOST and https://HOST for the same site. So a path that a namespace serves on only one of them is
-closed to other namespaces on the other. Claims that a version without this rule granted remain served.
+closed to other namespaces on the other, and their TCP listeners cannot take that port. Claims that a version without
+this rule granted remain served.
 
 A wildcard rule keeps its paths on all hosts that it covers. A rule without a host owns no host, and gives way when a
 namespace names one. A Gateway with its own address conflicts with no other, but reservations apply to it. A Gateway's
 namespace does not conflict with the routes that the Gateway admits.
-
-On such a host, another namespace's TCP listener cannot take the other of the ports 80 and 443 either.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ series for each receiver in use and for no other, so none works if all series ri
 Before 0.27, or without its flag, Alertmanager counts by kind of integration only. Receivers of one kind then share a
 series, and fail together as far as the rules can tell. That errs towards stopping the heartbeat.
 
-For those kinds, the heartbeat is a webhook, and ntfy counts as Discord.
+In that count by kind, the heartbeat is a webhook, and ntfy counts as Discord.
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ Sources: SyncPod, killContainer and terminationOrdering in k8s.io/kubernetes/pkg
 we never let a postStart hook block a stop for good, and we honour a grace period that is shortened later.
 
 A deletion waits for a postStart hook for at most half of the grace period. A container whose PID 1 has no handler for
-its stop signal never receives it, and so does not get those two seconds.
+its stop signal never receives it, and so does not get the two seconds to handle it.
 """
 
 from __future__ import annotations

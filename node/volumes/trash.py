@@ -7,7 +7,7 @@ logs and unused images go first. Until then, the trash counts as free space for 
 To free space, the node asks the control plane to delete the TrashedVolume, so that a concurrent restore either wins or
 is refused. If no answer comes, the node erases a local volume anyway: the full disk may be what stops the control plane.
 
-On a disk with trash, a new reserved volume leaves twice that margin free.
+On a disk with trash, a new reserved volume leaves twice as much free as the level at which the disk is about to be full.
 """
 
 from __future__ import annotations

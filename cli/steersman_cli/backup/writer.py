@@ -25,7 +25,7 @@ from steersman_common.backups.savedobjects import RESTORE_MANAGER
 from steersman_common.notfound import ignoring, or_none
 
 ACCOUNT_FIELDS: Final = ("imagePullSecrets", "secrets", "automountServiceAccountToken")
-UNFINISHED: Final = "steersman.io/unfinished"
+UNFINISHED: Final = "steersman.io/unfinished"  # annotation: a restore or migration has not finished the object yet
 NO_STATUS: Final = (
     "has no status in the copy, because a status can name resources of the original. Its operator may not know which "
     "replica has the newest data: check the copy's data before you rely on it"

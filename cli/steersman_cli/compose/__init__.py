@@ -24,5 +24,6 @@ Small differences from Docker, which get no warning:
 - `PROJECT-SERVICE-N` resolves only for a service's single container, not for each replica. The default host name is the
   pod's name.
 - An empty volume with `driver_opts` or `subpath` is not filled from the image.
+- A service with `platform` runs only on nodes of that architecture. Docker emulates other architectures.
 - `ulimits` are lowered to containerd's hard limits.
 """

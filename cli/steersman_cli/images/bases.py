@@ -3,6 +3,8 @@
 A stand-in is a substitute that the cluster stores under a public image's name. It does not hide the public image. It is
 used only if the public registry cannot be resolved or reached, or if STEERSMAN_OFFLINE is set. Only the images that the
 Dockerfile names are looked at, so other builds contact no registry here.
+
+`steer image pull` replaces a stand-in with the public image.
 """
 
 from __future__ import annotations

@@ -4,6 +4,15 @@ They are one pod annotation with a JSON object, and apply to the pod's regular c
 could get the same effect from another image or command, and it can join only a pod of its namespace that allows it.
 So pod security admission does not need to read them.
 
+The keys are the fields of `ContainerOptions` in camelCase:
+
+    {"user": "node:node", "clearEntrypoint": true, "healthcheck": {"interval": 10, "startPeriod": 60}, "fill": ["/data"],
+     "tmpfs": {"/run": ["size=1m", "mode=700"]}, "hosts": [["my_host", "host-gateway"]], "ulimits": {"nofile": [1024, 4096]},
+     "joins": {"network": {"labels": {"app": "vpn"}, "healthy": true}}}
+
+`healthcheck` runs the exec readiness probe, or else the image's HEALTHCHECK, by Docker's rules. A pod can join only a
+pod on its own node.
+
 `fill` is ignored with `runAsNonRoot` or `hostUsers: false`. A pod with `shares` must have a single container, which
 gets new namespaces at each restart.
 """

@@ -24,6 +24,8 @@ a slow one. After that, the earlier output is kept only up to `EARLY_OUTPUT_BYTE
 A file that would grow past 10 MiB is renamed to `<log path>.1`, that one to `.2`, and so on to `.4`. When the disk is
 full, output is counted and thrown away: containers must not stop because their log cannot be kept. Each kind
 of loss leaves an empty file beside the log (`loss_marker`), so that readers can report it.
+
+If the command of `kubectl run -i` exits before kubectl attaches, kubectl prints the log, which merges both streams.
 """
 
 from __future__ import annotations

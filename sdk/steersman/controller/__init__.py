@@ -7,6 +7,8 @@
     run(label_teams)
 
 To test a controller, pass it to `steersman.testing.simulated_cluster`.
+
+A controller caches every object of its kinds in the watched namespaces, and makes one request for each write.
 """
 
 from steersman.controller._context import Context

@@ -4,6 +4,8 @@ An apply never removes another manager's fields. If an edit has put one field in
 `httpGet` or port 81 for port 80, the apply therefore results in both. `Repair` removes such fields.
 
 No schema is needed: `metadata.managedFields` shows which fields are atomic, and which keys identify a list's items.
+
+A list item that somebody both renames and changes counts as theirs, and stays beside the controller's.
 """
 
 from __future__ import annotations
