@@ -2,6 +2,9 @@
 
 A copy stays on its node while that node is in the cluster, even if it is off, because the node may return with it. It
 goes elsewhere only if the node was deleted, or had no room for a first copy.
+
+An adopted orphan has the path of the volume that it came from. A node stores copies by path, so such *twins* never share
+a node for their copies. If they have chosen one at the same time, the twin with the greater name leaves.
 """
 
 from __future__ import annotations
@@ -36,6 +39,7 @@ class View:
     nodes: Sequence[Node] = ()
     pods: Sequence[Pod] = ()
     loads: Mapping[str, int] = field(default_factory=dict)
+    twins: Sequence[PersistentVolume] = ()
 
 
 def _supports(node: Node) -> bool:
@@ -58,19 +62,20 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001
     is_busy = volume.deleting or not annotations.keys().isdisjoint((local.MOVING_TO, failover.PROMOTE))
     if is_busy or local.LAYOUT not in annotations or annotations.get(local.PROBLEM) == local.DATA_MISSING:
         return NOTHING
-    exists = any(node.name == present for node in view.nodes)
-    if exists and f"{present} {failover.NO_ROOM}" not in annotations.get(failover.PROBLEM, ""):
+    must_leave = any(failover.node_of(twin) == present and twin.name < volume.name for twin in view.twins)
+    may_stay = not must_leave and any(node.name == present for node in view.nodes)
+    if may_stay and f"{present} {failover.NO_ROOM}" not in annotations.get(failover.PROBLEM, ""):
         return NOTHING
     candidates = [
         node.name
         for node in view.nodes
-        if node.name not in (present, local.node_of(volume))
+        if node.name not in (present, local.node_of(volume), *map(failover.node_of, view.twins))
         and node.ready
         and not node.spec.unschedulable
         and _supports(node)
         and _could_run(view.pods, node)
     ]
-    if exists:  # try the nodes in turn
+    if may_stay:  # try the nodes in turn
         chosen = min(candidates, key=lambda name: (name < present, name), default=present)
     else:
         chosen = min(candidates, key=lambda name: (view.loads.get(name, 0), name), default="")
@@ -107,7 +112,8 @@ class FailoverCopyController(Controller[str, View]):
         def volume_changed(old: PersistentVolume | None, new: PersistentVolume | None) -> None:
             if new is not None and failover.is_replicated(new):
                 self._replicated.add(new.name)
-                enqueue(new.name, self._volumes.change_revision)
+                for volume in (new, *self._twins(new)):
+                    enqueue(volume.name, self._volumes.change_revision)
             elif old is not None:
                 self._replicated.discard(old.name)
 
@@ -126,6 +132,10 @@ class FailoverCopyController(Controller[str, View]):
         self._classes.subscribe(class_changed)
         self._nodes.subscribe(node_changed)
 
+    def _twins(self, volume: PersistentVolume) -> list[PersistentVolume]:
+        others = (self._volumes.get("", name) for name in self._replicated - {volume.name})
+        return [other for other in others if other is not None and other.spec.local == volume.spec.local]
+
     async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
         nodes = self._nodes.list()
         if key == CLASS_KEY:
@@ -140,4 +150,4 @@ class FailoverCopyController(Controller[str, View]):
             for pod in (self._pods.list(claim.namespace) if claim else ())
             if claim and not pod.finished and any(used.name == claim.name for used in claims_of(pod))
         ]
-        return View(volume, nodes, pods, Counter(map(failover.node_of, self._volumes.list())))
+        return View(volume, nodes, pods, Counter(map(failover.node_of, self._volumes.list())), self._twins(volume))

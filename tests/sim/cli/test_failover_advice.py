@@ -10,10 +10,12 @@ import pytest
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.failover.sender import Sender
 from steersman.testing import simulated_cluster
+from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.backup.noderecovery import promotion
 from steersman_cli.backup.noderecovery.survey import Claim, Group
 from steersman_common.volumes import failover, local
+from steersman_common.volumes.builder import affinity
 from steersman_common.volumes.listing import Listing
 from tests.e2e.advice import advised
 from tests.sim.controllers.volumes import claim
@@ -59,6 +61,20 @@ def test_the_copy_of_missing_data_is_released_and_not_assigned_again(steer, clus
     (message,) = (condition["message"] for condition in conditions if condition["type"] == failover.BEHIND)
     steer(shlex.join(advised(message, "volumes.failover: steer annotate pv {} {}-")))
     assert keeper(cluster, volume) is None
+
+
+@pytest.mark.parametrize("chosen_at_once", [{}, {failover.NODE: "node-2"}])
+def test_an_adopted_orphan_gets_its_copy_on_another_node_than_its_origin(cluster, volume, chosen_at_once):
+    """Both have one path, so each would turn the other's copy into an orphan in every round."""
+    cluster.kill_nodes("node-1")
+    origin = cluster.client.get("pv", volume)
+    annotations = {key: value for key, value in origin["metadata"]["annotations"].items() if key != failover.NODE}
+    annotations |= {local.SELECTED_NODE: "node-3"} | chosen_at_once
+    spec = origin["spec"] | {"claimRef": None, "nodeAffinity": affinity(cluster.client.get(Node, "node-3"))}
+    metadata = {"name": f"{volume}-node-3", "annotations": annotations}
+    cluster.client.create({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec})
+    assert keeper(cluster, metadata["name"]) in (None, "node-1")
+    assert keeper(cluster, volume) == "node-2"
 
 
 def test_deleting_a_silent_node_gives_its_copy_to_another(steer, cluster, volume):
