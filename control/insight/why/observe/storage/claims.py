@@ -44,6 +44,7 @@ from steersman_common.volumes.local import (
     OTHER_COPY_FOUND,
     PROBLEMS,
     is_local,
+    journal_name,
     node_of,
 )
 
@@ -180,7 +181,11 @@ def examine_usage(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanat
 def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
     """Explain whether a claim has a volume that pods can mount."""
     problem = next((condition for condition in claim.status.conditions if condition.type in PROBLEMS), None)
-    if claim.status.phase == "Lost":
+    if claim.status.phase == "Lost" and view.get(PersistentVolume, "", journal_name(claim.spec.volume_name)):
+        cause = Cause("volume-moving", "its volume is being switched to another node")
+        remedy = "if the command that moves it was interrupted, repeat that command. The data is kept"
+        yield wrong("has no volume at the moment", cause, remedy)
+    elif claim.status.phase == "Lost":
         cause = Cause(
             "volume-deleted", "{object} was deleted", object=Ref("PersistentVolume", "", claim.spec.volume_name)
         )

@@ -220,8 +220,11 @@ def test_a_claim_that_lost_its_volume_says_so(now: Any) -> None:
     assert (event.type, event.reason) == ("Warning", "ClaimLost")
 
 
-def test_a_move_is_not_reported_as_a_loss_of_data(now: Any) -> None:
-    _, event = reconcile(View(claim(volumeName="v", phase="Bound"), None, is_moving=True), now).intents
+async def test_a_move_is_not_reported_as_a_loss_of_data(now: Any) -> None:
+    cached = {"c": claim(volumeName="v", phase="Bound"), local.journal_name("v"): volume()}
+    cache = Mock(get=lambda _namespace, name: cached.get(name), list=list)
+    view = await PersistentVolumeController(Mock(cache=Mock(return_value=cache))).observe(("ka", "c"), None)
+    _, event = reconcile(view, now).intents
     assert (event.type, event.reason) == ("Normal", "VolumeMoving")
 
 

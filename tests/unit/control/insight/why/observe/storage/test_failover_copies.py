@@ -61,6 +61,18 @@ def test_a_dead_nodes_claim_has_the_time_of_its_failover_copy(epoch: str, is_nam
     assert ("failover copy on node node-1 has the writes until 2026-01-01T11:59:40Z" in texts(answer)) == is_named
 
 
+def test_an_interrupted_move_is_to_be_repeated() -> None:
+    world = Scene()
+    world.put(claim("") | {"status": {"phase": "Lost"}})
+    assert world.why("PersistentVolumeClaim", "data").code == "volume-deleted"
+    world.put(
+        {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": local.journal_name("v")}, "spec": {}}
+    )
+    answer = world.why("PersistentVolumeClaim", "data")
+    assert answer.code == "volume-moving"
+    assert b"restore" not in answer.encode()
+
+
 def test_a_claim_of_the_missing_class_leads_to_the_nodes() -> None:
     world = Scene()
     world.put(claim("") | {"spec": {"storageClassName": failover.CLASS}, "status": {"phase": "Pending"}})
