@@ -869,13 +869,14 @@ groups:
           summary: "Claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} has less than 10 % of its inodes left"
           description: No file can be created without a free inode. Delete files, or raise the claim's storage request.
 
-      # The series starts when the copy is missing or a minute old. A burst of writes may take a few minutes to send.
+      # The series starts when the copy is missing or a minute old. A burst of writes may take two minutes to send,
+      # and the series counts for another minute after its end.
       - alert: SteersmanFailoverCopyBehind
         expr: |
           max by (namespace, persistentvolumeclaim) (
             last_over_time(kube_persistentvolumeclaim_status_condition{condition="FailoverCopyBehind", status="true"}[1m])
           ) == 1
-        for: 2m
+        for: 3m
         labels: *claim
         annotations:
           summary: "Claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} has no current failover copy"

@@ -424,9 +424,9 @@ CASES: dict[str, Case] = {
             f'kube_persistentvolumeclaim_status_condition{{{CLAIM},condition="FailoverCopyBehind",status="true"}}': "1x99"
         },
         {
-            f'kube_persistentvolumeclaim_status_condition{{{CLAIM},condition="FailoverCopyBehind",status="true"}}': "0x99"
+            f'kube_persistentvolumeclaim_status_condition{{{CLAIM},condition="FailoverCopyBehind",status="true"}}': "1 1 stale"
         },
-        2,
+        3,
         CLAIM,
     ),
     "KubeQuotaAlmostFull": Case(
