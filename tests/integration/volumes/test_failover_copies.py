@@ -123,7 +123,6 @@ def test_a_node_is_killed_at_each_step_of_a_promotion(disk: Disk, monkeypatch: p
     assert step > 5
 
 
-@pytest.mark.slow
 def test_a_failed_promotion_is_reported_and_tried_again(
     pair: tuple[Side, Side], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -139,6 +138,7 @@ def test_a_failed_promotion_is_reported_and_tried_again(
     assert (keeper.mount("second") / "rows").read_bytes() == ROWS
 
 
+@pytest.mark.slow
 def test_a_move_swaps_the_roles_although_the_old_node_is_killed(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
     for step in count():
         source, keeper = pair_in(disk.folder / str(step))

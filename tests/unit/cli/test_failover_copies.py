@@ -70,7 +70,7 @@ async def test_no_copy_is_promoted_into_the_directory_of_another_volume(status):
     """The other volume is the orphan of an earlier recovery, which a second claim has adopted."""
     adopted = Volume("pvc-a-n2", status, "n2", PATH, "shop/lost-writes")
     placer = Placer(AsyncMock(), Listing([adopted], {}), "n1", bound_claims=(), empty=())
-    with pytest.raises(BackupError, match=r"n2 has the volume pvc-a-n2 .* Clone or back up that volume"):
+    with pytest.raises(BackupError, match=r"n2 has the volume pvc-a-n2 .* Save what you need from that volume"):
         await placer.place(Group([Claim("shop/db", replicated())]), {}, required="n2")
 
 

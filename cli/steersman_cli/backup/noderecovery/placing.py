@@ -132,8 +132,8 @@ class Placer:
                     advice = "Add a node, or use `steer backup restore` with --claim and --into"
                     if has_failover_copy:
                         advice = (
-                            "The failover copy is on that node. Clone or back up that volume, delete its claim, erase "
-                            "it with `steer volume delete`, and repeat this command"
+                            "The failover copy is on that node. Save what you need from that volume, erase it "
+                            "with `steer volume delete`, and repeat this command"
                         )
                     raise BackupError(
                         f"{node} has the volume {other.name} in the directory that {claim.key} needs. {advice}"
