@@ -52,7 +52,10 @@ def follow(user: History, command: str) -> None:
 @action(2, urgent_if=lambda user: user.advice)
 def follow_advice(user: History) -> None:
     # Those who drain a node or remove it have their own action.
-    if commands := [command for command in user.advice if not command.startswith(("drain", "cordon", "lab"))]:
+    commands = [command for command in user.advice if not command.startswith(("drain", "cordon", "lab"))]
+    # Only a node that is gone for good is to be deleted, and it may have returned since that advice.
+    outdated = {f"delete node {node}" for node in user.cluster.disks if user.cluster.is_on(node)}
+    if commands := [command for command in commands if command not in outdated]:
         follow(user, user.random.choice(commands))
     else:
         user.advice = []

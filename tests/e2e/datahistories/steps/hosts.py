@@ -27,8 +27,7 @@ def _off(user: History) -> list[str]:
 
 
 def _unready(user: History) -> list[str]:
-    """A node that has just booted may be NotReady for a moment. The model knows no deleted node that keeps running."""
-    return [node for node, is_ready in user.model.seen.ready.items() if not is_ready and node in _off(user)]
+    return [node for node, is_ready in user.model.seen.ready.items() if not is_ready]
 
 
 def _deleted(user: History) -> list[str]:
