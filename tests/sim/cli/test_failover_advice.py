@@ -63,17 +63,14 @@ def test_the_copy_of_missing_data_is_released_and_not_assigned_again(steer, clus
     assert keeper(cluster, volume) is None
 
 
-@pytest.mark.parametrize("chosen_at_once", [{}, {failover.NODE: "node-2"}])
-def test_an_adopted_orphan_gets_its_copy_on_another_node_than_its_origin(cluster, volume, chosen_at_once):
+def test_an_adopted_orphan_leaves_the_node_that_has_its_origins_copy(cluster, volume):
     """Both have one path, so each would turn the other's copy into an orphan in every round."""
-    cluster.kill_nodes("node-1")
     origin = cluster.client.get("pv", volume)
-    annotations = {key: value for key, value in origin["metadata"]["annotations"].items() if key != failover.NODE}
-    annotations |= {local.SELECTED_NODE: "node-3"} | chosen_at_once
+    annotations = origin["metadata"]["annotations"] | {local.SELECTED_NODE: "node-3"}
     spec = origin["spec"] | {"claimRef": None, "nodeAffinity": affinity(cluster.client.get(Node, "node-3"))}
     metadata = {"name": f"{volume}-node-3", "annotations": annotations}
     cluster.client.create({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec})
-    assert keeper(cluster, metadata["name"]) in (None, "node-1")
+    assert keeper(cluster, metadata["name"]) == "node-1"
     assert keeper(cluster, volume) == "node-2"
 
 

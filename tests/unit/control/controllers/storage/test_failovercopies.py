@@ -23,7 +23,7 @@ def node(name, *, ready=True, btrfs=True, **spec):
     return Node.from_dict({"metadata": {"name": name, "labels": {"name": name}}, "spec": spec, "status": status})
 
 
-def chosen(nodes, annotations=None, pod_spec=None, loads=None):
+def chosen(nodes, annotations=None, pod_spec=None, loads=None, twin_on=None):
     own = {
         local.PROVISIONED_BY: local.PROVISIONER,
         local.SELECTED_NODE: "a",
@@ -32,7 +32,9 @@ def chosen(nodes, annotations=None, pod_spec=None, loads=None):
     }
     volume = PersistentVolume.from_dict({"metadata": {"name": "pvc", "annotations": own | (annotations or {})}})
     pods = [Pod.from_dict({"metadata": {"name": "db"}, "spec": {"nodeName": "a", **pod_spec}})] if pod_spec else []
-    intents = reconcile(View(volume, [node("a"), *nodes], pods, loads or {}), NOW).intents
+    twin = {"name": "pvc-b", "annotations": own | {failover.NODE: twin_on}}
+    twins = [PersistentVolume.from_dict({"metadata": twin})] if twin_on else []
+    intents = reconcile(View(volume, [node("a"), *nodes], pods, loads or {}, twins), NOW).intents
     return intents[0].patch["metadata"]["annotations"][failover.NODE] if intents else UNCHANGED
 
 
@@ -46,6 +48,11 @@ def test_the_copy_goes_where_the_pod_could_run_and_fewest_copies_are():
     assert chosen([node("b"), node("c")], pod_spec={"nodeSelector": {"name": "c"}}) == "c"
     assert chosen([node("b", taints=[TAINT])], pod_spec={"tolerations": [{"key": "gpu", "operator": "Exists"}]}) == "b"
     assert chosen([node("b"), node("c")], loads={"b": 1}) == "c"
+
+
+def test_the_copy_avoids_that_of_a_volume_with_the_same_path():
+    assert chosen([node("b"), node("c")], twin_on="b") == "c"
+    assert chosen([node("b"), node("c")], {failover.NODE: "b"}, twin_on="b") == UNCHANGED
 
 
 def test_a_copy_leaves_only_a_node_that_was_deleted_or_has_no_room():
