@@ -166,7 +166,8 @@ def _without_schedule(claim: str, node: str) -> str:
     restore = shell_command("steer backup restore --claim {}", claim)
     return (
         "the cluster has no backup schedule, so it knows no repository. If you have a backup, give its repository to "
-        f"`steer backup schedule set` and repeat this command. Or run `{delete}` and `{restore}` with --repo"
+        "`steer backup schedule set CRON --repo REPOSITORY` and repeat this command. "
+        f"Or run `{delete}` and `{restore}` with --repo"
     )
 
 
