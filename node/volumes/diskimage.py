@@ -143,7 +143,7 @@ def all_subvolumes(image: Path) -> Iterator[Path]:
         _unmount(top)
 
 
-def stable_message(error: Exception) -> str:
+def stable_message(error: Exception | str) -> str:
     """Return an error's text without the random mount points of `all_subvolumes`, so that a repeat is the same text."""
     return re.sub(rf"{TEMPORARY_MOUNTS}/steersman-subvolumes-[\w-]+", "IMAGE", str(error) or type(error).__name__)
 

@@ -6,7 +6,9 @@ The application comes first: nothing here is in its write path, and a volume tha
 from __future__ import annotations
 
 import asyncio
+import errno
 import logging
+import os
 import subprocess
 from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import ExitStack, suppress
@@ -29,11 +31,14 @@ from steersman.clock import Clock
 from steersman_common.text.shell import shell_command
 from steersman_common.transport.httpserver import PLAIN, Response, Stream
 from steersman_common.volumes import failover, local
+from steersman_common.volumes.archives import environment
 
 log = logging.getLogger(__name__)
 
 CHUNK: Final = 1 << 20
 TICK_S: Final = 0.5  # how often the free space of each volume is checked
+WHOLE_EVERY: Final = 60  # failures of `btrfs send`. A whole snapshot may get through, but is expensive to try
+LONG_PATH: Final = "Btrfs cannot send a path of more than 4095 bytes. Find it in the volume, and shorten or delete it"
 
 
 @dataclass(slots=True)
@@ -43,6 +48,7 @@ class _Link:
     Attributes:
         copied_at: the moment that the copy has; None until its node has said that it has one.
         own_problem: why this node could not serve the last request.
+        send_problem: why `btrfs send` has failed `failed_sends` times in a row.
         is_cleared: the volume is too full, and its snapshots were deleted.
     """
 
@@ -52,6 +58,8 @@ class _Link:
     copied_at: float | None = None
     question: Question | None = None
     own_problem: str = ""
+    send_problem: str = ""
+    failed_sends: int = 0
     is_cleared: bool = False
     sending: subprocess.Popen[bytes] | None = None
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
@@ -61,6 +69,17 @@ class _Link:
         if (process := self.sending) is not None:
             process.kill()
             process.wait()
+
+    def note_end(self, process: subprocess.Popen[bytes]) -> None:
+        """Record how a stream has ended. The other node sees only that it was cut. This blocks."""
+        assert process.stderr is not None
+        message = " ".join(process.stderr.read().decode(errors="replace").split())
+        if process.wait() == 0:
+            self.send_problem, self.failed_sends = "", 0
+        elif process.returncode > 0:
+            is_long = os.strerror(errno.ENAMETOOLONG) in message
+            self.send_problem = LONG_PATH if is_long else f"btrfs send failed: {diskimage.stable_message(message)}"
+            self.failed_sends += 1
 
 
 class Sender:
@@ -110,6 +129,8 @@ class Sender:
         link, path = self._link(volume), provisioned.path_of(volume)
         async with link.lock:
             asked_at = link.asked_at = self._clock.monotonic()
+            if link.failed_sends % WHOLE_EVERY == 1:
+                question = msgspec.structs.replace(question, wants_all=True)
             try:
                 await in_thread(link.stop_sending)
                 found = await in_thread(snapshots.next_round, volume, question, lambda: self._stage_of(path))
@@ -148,7 +169,8 @@ class Sender:
                 f"`{remove}`, and another node gets the copy"
             )
         else:
-            reason = link.own_problem or (link.question.problem[: protocol.MAX_PROBLEM] if link.question else "")
+            reported = link.question.problem[: protocol.MAX_PROBLEM] if link.question else ""
+            reason = link.own_problem or link.send_problem or reported
         if link.question is not None and link.copied_at is not None:
             reason = reason or "The changes take longer than that to send"
             return f"The failover copy on {link.node} is from {link.question.time}, more than a minute ago. {reason}"
@@ -201,16 +223,21 @@ async def _send(volume: PersistentVolume, found: snapshots.Round, link: _Link) -
         parent = ("-p", str(top / found.parent)) if found.parent else ()
         command = ending_with_agent("btrfs", "--quiet", "send", *parent, str(top / str(found.offer.number)))
         # Not in a thread, whose end would count as that of the agent.
-        process = link.sending = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)  # noqa: ASYNC220
+        process = link.sending = subprocess.Popen(  # noqa: ASYNC220
+            command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment()
+        )
         transport, _ = await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), process.stdout)
         while chunk := await reader.read(CHUNK):
             yield chunk
+        await in_thread(link.note_end, process)
     finally:
         if transport is not None:
             transport.close()
         if process is not None:
             process.kill()
             await in_thread(process.wait)
+            assert process.stderr is not None
+            process.stderr.close()
             link.sending = None if link.sending is process else link.sending
         with suppress(OSError):
             await mounting

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import os
+from contextlib import suppress
 from unittest.mock import Mock
 from urllib.parse import urlencode
 
+import msgspec
 import pytest
 
+from node.host.commands import run
 from node.volumes import btrfs, diskimage, provisioned
-from node.volumes.failover import protocol
+from node.volumes.failover import copies, protocol
 from node.volumes.failover.sender import Sender
 from node.volumes.lineage import Stage
 from steersman.clock import ManualClock
@@ -19,6 +22,7 @@ from steersman_common.transport.httpserver import Response
 from steersman_common.volumes import failover, local
 from tests.integration.volumes.conftest import MIB, Disk
 from tests.integration.volumes.failoverhosts import NAME, TIME, Side, needs_btrfs
+from tests.integration.volumes.transfers import room_without_trash
 from tests.support.patience import until
 
 pytestmark = needs_btrfs
@@ -78,6 +82,29 @@ async def test_the_problem_of_a_node_with_an_earlier_epoch_is_reported(disk: Dis
     node = Node(disk)
     await node.ask(epoch="earlier", number=1, time=TIME, problem="b: its disk fails", only_reports=True)
     assert "is confirmed yet. b: its disk fails" in node.problem
+
+
+async def test_a_path_that_btrfs_cannot_send_is_named_and_its_deletion_gets_through(disk: Disk) -> None:
+    """Renaming a directory takes its files beyond the limit unnoticed, and no stream of changes can then delete them."""
+    node, keeper = Node(disk), Side(disk.folder, "b")
+    copies.make_room(keeper.volume(), keeper.notes, room_without_trash())
+
+    async def is_copied(script: str = "") -> bool:
+        run("sh", "-ec", f"cd {node.side.path}; {script}")
+        record = copies.read(keeper.path)
+        response = await node.ask(**{"epoch": record.copy.epoch, "number": record.copy.number} if record else {})
+        offer = msgspec.json.decode(response.headers[0].partition(": ")[2], type=protocol.Offer)
+        with suppress(OSError):
+            copies.receive(keeper.volume(), offer, TIME, [chunk async for chunk in response.stream.chunks])
+        return copies.read(keeper.path) != record
+
+    nest = f"for _ in $(seq 10); do mkdir up; mv deep up/{'d' * 250}; mv up deep; done"
+    assert await is_copied(f"mkdir deep; {nest}")
+    assert await is_copied(nest)
+    assert not await is_copied("rm -r deep")
+    await node.ask(only_reports=True)
+    assert "a path of more than 4095 bytes" in node.problem
+    assert await is_copied()
 
 
 async def test_a_stalled_stream_gives_its_space_to_the_application(disk: Disk) -> None:

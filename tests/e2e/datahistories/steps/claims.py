@@ -186,7 +186,8 @@ def overwrite(user: History, key: str, expected: Collection[str], *, stop: bool)
     )
     label = f"rows-{model.steps:03}-{PLAIN if is_plain else user.random.choice([*SHAPES])}"
     print(f"      writes {label}", flush=True)
-    found = user.cluster.replace_contents(key, label, long_path=user.chance(0.1))
+    long_path = user.chance(0.1) and not user.themes.get("failover")  # it stops a failover copy, as documented
+    found = user.cluster.replace_contents(key, label, long_path=long_path)
     model.require(found in expected, f"the pod found {found} instead of {' or '.join(sorted(expected))}")
     if found not in NO_DATA:
         model.ancestry.parents[label] = found
