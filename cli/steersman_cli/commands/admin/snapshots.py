@@ -144,7 +144,7 @@ def _verified(file: Path) -> snapshots.Report:
 @click.option(
     "--initial-cluster", required=True, metavar="NAME=HOST:PORT,…", help="Raft addresses of the new cluster's members."
 )
-@click.option("--data-dir", required=True, help="Data directory on each member's host. It must be empty.")
+@click.option("--data-dir", required=True, help="Data directory on each member's host. It must have no Raft log.")
 @format_option
 def restore(file: Path, initial_cluster: str, data_dir: str, output: str) -> None:
     """Verify a snapshot and print the commands that restore it on each member's host.
