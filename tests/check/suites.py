@@ -132,7 +132,7 @@ _ALL = (
         {"WHY_MISTAKES": "all"},
         budget_min=1.5,
     ),
-    Suite("backup", "Schedules, S3, SFTP, and restores on new hosts", budget_min=4),
+    Suite("backup", "Schedules, S3, SFTP, restores on new hosts, and the runbooks", budget_min=4),
     Suite("migration", "steer migrate from a real Kubernetes", budget_min=3, argument="SOURCE_KUBECONFIG"),
     Suite("postgres", "examples/postgres when its primary loses power", budget_min=2),
     Suite("certificates", "ACME with pebble, and CA rotation under load", budget_min=2),
@@ -213,7 +213,7 @@ _ALL = (
     Suite("grafana", "The dashboards against Grafana's schema", budget_min=0.25),
     # Installations on bare hosts, which are namespaces with their own systemd.
     Suite("cluster", "steer cluster init, join, upgrade and uninstall", budget_min=4),
-    Suite("recovery", "steer cluster recover and restore", budget_min=3),
+    Suite("recovery", "The runbooks for a lost node, member, quorum and cluster", budget_min=3),
     Suite("host-networks", "Firewalls, network managers and new addresses", budget_min=4),
     Suite(
         "upgrade",

@@ -45,6 +45,7 @@ PRIVATE_DIRECTORIES = {  # outside the overlay, because some programs need a rea
     "/var/lib/containerd": "containerd",
     "/var/lib/steersman": "steersman",
 }
+SHARED_DIRECTORY = "/mnt"  # the same on all hosts, like a network file system
 SYSTEM = {"bin", "boot", "dev", "etc", "opt", "proc", "root", "run", "sbin", "sys", "tmp", "usr", "var"}
 BOOT_TIMEOUT_S = 300.0  # until a host lets one log in; two seconds when there is nothing else to do
 # The default algorithms take several times as much CPU time, for each login and for each copy of a release.
@@ -114,6 +115,7 @@ class BareLab:
     def __init__(self, topology: Topology) -> None:
         self.topology = topology
         self.key = topology.directory / "ssh" / "key"
+        self.shared = topology.directory / "shared"
         self.mirror = f"http://{topology.registry.at(REGISTRY_PORT)}"
 
     def up(self, extra_packages: Sequence[str] = ()) -> None:
@@ -122,6 +124,7 @@ class BareLab:
         topology = self.topology
         self.key.parent.mkdir(parents=True, mode=0o700)
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(self.key)], check=True)
+        self.shared.mkdir()
         network.make_switch(topology)
         hosts.boot(topology, topology.registry, {})
         registry_images.in_thread(lambda: registry_images.push_all(topology, registry_images.catalogue())).result()
@@ -163,10 +166,11 @@ class BareLab:
         if cgroups.processes(group):
             raise LabError(f"{host.name} is already running")
         network.plug(topology, host)
+        binds = [[str(disk / name), path] for path, name in PRIVATE_DIRECTORIES.items()]
         description = {
             "hostname": host.name,
             "disk": str(disk),
-            "binds": [[str(disk / name), path] for path, name in PRIVATE_DIRECTORIES.items()],
+            "binds": [*binds, [str(self.shared), SHARED_DIRECTORY]],
             "empty": [
                 path.name
                 for path in Path("/").iterdir()
@@ -220,11 +224,13 @@ class BareLab:
         """The command line that runs a command on the segment, from where all hosts can be reached."""
         return ["nsenter", f"--net=/run/netns/{self.topology.switch}", "--", *command]
 
-    def ssh(self, host: Host, command: str) -> list[str]:
-        """The command line that runs a shell's command on a host, as root."""
+    def ssh(self, host: Host, command: str, user: str = "root", *, terminal: bool = False) -> list[str]:
+        """The command line that runs a shell's command on a host."""
         options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "LogLevel=ERROR", "ConnectTimeout=5")
         flags = [part for option in options for part in ("-o", option)]
-        return self.inside("ssh", *flags, "-i", str(self.key), f"root@{host.address}", command)
+        if terminal:
+            flags.append("-tt")
+        return self.inside("ssh", *flags, "-i", str(self.key), f"{user}@{host.address}", command)
 
     def inventory(self) -> dict[str, object]:
         """The hosts as an Ansible inventory."""

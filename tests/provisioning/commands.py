@@ -5,7 +5,9 @@ from __future__ import annotations
 import json
 import subprocess
 
+from lab import hosts
 from lab.topology import Host
+from tests.e2e.raised import eventually
 from tests.provisioning.plays import COMMAND_S, ROOT, Site
 
 STEER = "/opt/package/bin/steer"
@@ -39,6 +41,25 @@ def join(site: Site, token: str, *options: str, through: int = 0) -> str:
 
 def steer(site: Site, command: str) -> str:
     return site.on(site.topology.controls[0], f"steer {command}")
+
+
+def await_output(site: Site, host: Host, script: str, text: str) -> None:
+    def check() -> bool:
+        output = site.on(host, f"({script}) 2>&1 || true")
+        assert text in output, output
+        return True
+
+    eventually(check, f"{script} prints {text}", within=COMMAND_S, every=2)
+
+
+def switch_off(site: Site, *victims: Host) -> None:
+    for host in victims:
+        hosts.kill(site.topology, host)
+
+
+def switch_on(site: Site, host: Host) -> None:
+    site.lab.boot(host)
+    site.lab.wait(host)
 
 
 def give(site: Site, host: Host, name: str, content: bytes) -> str:

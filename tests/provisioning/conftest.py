@@ -8,7 +8,9 @@ from collections.abc import Iterator
 import pytest
 
 from lab import cgroups, network
+from tests.provisioning.administrator import Administrator
 from tests.provisioning.plays import Site, build_release
+from tests.provisioning.shop import Shop
 from tests.support.claims import Claim, clear_abandoned
 
 if os.geteuid() != 0:
@@ -37,3 +39,17 @@ def site(request: pytest.FixtureRequest, release: None, tmp_path_factory: pytest
     assert network.namespaces(made.topology.name) == []
     assert cgroups.processes(made.topology.cgroup) == []
     assert not made.topology.directory.exists()
+
+
+@pytest.fixture(scope="module")
+def admin(site: Site) -> Administrator:
+    """A user with sudo on all hosts, who has the release on the PATH."""
+    administrator = Administrator(site)
+    administrator.create_accounts()
+    return administrator
+
+
+@pytest.fixture(scope="module")
+def shop(admin: Administrator) -> Shop:
+    """The application of the runbooks. It is not deployed yet."""
+    return Shop(admin)

@@ -15,12 +15,14 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
+import yaml
 
 from lab import hosts
 from lab.drill.applications import deployment, pod, service
 from lab.topology import SEGMENT, Host
 from tests.e2e.raised import eventually
-from tests.provisioning.plays import COMMAND_S, Site
+from tests.provisioning.plays import COMMAND_S, PLAY_S, Site
+from tests.support.manual import runbook
 
 pytestmark = [pytest.mark.suite("installations"), pytest.mark.timeout(3600)]
 HOSTS = (3, 0)
@@ -107,8 +109,10 @@ def installed(site: Site) -> Iterator[Firmware]:
     for host in site.topology.controls:
         site.on(host, HARMLESS_REBOOT + OFFER_UPDATE)
 
-    web = deployment("web", 2, terminationGracePeriodSeconds=6)
-    web["spec"]["template"]["spec"]["containers"][0]["lifecycle"] = {"preStop": {"sleep": {"seconds": 4}}}
+    web = deployment("web", 2, terminationGracePeriodSeconds=7)
+    web["spec"]["template"]["spec"]["containers"][0] |= yaml.safe_load(
+        runbook("reboots.md", "Keep an application available").text
+    )
     balancer = service("web")
     balancer["spec"]["type"] = "LoadBalancer"
     request = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "16Mi"}}}
@@ -153,8 +157,10 @@ def test_losses_stop_the_playbook_before_it_changes_a_host(site: Site, firmware:
 
 
 def test_all_hosts_are_updated_and_rebooted_without_a_failed_request(site: Site, firmware: Firmware) -> None:
+    commands = runbook("reboots.md", "Update and reboot all hosts").text
     with site.load(80, [BALANCER]) as load:
-        site.must_play(PLAYBOOK)
+        done = site.run("env", f"ANSIBLE_INVENTORY={site.home}/inventory.yml", "sh", "-ec", commands, timeout=PLAY_S)
+    assert done.returncode == 0, (done.stdout + done.stderr)[-6000:]
     assert firmware.reboots == names(site)
     assert load.refused == []
     assert load.answered.total() > 100

@@ -1,18 +1,28 @@
-"""`steer cluster recover --apply` and `steer cluster restore` on bare hosts. The tests follow each other."""
+"""The runbooks that recover and restore the control plane, and their commands' refusals. The tests follow each other."""
 
 from __future__ import annotations
 
 import json
-import shutil
 
 import pytest
 
-from lab import hosts
 from lab.topology import Host
 from tests.e2e.compose.comparison import write_images
-from tests.e2e.raised import eventually
-from tests.provisioning.commands import STEER, TRACES, everywhere, fails, give, join
-from tests.provisioning.plays import COMMAND_S, Site, variants
+from tests.provisioning.administrator import Administrator
+from tests.provisioning.commands import (
+    STEER,
+    TRACES,
+    await_output,
+    everywhere,
+    fails,
+    give,
+    join,
+    switch_off,
+    switch_on,
+)
+from tests.provisioning.plays import Site, variants
+from tests.provisioning.snapshots import restore_snapshot
+from tests.support.manual import runbook
 from tests.support.restic import create_repository
 
 pytestmark = [
@@ -23,7 +33,7 @@ pytestmark = [
 ]
 HOSTS = (3, 2)  # the last host is a spare
 RECOVER = "steer cluster recover --apply"
-RESTORE = f"RESTIC_PASSWORD=secret {STEER} cluster restore --repo /opt/backups"
+RESTORE = f"RESTIC_PASSWORD=secret {STEER} cluster restore --repo /mnt/backups"
 LOG = "/var/lib/steersman/control/raft"
 CONTAINERS = "pgrep -x sleep"
 
@@ -47,12 +57,6 @@ def database(name: str, node: Host) -> bytes:
     ).encode()
 
 
-def await_output(site: Site, host: Host, script: str, text: str) -> None:
-    eventually(
-        lambda: text in site.on(host, f"{script} 2>&1 || true"), f"{script} prints {text}", within=COMMAND_S, every=2
-    )
-
-
 def await_data(site: Site, host: Host, **rows: str) -> None:
     for name, content in rows.items():
         await_output(
@@ -60,41 +64,29 @@ def await_data(site: Site, host: Host, **rows: str) -> None:
         )
 
 
-def switch_off(site: Site, *victims: Host) -> None:
-    for host in victims:
-        hosts.kill(site.topology, host)
-
-
-def switch_on(site: Site, host: Host) -> None:
-    site.lab.boot(host)
-    site.lab.wait(host)
-
-
 @pytest.fixture(scope="module")
-def cluster(site: Site) -> None:
-    """Three control hosts and a node, a volume on the first host and one on the node, and a backup on every host."""
+def cluster(site: Site, admin: Administrator) -> None:
+    """Three control hosts and a node, a volume on the first host and one on the node, and a backup."""
     first, second, third, node, _ = everywhere(site)
-    own, *others = (site.topology.host_directory(host) / "opt" for host in everywhere(site))
-    site.unpack("package")
     pod_range = "fd00:200::/56" if site.topology.ip_family == "ipv6" else "10.200.0.0/16"
     options = (
         f"--registry-mirror docker.io={site.lab.mirror} --cluster-cidr {pod_range} --control-flag=--history-age=4h"
     )
-    created = json.loads(site.on(first, f"{STEER} cluster init --cluster-name shop {options} -o json"))
+    created = json.loads(admin.on(first, f"steer cluster init --cluster-name shop {options} -o json"))
     for host in (second, third):
-        site.on(host, join(site, created["joinControl"]["token"], "--control"))
+        admin.on(host, join(site, created["joinControl"]["token"], "--control"))
     site.on(node, join(site, created["join"]["token"]))
-    write_images(own / "images.tar")
+    write_images(site.topology.host_directory(first) / "opt/images.tar")
     site.on(first, "steer image load /opt/images.tar")
     site.on(first, "steer create secret generic login --from-literal password=hidden")
     for name, host in (("lost", first), ("kept", node)):
         site.on(first, f"steer apply -f {give(site, first, f'{name}.json', database(name, host))}")
         await_output(site, first, f"steer exec {name}-0 -- sh -c 'echo saved | tee /data/rows'", "saved\n")
         assert host.name in site.on(first, f"steer get pod {name}-0 -o wide")
-    create_repository(own / "backups", "secret")
-    site.on(first, "RESTIC_PASSWORD=secret steer backup create --repo /opt/backups")
-    for other in others:
-        shutil.copytree(own / "backups", other / "backups")
+    create_repository(site.lab.shared / "backups", "secret")
+    site.on(first, "RESTIC_PASSWORD=secret steer backup create --repo /mnt/backups")
+    for host in everywhere(site):
+        admin.on(host, "echo secret >~/backup-password")
     site.on(first, "steer exec kept-0 -- sh -c 'echo newer >/data/rows'")
 
 
@@ -107,14 +99,14 @@ def test_both_commands_refuse_while_the_cluster_runs(site: Site) -> None:
     assert site.on(spare, TRACES) == ""
 
 
-def test_one_survivor_recovers_the_cluster_and_no_container_restarts(site: Site) -> None:
+def test_one_survivor_recovers_the_cluster_and_no_container_restarts(site: Site, admin: Administrator) -> None:
     first, second, third, node, spare = everywhere(site)
     containers = site.on(node, CONTAINERS)
     switch_off(site, first, second)
     await_output(site, third, "steer cluster recover", "No leader")
     assert "has survived" in fails(site, spare, f"{RESTORE} --yes")
     assert "pass --yes" in fails(site, third, RECOVER)
-    print(site.on(third, f"{RECOVER} --yes 2>&1"))
+    admin.follow(third, runbook("recover-control-plane.md", "Quorum is lost"))
     await_data(site, third, kept="newer")
     assert site.on(node, CONTAINERS) == containers
     repeated = json.loads(site.on(third, f"{RECOVER} -o json"))
@@ -135,24 +127,41 @@ def test_lost_members_that_come_back_are_reported_and_join_with_the_same_command
     await_data(site, first, lost="saved", kept="newer")
 
 
-def test_the_first_member_is_replaced_as_the_manual_says(site: Site) -> None:
+def test_the_first_member_is_replaced_as_the_manual_says(site: Site, admin: Administrator) -> None:
     first, _, third, _, _ = everywhere(site)
-    site.on(first, "systemctl stop steersman-control")
-    await_output(site, third, f"steer cluster remove {first.name}", "removed")
-    site.on(first, f"mv {LOG} {LOG}.damaged && steer cluster init && steer get configmap after-recovery")
+    site.on(first, f"systemctl stop steersman-control; truncate --size 9 {LOG}/*; systemctl start steersman-control")
+    await_output(site, third, "steer cluster members -o json", '"well": 2')
+    admin.follow(third, runbook("recover-control-plane.md", "Replace a member"), {"control-3": first.name})
+    admin.follow(first, runbook("recover-control-plane.md", "Replace a member", 2))
+    site.on(first, "steer get configmap after-recovery")
     await_output(site, third, "steer cluster members -o json", '"well": 3')
 
 
-def test_a_restore_at_a_new_address_keeps_the_surviving_node_and_its_newer_data(site: Site) -> None:
+def test_a_snapshot_brings_back_deleted_objects_and_keeps_the_volumes(site: Site, admin: Administrator) -> None:
+    first = site.topology.controls[0]
+    site.on(first, "steer create job report --image cases.test/app -- true")
+    admin.follow(first, runbook("restore-cluster.md", "Snapshots"), {"FILE": "saved.snapshot"})
+    site.on(first, "steer delete job report")
+    restore_snapshot(admin, site.topology.controls, "saved.snapshot")
+    await_output(site, first, "steer cluster members -o json", '"well": 3')
+    # A test cannot fill the store's 2 GiB, so this only shows that the command finds Jobs.
+    assert "report" in admin.follow(first, runbook("recover-control-plane.md", "The store is full"))
+    await_data(site, first, lost="saved", kept="newer")
+
+
+def test_a_restore_at_a_new_address_keeps_the_surviving_node_and_its_newer_data(
+    site: Site, admin: Administrator
+) -> None:
     *controls, node, spare = everywhere(site)
     containers = site.on(node, CONTAINERS)
     switch_off(site, *controls)
     assert "pass --yes" in fails(site, spare, RESTORE)
-    print(errors := fails(site, spare, f"{RESTORE} --yes 1>&2"))
-    assert "the restore is incomplete" in errors
+    restore = runbook("restore-cluster.md", "Restore on machines")
+    assert "the restore is incomplete" in admin.follow(spare, restore, code=1)
     errors = fails(site, spare, f"{RESTORE} --delete-missing-nodes -o json >/opt/result")
     assert f"node {node.name} was not deleted" in errors
     site.on(node, json.loads(site.on(spare, "cat /opt/result"))["join"]["command"])
+    admin.follow(spare, restore)
     result = json.loads(site.on(spare, f"{RESTORE} -o json"))
     assert (result["cluster"], result["missingNodes"]) == ("shop", [])
     await_data(site, spare, lost="saved", kept="newer")
@@ -171,7 +180,7 @@ def test_one_command_restores_everything_when_all_machines_are_lost(site: Site) 
 
 def test_the_only_control_host_is_restored_in_place_after_it_has_lost_its_log(site: Site) -> None:
     first = site.topology.controls[0]
-    site.on(first, "RESTIC_PASSWORD=secret steer backup create --repo /opt/backups")
+    site.on(first, "RESTIC_PASSWORD=secret steer backup create --repo /mnt/backups")
     site.on(first, "steer exec kept-0 -- sh -c 'echo newest >/data/rows'")
     containers = site.on(first, CONTAINERS)
     site.on(first, f"systemctl stop steersman-control && rm -r {LOG} && systemctl start steersman-control")

@@ -1,6 +1,6 @@
-"""The code blocks of the README, the tutorial, the guides and the examples, and how a test treats each.
+"""The code blocks of the manual, and how a test treats each.
 
-Every `sh` block is run and must succeed. An HTML comment on the line above a block changes that:
+In `PAGES`, every `sh` block is run and must succeed. An HTML comment on the line above a block changes that:
 
     <!-- expect: TEXT -->           the block must also print TEXT
     <!-- until: TEXT -->            it is repeated until it succeeds and prints TEXT; the page tells readers to wait
@@ -10,11 +10,15 @@ Every `sh` block is run and must succeed. An HTML comment on the line above a bl
     <!-- file: PATH -->             a block in any language is saved under this name
 
 Blocks in other languages are only shown.
+
+Each section of the `RUNBOOKS` needs its own situation, such as a dead node. A test in `tests/provisioning` sets that up,
+and gets the block from `runbook`. Every block of these pages, in any language, needs such a call or the comment `not run`.
 """
 
 from __future__ import annotations
 
 import re
+import textwrap
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -24,11 +28,25 @@ PAGES = [
     for pattern in ("README.md", "docs/guides/*.md", "examples/*/README.md", "docs/start/*.md")
     for page in sorted(ROOT.glob(pattern))
 ]
+RUNBOOKS = (
+    "backup.md",
+    "incremental-backups.md",
+    "live-copies.md",
+    "reboots.md",
+    "recover.md",
+    "recover-control-plane.md",
+    "recover-volumes.md",
+    "repair-backups.md",
+    "restore.md",
+    "restore-cluster.md",
+    "scheduled-backups.md",
+)
 RULES = ("expect", "until", "fails", "keeps running", "not run", "file")
 BLOCK = re.compile(
-    r"^(?:<!-- (?P<rule>[^:\n]+): (?P<argument>[^\n]+) -->\n)?```(?P<language>\w*)\n(?P<text>.*?)^```$",
+    r"^(?: *<!-- (?P<rule>[^:\n]+): (?P<argument>[^\n]+) -->\n)? *```(?P<language>\w*)\n(?P<text>.*?)^ *```$",
     re.MULTILINE | re.DOTALL,
 )
+HEADING = re.compile(r"^#+ (.+)$", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +54,7 @@ class Block:
     """A fenced code block. `rule` and `argument` are the two parts of the comment above it, or empty."""
 
     place: str  # PAGE:LINE
+    heading: str  # the nearest one above the block
     language: str
     text: str
     rule: str
@@ -48,7 +67,21 @@ class Block:
 
 def blocks(page: str) -> list[Block]:
     source = (ROOT / page).read_text()
-    return [
-        Block(place=f"{page}:{len(source[: match.start()].splitlines()) + 1}", **match.groupdict(""))
-        for match in BLOCK.finditer(source)
-    ]
+    parsed = []
+    heading = ""
+    prose_start = 0
+    for match in BLOCK.finditer(source):
+        if headings := HEADING.findall(source, prose_start, match.start()):
+            heading = headings[-1]
+        prose_start = match.end()
+        line = len(source[: match.start()].splitlines()) + 1
+        parts = match.groupdict("") | {"text": textwrap.dedent(match["text"])}
+        parsed.append(Block(place=f"{page}:{line}", heading=heading, **parts))
+    return parsed
+
+
+def runbook(page: str, heading: str, number: int = 1) -> Block:
+    """Return a block of a page in `docs/operating`. `number` counts the blocks under that heading."""
+    section = [block for block in blocks(f"docs/operating/{page}") if block.heading == heading]
+    assert len(section) >= number, f"{page} has no block {number} under the heading {heading!r}"
+    return section[number - 1]

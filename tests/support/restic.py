@@ -36,13 +36,34 @@ def create_repository(path: Path, password: str) -> None:
     """Create an empty repository in the directory `path`."""
     for name in ("data", "index", "keys", "locks", "snapshots"):
         (path / name).mkdir(parents=True)
-    master, salt = os.urandom(64), os.urandom(64)
+    master = os.urandom(64)
+    _write_key(path, password, master)
+    config = {"version": 2, "id": os.urandom(32).hex(), "chunker_polynomial": "25b468838dcb75"}
+    (path / "config").write_bytes(_encrypt(master, config))
+
+
+def make_cheap(path: Path, password: str) -> None:
+    """Replace the key file of a repository that restic has created."""
+    (expensive,) = (path / "keys").iterdir()
+    _write_key(path, password, _master_key(path, password))
+    expensive.unlink()
+
+
+def _write_key(path: Path, password: str, master: bytes) -> None:
+    salt = os.urandom(64)
     keys = {"encrypt": _base64(master[:32]), "mac": {"k": _base64(master[32:48]), "r": _base64(master[48:])}}
     encrypted = _encrypt(hashlib.scrypt(password.encode(), salt=salt, n=2, r=1, p=1), keys)
     key_file = json.dumps({"kdf": "scrypt", "N": 2, "r": 1, "p": 1, "salt": _base64(salt), "data": _base64(encrypted)})
     (path / "keys" / hashlib.sha256(key_file.encode()).hexdigest()).write_text(key_file)
-    config = {"version": 2, "id": os.urandom(32).hex(), "chunker_polynomial": "25b468838dcb75"}
-    (path / "config").write_bytes(_encrypt(master, config))
+
+
+def _master_key(path: Path, password: str) -> bytes:
+    key_file = json.loads(next((path / "keys").iterdir()).read_text())
+    costs = {"n": key_file["N"], "r": key_file["r"], "p": key_file["p"], "maxmem": 2**30}
+    key = hashlib.scrypt(password.encode(), salt=base64.b64decode(key_file["salt"]), **costs)
+    data = base64.b64decode(key_file["data"])
+    keys = json.loads(Cipher(algorithms.AES(key[:32]), modes.CTR(data[:16])).decryptor().update(data[16:-16]))
+    return b"".join(map(base64.b64decode, (keys["encrypt"], keys["mac"]["k"], keys["mac"]["r"])))
 
 
 def write_lock(path: Path, password: str, lock: dict[str, object]) -> None:
@@ -52,11 +73,7 @@ def write_lock(path: Path, password: str, lock: dict[str, object]) -> None:
 
 def write_file(path: Path, password: str, directory: str, document: dict[str, object]) -> None:
     """Add a lock or a snapshot to a repository of `create_repository`."""
-    key_file = json.loads(next((path / "keys").iterdir()).read_text())
-    key = hashlib.scrypt(password.encode(), salt=base64.b64decode(key_file["salt"]), n=2, r=1, p=1)
-    data = base64.b64decode(key_file["data"])
-    keys = json.loads(Cipher(algorithms.AES(key[:32]), modes.CTR(data[:16])).decryptor().update(data[16:-16]))
-    content = _encrypt(b"".join(map(base64.b64decode, (keys["encrypt"], keys["mac"]["k"], keys["mac"]["r"]))), document)
+    content = _encrypt(_master_key(path, password), document)
     (path / directory / hashlib.sha256(content).hexdigest()).write_bytes(content)
 
 

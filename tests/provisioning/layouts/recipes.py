@@ -19,12 +19,9 @@ WORKSTATION = "your workstation"
 
 def steps(heading: str) -> list[tuple[str, str]]:
     """The place and the script of each block between this heading and the next."""
-    lines = (manual.ROOT / PAGE).read_text().splitlines()
-    headings = {number: line.lstrip("# ") for number, line in enumerate(lines, 1) if line.startswith("##")}
     section = []
     for block in manual.blocks(PAGE):
-        line = int(block.place.rpartition(":")[2])
-        if block.is_run and headings[max(number for number in headings if number < line)] == heading:
+        if block.is_run and block.heading == heading:
             match = re.fullmatch(r"# On ([^\n]+)\n(.*)", block.text, re.DOTALL)
             assert match, f"{block.place}: the block does not say where it runs"
             section.append((match[1], match[2]))

@@ -17,6 +17,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from installer import packing
+from tests.support.manual import runbook
 from tests.vm import postgres
 from tests.vm.cache import ROOT
 from tests.vm.guest import USER, Guest, Machine, wait_for
@@ -46,7 +47,6 @@ as_user python3 -m venv ../venv; as_user ../venv/bin/pip install --quiet --no-co
 release.install_running(host.Host())'
 """,
 )
-MANUAL = ROOT / "docs/operating/maintenance.md"
 APT = "DEBIAN_FRONTEND=noninteractive apt-get --yes --no-install-recommends -o Dpkg::Options::=--force-confold"
 QUICK_APT = f"NEEDRESTART_SUSPEND=1 {APT}"  # restarting the servers takes minutes
 NODE_PORT = 30080
@@ -109,7 +109,7 @@ def firewall(guest: Guest) -> None:
     """The firewall and AppArmor reload their rules. With the manual's settings, no request fails."""
     with _measured(guest, "firewall with flush ruleset", may_fail=True):
         _root(guest, "systemctl reload nftables")
-    guest.run(MANUAL.read_text().partition("## Reload the firewall")[2].split("```")[1])
+    guest.run(runbook("maintenance.md", "Reload the firewall").text)
     with _measured(guest, "firewall"):
         _root(guest, "systemctl reload nftables apparmor; systemctl restart nftables; nft list table inet filter")
 
