@@ -45,12 +45,13 @@ def _prepare(user: History) -> str:
         return ""
     keys = [key for key, volume in model.seen.volumes.items() if volume.storage_class == classes.REPLICATED]
     keys = [key for key in keys if model.ledger.rows(model.contents(key)) is not None and databases.can_run(user, key)]
-    users = Counter(volume.directory for volume in model.seen.volumes.values())
-    keys = [key for key in keys if users[model.seen.volumes[key].directory] == 1]  # an adopted orphan is in the way
     for copy in user.unclaimed(*volumes.UNCLAIMED):
         is_in_the_way = any(model.seen.volumes[key].directory == copy.directory for key in keys)
         if is_in_the_way or user.cluster.disks[copy.node].spare()[0] < 2 * ROOM_BYTES:
             volumes.erase_copy(user, copy, f"volume delete {copy.name} --node {copy.node}")
+    # A copy that a second claim has adopted, or whose erasure was killed, makes a move or a recovery refuse.
+    copies = Counter(copy.directory for copy in model.seen.copies)
+    keys = [key for key in keys if copies[model.seen.volumes[key].directory] == 1]
     if any(disk.spare()[0] < ROOM_BYTES for disk in user.cluster.disks.values()):
         return ""
     return user.choose(keys) or claims.create(user, "pg", classes.REPLICATED, database.CLAIM_SIZE)
