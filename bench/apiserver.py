@@ -22,7 +22,7 @@ from control.ca import files
 HOST: Final = "127.0.0.1"
 PROGRAMS: Final = ("etcd", "kube-apiserver")
 POLL_S: Final = 0.02
-TIMEOUT_S: Final = 120.0
+TIMEOUT_S: Final = 600.0  # long enough for a member to start under Valgrind
 
 
 class Processes(NamedTuple):
@@ -30,6 +30,7 @@ class Processes(NamedTuple):
 
     port: int
     pids: tuple[int, ...]
+    grpc_port: int | None = None  # only a member has one
 
 
 class Api:

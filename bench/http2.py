@@ -7,97 +7,33 @@ and depends less on the machine's load. With `--baseline`, the member is also co
 from __future__ import annotations
 
 import json
-import ssl
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from statistics import median
-from typing import Final, NamedTuple
+from typing import Final
 
 import click
 import uvloop
 
 from bench import apiserver
-from bench.apiserver import HOST, Api, Processes
-from bench.harness import Figure, at_most, cpu_s, noise_gauge, rss_mb, show, timed
-from bench.peers.rows.api import WATCHED_PATHS, application, collection_of
+from bench.apiserver import HOST, Api
+from bench.harness import Figure, at_most, noise_gauge, rss_mb, show, timed
+from bench.peers.rows.api import WATCHED_PATHS
 from bench.rest import NAMESPACE as CONFIG_MAPS
 from bench.rest import config_map
 from bench.servers import request_of, run_load
+from bench.targets import MEDIA, ROOT, Sample, Target, build_client_go, running_target
 from steersman import Client
 
-ROOT: Final = Path(__file__).parents[1]
-CLIENT: Final = ROOT / "build/programs/bench-clientgo"
-MEDIA: Final = {
-    "JSON": "application/json",  # as dynamic clients ask
-    "typed": "application/vnd.kubernetes.protobuf,application/json",  # Kubernetes answers in protobuf, and we in JSON
-}
-OBJECTS: Final = 100  # in the namespace that is listed and watched
 WATCHES: Final = 1_000
 SDK_GETS: Final = 500
 SETTLE_S: Final = 5.0  # before memory is read
 NOISE: Final = 1.1  # "no slower" allows this factor
-
-
-class Sample(NamedTuple):
-    """One measurement."""
-
-    elapsed_s: float
-    cpu_s: float
-
-
-@dataclass
-class Target:
-    """A server under measurement."""
-
-    port: int
-    pids: tuple[int, ...]
-    pki: Path
-    tls: ssl.SSLContext
-
-    def measure(self, work: Callable[[Target], float]) -> Sample:
-        """Run work that returns its own duration."""
-        before = sum(map(cpu_s, self.pids))
-        elapsed_s = work(self)
-        return Sample(elapsed_s, sum(map(cpu_s, self.pids)) - before)
-
-    def client_go(self, *arguments: str) -> list[str]:
-        return [str(CLIENT), f"-server=https://{HOST}:{self.port}", f"-pki={self.pki}", *arguments]
-
-
-@contextmanager
-def _running_member(checkout: Path, pki: Path) -> Iterator[Processes]:
-    port = apiserver.free_port()
-    with apiserver.running(
-        *(str(checkout / ".venv/bin/python"), "-m", "control.main", "run"),
-        "--name=apiserver",
-        f"--data-dir={pki}/data",
-        f"--pki-dir={pki}",
-        f"--rest-listen={HOST}:{port}",
-        *(f"--{name}-listen={HOST}:{apiserver.free_port()}" for name in ("raft", "grpc", "bootstrap")),
-        directory=checkout,
-    ) as pid:
-        yield Processes(port, (pid,))
-
-
-@contextmanager
-def _target(checkout: Path | None) -> Iterator[Target]:
-    """Run the member of a checkout, or else kube-apiserver."""
-    with tempfile.TemporaryDirectory(prefix="steersman-bench-") as directory:
-        pki = Path(directory)
-        apiserver.create_pki(pki)
-        tls = ssl.create_default_context(cafile=pki / "ca.crt")
-        tls.load_cert_chain(pki / "admin.crt", pki / "admin.key")
-        with _running_member(checkout, pki) if checkout else apiserver.running_apiserver(pki) as server:
-            for path in ("/readyz", "/api/v1/namespaces/default"):
-                Api(server.port, pki, "admin").wait_for(path)
-            yield Target(server.port, server.pids, pki, tls)
 
 
 def _write_kubeconfig(target: Target) -> Path:
@@ -131,13 +67,6 @@ def _running_controllers(target: Target) -> Iterator[None]:
         yield
 
 
-def _populate(target: Target) -> None:
-    api = Api(target.port, target.pki, "admin")
-    api.create("/api/v1/namespaces", {"metadata": {"name": "controller"}})
-    for document in application(OBJECTS):
-        api.create(collection_of(document, "controller"), document)
-
-
 def _in_turns(targets: list[Target], rounds: int, work: Callable[[int, Target], float]) -> list[Sample]:
     """Return each target's median. `work` gets the number of the round."""
     samples = [[target.measure(partial(work, number)) for target in targets] for number in range(rounds)]
@@ -164,7 +93,7 @@ def _client_go_s(arguments: list[str], prefix: str, number: int, target: Target)
 def _beside_kubernetes(targets: list[Target], rounds: int, requests: int) -> Iterator[Figure]:
     with _running_controllers(targets[1]):
         for target in targets:
-            _populate(target)
+            target.populate()
         time.sleep(SETTLE_S)
     for name, media in MEDIA.items():
         work = partial(_client_go_s, [f"-media={media}", "-task=watch", *WATCHED_PATHS], "")
@@ -222,10 +151,10 @@ def _beside_baseline(targets: list[Target], rounds: int, requests: int) -> Itera
 
 def _figures(baseline: Path | None, rounds: int, requests: int) -> Iterator[Figure]:
     yield noise_gauge()
-    with _target(ROOT) as ours, _target(None) as theirs:
+    with running_target(ROOT) as ours, running_target(None) as theirs:
         yield from _beside_kubernetes([ours, theirs], rounds, requests)
     if baseline is not None:
-        with _target(ROOT) as ours, _target(baseline) as theirs:
+        with running_target(ROOT) as ours, running_target(baseline) as theirs:
             yield from _beside_baseline([ours, theirs], rounds, requests)
 
 
@@ -241,7 +170,7 @@ def _figures(baseline: Path | None, rounds: int, requests: int) -> Iterator[Figu
 def http2(baseline: Path | None, rounds: int, requests: int, as_json: bool) -> None:
     """Load a member and kube-apiserver with client-go. Exits with 1 if a goal is missed."""
     apiserver.require_programs("go", "kube-controller-manager", *apiserver.PROGRAMS)
-    subprocess.run(["go", "build", "-o", str(CLIENT), "."], cwd=ROOT / "bench/clientgo", check=True)
+    build_client_go()
     figures = []
     for figure in _figures(baseline, rounds, requests):
         figures.append(figure)

@@ -42,6 +42,7 @@ Usage: bench/run [PART]... [--json]    measure these parts, or all of them
        bench/run peers [--help]        compare with Kubernetes, Nomad and Docker Swarm
        bench/run small [--help]        serve an application under churn in 512 MB
        bench/run http2 [--help]        load a member and kube-apiserver with client-go
+       bench/run instructions [--help] count the instructions of requests and pods, beside earlier commits
        bench/run why-score [--help]    score the answers of steer why on generated faults
        bench/run backups [--json]      back up and restore 5 GB beside plain restic
        bench/run churn [--json]        measure a member's memory for 75 minutes
@@ -59,6 +60,8 @@ def main() -> None:
         importlib.import_module("bench.small").small(arguments[1:], prog_name="bench/run small")
     if arguments[:1] == ["http2"]:  # needs Go and Kubernetes' programs
         importlib.import_module("bench.http2").http2(arguments[1:], prog_name="bench/run http2")
+    if arguments[:1] == ["instructions"]:  # needs Go and Valgrind
+        importlib.import_module("bench.instructions").instructions(arguments[1:], prog_name="bench/run instructions")
     if arguments[:1] == ["why-score"]:  # counts right answers, and has its own options
         sys.exit(importlib.import_module("bench.whyscore").main(arguments[1:]))
     if "--help" in arguments:

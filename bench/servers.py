@@ -158,10 +158,15 @@ class Endpoint(Protocol):
 
 
 async def run_load(
-    server: Endpoint, total: int, make: Callable[[int], bytes], status: int
+    server: Endpoint,
+    total: int,
+    make: Callable[[int], bytes],
+    status: int,
+    on_connected: Callable[[], None] = lambda: None,
 ) -> tuple[float, list[float]]:
     """Send `total` requests over CONNECTIONS connections. Return the requests per second, and each latency in ms."""
     connections = [await Connection.open(server.port, server.tls) for _ in range(CONNECTIONS)]
+    on_connected()
     requests = iter([make(number) for number in range(total)])
     times: list[float] = []
 

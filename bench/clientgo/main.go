@@ -69,7 +69,6 @@ func forEachName(work func(name string) error) {
 
 // listAndWatch does for all collections what an informer does when it starts.
 func listAndWatch(ctx context.Context, client rest.Interface, paths []string) {
-	check(client.Get().AbsPath("/version").SetHeader("Accept", "application/json").Do(ctx).Error())
 	var group sync.WaitGroup
 	starting := make(chan struct{}, 32) // a thousand TLS handshakes at once would time out
 	for _, path := range paths {
@@ -96,6 +95,8 @@ func main() {
 	client := connect()
 	configMaps := client.CoreV1().ConfigMaps("default")
 	began := time.Now()
+	// The first request opens the connection that all others share.
+	check(client.CoreV1().RESTClient().Get().AbsPath("/version").SetHeader("Accept", "application/json").Do(ctx).Error())
 	switch *task {
 	case "create":
 		data := map[string]string{"key": strings.Repeat("v", 180)}

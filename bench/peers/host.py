@@ -199,6 +199,14 @@ class Host:
                 kilobytes += int((process / "smaps_rollup").read_text().partition("\nPss:")[2].split()[0])
         return kilobytes * 1024 / 1e6
 
+    def written_mb(self) -> float:
+        """The data that all processes have written to files on a disk. A parent's count includes its exited children."""
+        written = 0
+        for process in self.processes():
+            with suppress(OSError, IndexError):  # the process has exited
+                written += int((process / "io").read_text().partition("\nwrite_bytes:")[2].split()[0])
+        return written / 1e6
+
 
 @contextmanager
 def booted(directory: Path) -> Iterator[Host]:

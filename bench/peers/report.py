@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -25,7 +26,10 @@ OURS, GOAL_PEER = "steersman", "kubernetes"
 
 def lead(measure: Measure, ours: float, theirs: float) -> float:
     """How many times better our figure is. Below 1, the peer is ahead."""
-    return ours / theirs if measure.more_is_better else theirs / ours
+    if ours == theirs:
+        return 1.0
+    dividend, divisor = (ours, theirs) if measure.more_is_better else (theirs, ours)
+    return dividend / divisor if divisor else math.inf  # an idle system may write nothing
 
 
 def rounded(value: float) -> str:

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
+from pathlib import Path
 from typing import Final
 
 from steersman_common.cluster import versions
 
+ROOT: Final = Path(__file__).resolve().parents[2]
 # The commit of each version, the newest first.
 RELEASES: Final = {
     "0.7.0": "4fc744590",
@@ -21,3 +25,29 @@ RELEASES: Final = {
 def releases_since(oldest: str) -> list[str]:
     """Return a released version and all later ones, the newest first."""
     return [version for version in RELEASES if versions.parse(version) >= versions.parse(oldest)]
+
+
+def released_steer(commit: str) -> Path:
+    """Install a commit in a checkout and a virtual environment of its own, and return its `steer`."""
+    checkout = ROOT / "build/released" / f"{commit}-source"
+    if not checkout.exists():
+        subprocess.run(["git", "clone", "--quiet", "--no-checkout", ROOT, checkout], check=True)
+    subprocess.run(["git", "-C", checkout, "checkout", "--quiet", commit], check=True)
+    if (checkout / "scripts/setup_venv.py").exists():
+        subprocess.run([Path(sys.executable).resolve(), checkout / "scripts/setup_venv.py", "base"], check=True)
+    elif not (checkout / ".venv/bin/steer").exists():
+        _install_early_release(checkout)
+    return checkout / ".venv/bin/steer"
+
+
+def _install_early_release(checkout: Path) -> None:
+    """Install 0.1.0 or 0.2.0 as their scripts/setup does, which would also change this machine's packages."""
+    uv = Path(sys.executable).with_name("uv")
+    install = [uv, "pip", "install", "--quiet", "--python", ".venv/bin/python"]
+    has_separate_sdk = '"steersman==' in (checkout / "pyproject.toml").read_text()
+    for command in (
+        [Path(sys.executable).resolve(), "-m", "venv", "--clear", "--without-pip", ".venv"],
+        [*install, "hatchling", "editables", "grpcio-tools", "mypy-protobuf", "kubernetes-validate==1.37.0"],
+        [*install, "--no-build-isolation", *(("-e", "sdk") if has_separate_sdk else ()), "-e", "."],
+    ):
+        subprocess.run(command, cwd=checkout, check=True)

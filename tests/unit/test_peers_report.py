@@ -1,5 +1,7 @@
 """The table of `bench/run peers`."""
 
+import math
+
 from bench.peers import report
 from bench.peers.rows.row import FULL, Measure, Row
 
@@ -14,6 +16,11 @@ OUTCOMES = {
 def test_a_ratio_above_one_always_means_that_steersman_is_ahead():
     duration, rate = report.lines([ROW], OUTCOMES, FULL)
     assert (duration["lead"], rate["lead"]) == ({"kubernetes": 5.0}, {"kubernetes": 0.5})
+
+
+def test_a_figure_of_zero_has_a_lead():
+    written = Measure("bytes written", "MB/day")
+    assert (report.lead(written, 0, 5), report.lead(written, 5, 0), report.lead(written, 0, 0)) == (math.inf, 0, 1)
 
 
 def test_the_table_has_the_goals_and_says_why_a_cell_is_empty():

@@ -4,6 +4,7 @@ from bench.peers.rows import api, network, streams, workloads
 
 ROWS = (
     workloads.MEMORY,
+    workloads.IDLE_WRITES,
     workloads.PODS,
     workloads.UPDATE,
     streams.EXEC,

@@ -26,10 +26,11 @@ class Size:
     chart_objects: int
     applied_objects: int
     settle_s: float  # the pause after a change before memory is measured
+    idle_s: float  # how long the writes of an idle cluster are counted
 
 
-FULL: Final = Size(3, 50, 10, 5_000, 250, 1_000, 50_000, 5_000, 100, 500, 20.0)
-SMALL: Final = Size(1, 3, 2, 100, 8, 8, 500, 20, 10, 20, 1.0)  # shows that the rows work; the figures mean little
+FULL: Final = Size(3, 50, 10, 5_000, 250, 1_000, 50_000, 5_000, 100, 500, 20.0, 120.0)
+SMALL: Final = Size(1, 3, 2, 100, 8, 8, 500, 20, 10, 20, 1.0, 1.0)  # shows that the rows work; the figures mean little
 
 
 @dataclass(frozen=True, slots=True)

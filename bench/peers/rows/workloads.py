@@ -1,14 +1,17 @@
-"""Benchmarks memory usage, image pulls, and starting, updating and deleting containers."""
+"""Benchmarks memory usage, idle disk writes, image pulls, and starting, updating and deleting containers."""
 
 from __future__ import annotations
 
 import time
 from statistics import median
+from typing import Final
 
 from bench.harness import CLOCK, timed
 from bench.peers import images
 from bench.peers.rows.row import Measure, Row, Size, deployed
 from bench.peers.systems.system import System
+
+DAY_S: Final = 86_400
 
 
 def _start_and_delete_s(system: System, replicas: int, image: str = images.SMALL) -> tuple[float, float]:
@@ -24,6 +27,13 @@ def _memory(system: System, size: Size) -> tuple[float, ...]:
     with deployed(system, size.many_pods):
         time.sleep(size.settle_s)
         return empty, system.host.memory_mb()
+
+
+def _idle_writes(system: System, size: Size) -> tuple[float, ...]:
+    time.sleep(size.idle_s / 2)  # the kubelet removes the remains of earlier pods within a minute
+    before = system.host.written_mb()
+    time.sleep(size.idle_s)
+    return ((system.host.written_mb() - before) * DAY_S / size.idle_s,)
 
 
 def _pods(system: System, size: Size) -> tuple[float, ...]:
@@ -46,6 +56,7 @@ def _pull(system: System, _size: Size) -> tuple[float, ...]:
 
 
 MEMORY = Row("memory", _memory, (Measure("memory, empty", "MB", 4), Measure("memory with {many_pods} pods", "MB", 3)))
+IDLE_WRITES = Row("idle-writes", _idle_writes, (Measure("bytes written by an idle cluster", "MB/day", 10),))
 PODS = Row(
     "pods",
     _pods,

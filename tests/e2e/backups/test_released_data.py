@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import os
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -20,10 +19,10 @@ from node.volumes.transfer.changes import RECENT_S
 from steersman.document import Document
 from tests.e2e import raised as labs
 from tests.e2e.labs import raised
-from tests.e2e.raised import BUSYBOX, ROOT, Lab, eventually
+from tests.e2e.raised import BUSYBOX, Lab, eventually
 from tests.e2e.sampledata import repository_flags
 from tests.support.ports import free_ports
-from tests.support.releases import RELEASES, releases_since
+from tests.support.releases import RELEASES, released_steer, releases_since
 
 pytestmark = pytest.mark.skipif(not os.environ.get("STEERSMAN_RELEASED"), reason="set STEERSMAN_RELEASED=1")
 
@@ -42,31 +41,6 @@ STATE = (
         },
     },
 )
-
-
-def released_steer(commit: str) -> Path:
-    checkout = ROOT / "build/released" / f"{commit}-source"
-    if not checkout.exists():
-        subprocess.run(["git", "clone", "--quiet", "--no-checkout", ROOT, checkout], check=True)
-    subprocess.run(["git", "-C", checkout, "checkout", "--quiet", commit], check=True)
-    if (checkout / "scripts/setup_venv.py").exists():
-        subprocess.run([Path(sys.executable).resolve(), checkout / "scripts/setup_venv.py", "base"], check=True)
-    elif not (checkout / ".venv/bin/steer").exists():
-        install_early_release(checkout)
-    return checkout / ".venv/bin/steer"
-
-
-def install_early_release(checkout: Path) -> None:
-    """Install 0.1.0 or 0.2.0 as their scripts/setup does, which would also change this machine's packages."""
-    uv = Path(sys.executable).with_name("uv")
-    install = [uv, "pip", "install", "--quiet", "--python", ".venv/bin/python"]
-    has_separate_sdk = '"steersman==' in (checkout / "pyproject.toml").read_text()
-    for command in (
-        [Path(sys.executable).resolve(), "-m", "venv", "--clear", "--without-pip", ".venv"],
-        [*install, "hatchling", "editables", "grpcio-tools", "mypy-protobuf", "kubernetes-validate==1.37.0"],
-        [*install, "--no-build-isolation", *(("-e", "sdk") if has_separate_sdk else ()), "-e", "."],
-    ):
-        subprocess.run(command, cwd=checkout, check=True)
 
 
 def in_volumes(lab: Lab, namespace: str, script: str) -> str:
