@@ -14,8 +14,10 @@ Everything else (health, version, discovery) is a non-resource path.
 from __future__ import annotations
 
 from functools import lru_cache
-from typing import Final, NamedTuple
+from typing import Final
 from urllib.parse import unquote
+
+import msgspec
 
 from control.ca.identity import Caller
 from control.registry import Resource
@@ -34,7 +36,7 @@ MAX_CACHED_PATH_LENGTH: Final = 256  # longer paths are not cached: untrusted cl
 NAMESPACE_SUBRESOURCES: Final = ("status", "finalize")
 
 
-class Target(NamedTuple):
+class Target(msgspec.Struct, frozen=True):
     """The object that a request addresses, or the collection if `name` is empty.
 
     `path` is the part after the subresource, as in pods/NAME/proxy/….
@@ -48,7 +50,7 @@ class Target(NamedTuple):
     path: str = ""
 
 
-class RequestInfo(NamedTuple):
+class RequestInfo(msgspec.Struct, frozen=True, gc=False):
     """The parts of a resource path, before the resource is looked up in the registry."""
 
     group: str
@@ -67,7 +69,7 @@ def request_info(path: str) -> RequestInfo | None:
 
     Raises ApiError 400 for a name with a slash in it, which would address another key in the store.
 
-    >>> request_info("/api/v1/namespaces/a/pods/b/log")[:6]
+    >>> msgspec.structs.astuple(request_info("/api/v1/namespaces/a/pods/b/log"))[:6]
     ('', 'v1', 'pods', 'a', 'b', 'log')
     >>> request_info("/apis/apps/v1/watch/namespaces/a/deployments").watch
     True

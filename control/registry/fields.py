@@ -35,6 +35,7 @@ _EXTENSIONS: Final = frozenset(
 _FALLBACK_FIELDS: Final[Mapping[tuple[str, str], str]] = {  # read when the value is empty
     ("Event", "source"): "reportingComponent",
 }
+_EVERYTHING: Final = Selector(())
 
 
 def parse(resource: Resource, text: str) -> Selector:
@@ -43,6 +44,8 @@ def parse(resource: Resource, text: str) -> Selector:
     Raises:
         ApiError: 400, the selector is malformed or names an unsupported field.
     """
+    if not text:
+        return _EVERYTHING
     try:
         selector = parse_fields(text)
     except ValueError as error:
@@ -67,7 +70,7 @@ def warnings(resource: Resource, selector: Selector, text: str) -> list[str]:
         for requirement in selector.requirements
         if (resource.qualified, requirement.key) in _EXTENSIONS
     ]
-    if not _is_strict(text):
+    if text and not _is_strict(text):
         messages.append(
             "Kubernetes refuses or misreads this field selector: remove the spaces around its fields and values, "
             "and put a backslash before each = and backslash in a value"

@@ -249,7 +249,7 @@ class EmbeddedStore(Store):
 
     async def get(self, key: str, revision: int = 0) -> KeyValue | None:
         """Read one key. See `Store.get`."""
-        kv = self._applied.get(key, revision)
+        kv = self._applied.state.get(key, revision)
         if self._machine.undecrypted:
             self._require_decrypted((kv,))
         return kv
@@ -270,7 +270,7 @@ class EmbeddedStore(Store):
 
     def peek(self, key: str) -> KeyValue | None:
         """Read the current value of a key. See `Store.peek`."""
-        kv = self._applied.get(key)
+        kv = self._applied.state.get(key)
         if self._machine.undecrypted:
             self._require_decrypted((kv,))
         return kv

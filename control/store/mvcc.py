@@ -319,7 +319,8 @@ class Mvcc:
             keys = self._live.under(prefix, after)
             live = [latest[key].kv for key in (islice(keys, limit + 1) if limit else keys)]
             kvs = cast("list[KeyValue]", live)  # live values are never compressed
-            count = self._live.count(prefix) if limit or after else len(kvs)
+            is_whole = not after and not 0 < limit < len(kvs)
+            count = len(kvs) if is_whole else self._live.count(prefix)
         else:
             past = self._range_at(prefix, after, revision)
             kvs = read_all(list(islice(past, limit + 1) if limit else past))

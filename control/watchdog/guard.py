@@ -169,7 +169,8 @@ class Watchdog:
             reason = ""
         finally:
             self._inside = False
-            self._strikes.leave()
+            if name:
+                self._strikes.leave()
         # Here the interrupted frames and their memory have been freed.
         if not reason and not _has_spare_memory():
             raise MemoryError  # the whole member is short of memory, which is not this work's fault

@@ -15,7 +15,7 @@ from functools import lru_cache
 from typing import Final
 
 from steersman_common.foreign import fields, table
-from steersman_common.foreign.fields import Manifest, mapping, text
+from steersman_common.foreign.fields import Manifest, text
 from steersman_common.foreign.findings import BROKEN, CLOSED, DIFFERENT, IGNORED, TRAEFIK, WORKS, Finding
 from steersman_common.foreign.values import TRAEFIK_CONTROLLER
 
@@ -99,13 +99,19 @@ def _findings(manifest: Manifest) -> Iterator[Finding]:
 
 def _keys(kind: str, metadata: Manifest) -> Iterator[Finding]:
     """Yield the findings for an object's annotations and labels."""
-    for noun in ("annotation", "label"):
-        entries = mapping(metadata, f"{noun}s") if f"{noun}s" in metadata else {}
+    for noun, field in (("annotation", "annotations"), ("label", "labels")):
+        entries = metadata.get(field)
+        if not isinstance(entries, fields.MAPPINGS):
+            continue
+        place = f"{kind} {noun}"
         for key, value in entries.items():
-            if f"nginx.{key}" in entries:  # charts set ingress.kubernetes.io/* beside its successor
+            rows = _rows(place, str(key))
+            if not rows or value is None:
                 continue
-            for project, row in _rows(f"{kind} {noun}", key):
-                if re.fullmatch(row.values, value.strip(), re.DOTALL):
+            if entries.get(f"nginx.{key}") is not None:  # charts set ingress.kubernetes.io/* beside its successor
+                continue
+            for project, row in rows:
+                if re.fullmatch(row.values, str(value).strip(), re.DOTALL):
                     if row.effect is not None:
                         problem = f"{noun} {key} {PHRASES[row.effect].format(project=project)}"
                         yield Finding(project, row.effect, key, problem, row.remedy, row.effect != IGNORED)

@@ -31,7 +31,7 @@ from steersman_common.wellknown import CLASS_ANNOTATION
 
 Manifest = Mapping[str, Any]
 
-_MAPPINGS: Final = (dict, Mapping)  # dict comes first, because testing for an abstract class is several times slower
+MAPPINGS: Final = (dict, Mapping)  # dict comes first, because testing for an abstract class is several times slower
 RANCHER_PROVISIONER: Final = re.compile(r"rancher\.io/local-path|cluster\.local/.*local-path-provisioner")
 RANCHER_PARAMETERS: Final = re.compile("nodePath|nodeAffinityKey|(path|user|group|perm|allowUnsafePath)Pattern")
 K3S_PATH: Final = re.compile(r"(/var/lib/rancher|/etc/rancher|(/var)?/run/(k3s|flannel))(/.*)?")
@@ -49,7 +49,7 @@ def select(value: Any, path: str) -> list[Any]:
     for name in path.split("."):
         parents, items = items, []
         for parent in parents:
-            if isinstance(parent, _MAPPINGS) and (child := parent.get(name)) is not None:
+            if isinstance(parent, MAPPINGS) and (child := parent.get(name)) is not None:
                 items += child if isinstance(child, (list, tuple)) else (child,)
         if not items:
             break
@@ -66,7 +66,7 @@ def mapping(value: Any, path: str) -> dict[str, str]:
     return {
         str(key): str(entry)
         for item in select(value, path)
-        if isinstance(item, _MAPPINGS)
+        if isinstance(item, MAPPINGS)
         for key, entry in item.items()
         if entry is not None
     }
@@ -184,10 +184,8 @@ def _ingress_class(ingress_class: Manifest) -> Iterator[Finding]:
 def _config_map(config_map: Manifest) -> Iterator[Finding]:
     data = mapping(config_map, "data")
     yield from _mentions(data.values())
-    if (
-        text(config_map, "metadata.name") == corefile.NAME
-        and text(config_map, "metadata.namespace") == corefile.NAMESPACE
-    ):
+    metadata = config_map.get("metadata") or {}
+    if metadata.get("name") == corefile.NAME and metadata.get("namespace") == corefile.NAMESPACE:
         yield from (Finding(COREDNS, IGNORED, corefile.NAME, problem) for problem in corefile.parse(data).problems)
 
 

@@ -317,7 +317,7 @@ def current_date(_second: int) -> str:
 def _head(response: Response, second: int) -> bytes:
     """Return the status line and headers. `second` is the event loop's time."""
     body, headers = response.body, response.headers
-    lines = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
+    lines = "\r\n".join(map(": ".join, headers.items())) + "\r\n"  # a Response always has a header
     if lines.count("\n") != len(headers) or lines.count("\r") != len(headers):
         raise ValueError(f"a response header contains a line break: {lines!r}")
     line = (

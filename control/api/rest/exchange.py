@@ -13,7 +13,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from aiohttp import web
-from multidict import CIMultiDict
+from multidict import CIMultiDict, istr
 
 from control.api.audit import Attributes
 from control.api.authentication import Authenticator, impersonation, is_cross_site
@@ -32,7 +32,7 @@ from steersman.errors import ApiError
 
 log = logging.getLogger("control.api")
 
-AUDIT_ID: Final = "Audit-Id"
+AUDIT_ID: Final = istr("Audit-Id")
 ID_LIMIT: Final = 64  # characters in an ID chosen by the client; longer ones are replaced
 
 

@@ -15,6 +15,8 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable
+from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from prometheus_client import CollectorRegistry
@@ -60,8 +62,20 @@ class Series(NamedTuple):
         return self.verb in ("WATCH", "CONNECT")
 
 
+_shared_series = lru_cache(maxsize=1024)(Series)  # finding a series costs less than building it
+
 LABELS: Final = (*Series._fields, "component")
 SLI_LABELS: Final = tuple(name for name in LABELS if name != "dry_run")
+
+
+@dataclass(slots=True)
+class _Counters:
+    """The counts of one series."""
+
+    in_flight: int = 0
+    by_code: dict[int, int] = field(default_factory=dict)
+    # The count of each bucket, then the overflow count, then the sum of seconds.
+    times: list[float] = field(default_factory=lambda: [0.0] * (len(BUCKETS) + 2))
 
 
 class RequestMetrics:
@@ -70,29 +84,23 @@ class RequestMetrics:
     def __init__(self, registry: CollectorRegistry, kinds: Registry) -> None:
         self._kinds = kinds
         self._custom: set[Series] = set()  # the series of custom kinds, which are dropped with their kind
-        self._requests: dict[tuple[Series, int], int] = {}
-        # The count of each bucket, then the overflow count, then the sum of seconds.
-        self._times: dict[Series, list[float]] = {}
-        self._in_flight: dict[Series, int] = {}
+        self._counters: dict[Series, _Counters] = {}
         registry.register(self)
 
     def begin(self, series: Series) -> None:
         """Count the start of a request."""
-        in_flight = self._in_flight.get(series)
-        if in_flight is None:
-            self._add(series)
-        self._in_flight[series] = (in_flight or 0) + 1
+        counters = self._counters.get(series) or self._add(series)
+        counters.in_flight += 1
 
-    def _add(self, series: Series) -> None:
-        """Note a new series, and drop those of deleted kinds so that their number does not grow."""
-        if obsolete := self._obsolete():
-            self._custom -= obsolete
-            self._requests = {key: count for key, count in self._requests.items() if key[0] not in obsolete}
-            for stale in obsolete:
-                del self._in_flight[stale]
-                self._times.pop(stale, None)
+    def _add(self, series: Series) -> _Counters:
+        """Add a series, and drop those of deleted kinds so that their number does not grow."""
+        for stale in self._obsolete():
+            self._custom.remove(stale)
+            del self._counters[stale]
+        counters = self._counters[series] = _Counters()
         if _kind_of(series) in self._custom_kinds():
             self._custom.add(series)
+        return counters
 
     def _custom_kinds(self) -> set[tuple[str, str, str]]:
         return {(kind.group, kind.version, kind.plural) for kind in self._kinds.resources if kind.is_custom}
@@ -102,20 +110,17 @@ class RequestMetrics:
         served = self._custom_kinds()
         return {
             series
-            for series in list(self._custom)
-            if _kind_of(series) not in served and not self._in_flight.get(series)
+            for series, counters in list(self._counters.items())
+            if series in self._custom and _kind_of(series) not in served and not counters.in_flight
         }
 
     def end(self, series: Series, code: int, seconds: float) -> None:
         """Count the end of a request: it was answered, or its client has gone."""
-        self._in_flight[series] -= 1
-        key = series, code
-        self._requests[key] = self._requests.get(key, 0) + 1
-        times = self._times.get(series)
-        if times is None:
-            times = self._times[series] = [0.0] * (len(BUCKETS) + 2)
-        times[bisect_left(BUCKETS, seconds)] += 1
-        times[-1] += seconds
+        counters = self._counters[series]
+        counters.in_flight -= 1
+        counters.by_code[code] = counters.by_code.get(code, 0) + 1
+        counters.times[bisect_left(BUCKETS, seconds)] += 1
+        counters.times[-1] += seconds
 
     def refused(self, method: str, code: int, seconds: float) -> None:
         """Count a request that was refused before it had a route."""
@@ -123,10 +128,11 @@ class RequestMetrics:
         self.begin(series)
         self.end(series, code, seconds)
 
-    def _sli_durations(self, obsolete: set[Series]) -> Metric:
+    def _sli_durations(self, current: dict[Series, _Counters]) -> Metric:
         sums: dict[tuple[str, ...], list[float]] = {}
-        for series, times in list(self._times.items()):
-            if not series.long and series not in obsolete:
+        for series, counters in current.items():
+            if counters.by_code and not series.long:
+                times = counters.times
                 labels = tuple(getattr(series, name) for name in SLI_LABELS[:-1])
                 sums[labels] = [
                     value + subtotal
@@ -144,32 +150,31 @@ class RequestMetrics:
     def collect(self) -> Iterable[Metric]:
         """Yield the metrics. prometheus-client may call this from any thread."""
         obsolete = self._obsolete()
+        current = {series: counters for series, counters in list(self._counters.items()) if series not in obsolete}
         total = CounterMetricFamily(
             "apiserver_request", "Requests by verb, resource and HTTP code", labels=(*LABELS, "code")
         )
-        for (series, code), count in list(self._requests.items()):
-            if series not in obsolete:
+        for series, counters in current.items():
+            for code, count in list(counters.by_code.items()):
                 total.add_metric((*series, "apiserver", str(code)), count)
         yield total
         durations = HistogramMetricFamily(
             "apiserver_request_duration_seconds", "Request latency in seconds", labels=LABELS
         )
-        for series, times in list(self._times.items()):
-            if series in obsolete:
+        for series, counters in current.items():
+            if not counters.by_code:
                 continue
-            *counts, seconds = list(times)
+            *counts, seconds = list(counters.times)
             durations.add_metric((*series, "apiserver"), cumulative(BUCKETS, counts), seconds)
         yield durations
-        yield self._sli_durations(obsolete)
+        yield self._sli_durations(current)
         kinds = {"readOnly": 0, "mutating": 0}
         long_running = GaugeMetricFamily("apiserver_longrunning_requests", "Open watches and streams", labels=LABELS)
-        for series, number in list(self._in_flight.items()):
-            if series in obsolete:
-                continue
+        for series, counters in current.items():
             if series.long:
-                long_running.add_metric((*series, "apiserver"), number)
+                long_running.add_metric((*series, "apiserver"), counters.in_flight)
             else:
-                kinds["readOnly" if series.verb in READS else "mutating"] += number
+                kinds["readOnly" if series.verb in READS else "mutating"] += counters.in_flight
         yield long_running
         inflight = GaugeMetricFamily(
             "apiserver_current_inflight_requests",
@@ -190,7 +195,7 @@ def of_resource(verb: str, info: RequestInfo, *, dry_run: bool = False) -> Serie
     scope = "resource" if info.name else "namespace" if info.namespace else "cluster"
     label = "CONNECT" if info.subresource in STREAMS else VERBS.get(verb, "other")
     dry_run_label = "All" if dry_run else ""
-    return Series(label, dry_run_label, info.group, info.version, info.plural, info.subresource, scope)
+    return _shared_series(label, dry_run_label, info.group, info.version, info.plural, info.subresource, scope)
 
 
 def of_method(method: str) -> Series:

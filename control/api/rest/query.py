@@ -6,10 +6,11 @@ Parameters that no handler knows are ignored, as everywhere in HTTP.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
 from urllib.parse import unquote_plus
+
+import msgspec
 
 from control.api.reads import paging
 from control.api.writes.parameters import MAX_INT64, PROPAGATION
@@ -85,8 +86,7 @@ def timeout(query: Query) -> float:
     return min(seconds, DEFAULT_TIMEOUT_S) or DEFAULT_TIMEOUT_S
 
 
-@dataclass(frozen=True, slots=True)
-class ListOptions:
+class ListOptions(msgspec.Struct, frozen=True):
     """The options of a list, a watch or a collection delete.
 
     Attributes:

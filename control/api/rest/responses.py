@@ -182,5 +182,5 @@ def warnings_of(headers: CIMultiDict[str]) -> list[str]:
 
 
 def _quoted(text: str) -> str:
-    printable = "".join(char if char.isprintable() else " " for char in text)
+    printable = text if text.isprintable() else "".join(char if char.isprintable() else " " for char in text)
     return printable.replace("\\", "\\\\").replace('"', '\\"')

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import NamedTuple
 
+import msgspec
 from aiohttp import web
 
 from control.api.authorization import Access
@@ -16,7 +16,7 @@ from steersman.errors import ApiError
 Answer = web.StreamResponse | Response
 
 
-class Route(NamedTuple):
+class Route(msgspec.Struct, frozen=True):
     """The route of one request.
 
     Attributes:

@@ -245,7 +245,7 @@ class Router:
         if verb in ("list", "watch") and not info.name:
             access = access._replace(name=selected_name(parameters.get("fieldSelector", "")))
         # Clients can ask for any name, so only the resources in the server's discovery are counted by name.
-        counted = info if self._aggregation.has_resource(info) else info._replace(plural="", subresource="")
+        counted = info if self._aggregation.has_resource(info) else _without_resource(info)
         takes_seat = info.subresource not in counting.STREAMS
         return Route(forward, verb, info, counting.of_resource(verb, counted), access, takes_seat)
 
@@ -261,7 +261,7 @@ class Router:
             return responses.of_bytes(request, parameters, body, representation)
 
         # Clients can ask for any name, so only the metrics that have a rule are counted by name.
-        counted = info if self._custom_metrics.has_rule(info) else info._replace(plural="", subresource="")
+        counted = info if self._custom_metrics.has_rule(info) else _without_resource(info)
         return Route(answer, verb, info, counting.of_resource(verb, counted), access)
 
     def _image_route(self, request: Request, path: str, caller: Caller) -> Route:
@@ -300,6 +300,10 @@ async def _serve_resource(handler: Any, verb: str, request: Request, target: Tar
 
 async def _refuse(error: ApiError) -> Answer:
     raise error
+
+
+def _without_resource(info: RequestInfo) -> RequestInfo:
+    return msgspec.structs.replace(info, plural="", subresource="")
 
 
 def _generic_access(method: str, info: RequestInfo, parameters: Query) -> tuple[str, Access]:

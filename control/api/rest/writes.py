@@ -184,8 +184,9 @@ class WriteHandlers:
 
     def _options(self, request: Request, target: Target, query: Query, kind: str) -> pb.WriteOptions:
         """Return a write's options with its session's cause. Do not modify the result. Raises ApiError 422."""
-        options = write_options(query, _agent(request), kind)
-        if is_helm(_agent(request)):
+        agent = _agent(request)
+        options = write_options(query, agent, kind)
+        if is_helm(agent):
             return self._helm.joined(target.caller.user, target.namespace, options, self._clock.monotonic())
         return self._sessions.joined(request.headers, target.caller, options)
 

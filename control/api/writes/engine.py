@@ -179,15 +179,15 @@ class _Run:
         unconfirmed: list[tuple[int, Outcome]] = []
         planned_revision = self._context.store.revision
         clock = self._context.clock
-        time_slice = TimeSlice(clock)
+        time_slice = None if alone else TimeSlice(clock)
         deadline = clock.monotonic() + MAX_PLANNING_S
         try:
             for position in self.waiting:
                 if plans and clock.monotonic() > deadline:
                     next_round.append(position)
                     continue
-                # Yield to other tasks; if earlier plans become outdated, their preconditions fail.
-                await time_slice.yield_if_due()
+                if time_slice is not None:  # if earlier plans become outdated meanwhile, their preconditions fail
+                    await time_slice.yield_if_due()
                 write = self._writes[position]
                 try:
                     if not alone:

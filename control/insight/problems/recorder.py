@@ -95,24 +95,25 @@ class Recorder:
     async def _watch(self, after: int) -> None:
         async with aclosing(self._store.watch("", after)) as watch:
             async for batch in watch:
-                for write in batch.events:
-                    self._note(write)
+                scopes = [scope for write in batch.events for scope in self._note(write)]
+                for scope in dict.fromkeys(scopes):
+                    self._mark(scope)
 
-    def _note(self, write: Event) -> None:
+    def _note(self, write: Event) -> Sequence[Scope]:
+        """Remember a write that may report a failure, and return the scopes that the write has changed."""
         place = self._registry.resolve_key(write.key)
         if place is None:
-            return
+            return ()
         resource, namespace, name = place
         if resource.prefix == NAMESPACES.prefix and write.deleted:
             self._schedule(name, DELAY_S)
         if resource.prefix not in self._kinds and not resource.is_custom:
-            return
-        versions = (write.value or b"", write.previous.value if write.previous is not None else b"")
-        for scope in scopes_of(resource, namespace, versions):
-            self._mark(scope)
+            return ()
         failures = self._namespaces[namespace].failures
         if (len(failures) < MAX_FAILURES or write.key in failures) and signs.may_report_failure(resource, write):
             failures[write.key] = write.revision
+        versions = (write.value or b"", write.previous.value if write.previous is not None else b"")
+        return scopes_of(resource, namespace, versions)
 
     def _mark(self, scope: Scope) -> None:
         for namespace in (scope[1], *self._readers.get(scope, ())):

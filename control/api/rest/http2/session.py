@@ -10,7 +10,10 @@ import ctypes
 from collections.abc import Mapping, Sequence
 from enum import IntEnum
 from functools import cache
-from typing import Any, Final, NamedTuple, Protocol
+from itertools import accumulate, chain, repeat
+from typing import Any, Final, Protocol
+
+import msgspec
 
 from control.api.limits import ALL_HEADERS_BYTES, HEADER_BYTES
 from control.api.rest.connection import HEADERS_LIMIT
@@ -54,7 +57,7 @@ class ProtocolError(Exception):
     """The client broke the protocol so badly that the session cannot continue."""
 
 
-class Headers(NamedTuple):
+class Headers(msgspec.Struct, frozen=True):
     """A request has started, or its trailers have arrived. If `too_large`, some fields are left out."""
 
     stream_id: int
@@ -63,26 +66,26 @@ class Headers(NamedTuple):
     too_large: bool
 
 
-class Data(NamedTuple):
+class Data(msgspec.Struct, frozen=True):
     """A part of a request's body has arrived."""
 
     stream_id: int
     data: bytes
 
 
-class Ended(NamedTuple):
+class Ended(msgspec.Struct, frozen=True):
     """A request is complete."""
 
     stream_id: int
 
 
-class Closed(NamedTuple):
+class Closed(msgspec.Struct, frozen=True):
     """A stream has been completed in both directions, or either side has reset it."""
 
     stream_id: int
 
 
-class Refused(NamedTuple):
+class Refused(msgspec.Struct, frozen=True):
     """A frame was malformed, or would have opened too many streams."""
 
 
@@ -164,17 +167,15 @@ class Session:
 
     def respond(self, stream_id: int, fields: Sequence[Field], *, has_body: bool) -> None:
         """Queue a response's headers. The library copies them, and converts their names to lower case."""
-        text = b"".join([name + value for name, value in fields])
-        address = ctypes.c_void_p.from_buffer(ctypes.c_char_p(text)).value or 0
-        array = []
-        for name, value in fields:
-            value_address = address + len(name)
-            array.append(library.NAME_VALUE.pack(address, value_address, len(name), len(value), 0))
-            address = value_address + len(value)
+        parts = list(chain.from_iterable(fields))  # names and values in turns
+        sizes = list(map(len, parts))
+        text = b"".join(parts)
+        addresses = list(accumulate(sizes, initial=ctypes.c_void_p.from_buffer(ctypes.c_char_p(text)).value or 0))
+        entries = map(library.NAME_VALUE.pack, addresses[::2], addresses[1::2], sizes[::2], sizes[1::2], repeat(0))
         provider = _DATA_PROVIDER if has_body else None
         if self._set_priority is not None:
             self._set_priority(self._session, stream_id, _INCREMENTAL, True)  # overrides the client's priority
-        self._library.nghttp2_submit_response(self._session, stream_id, b"".join(array), len(array), provider)
+        self._library.nghttp2_submit_response(self._session, stream_id, b"".join(entries), len(fields), provider)
 
     def resume(self, stream_id: int) -> None:
         """Take from a response's body again, after it was empty."""

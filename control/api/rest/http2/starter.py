@@ -32,7 +32,8 @@ class Starter:
         self._loop = loop
         self._handle = handle
         self._flush_soon = flush_soon
-        self._waiting_for_body: dict[Stream, asyncio.TimerHandle] = {}
+        self._waiting_for_body: dict[Stream, float] = {}  # the deadlines, earliest first
+        self._body_timer: asyncio.TimerHandle | None = None  # one for all, because nearly every body arrives at once
         self._ready: deque[Stream] = deque()
         self._unproven: list[Stream] = []  # started requests that may not be authenticated
         self._is_scheduled = False
@@ -41,14 +42,14 @@ class Starter:
         """Queue a request. One with a short body first waits for it, because a complete request costs less."""
         length = stream.headers.get("Content-Length", "").lstrip("0")  # `int` refuses thousands of digits
         if length and int(length) <= INITIAL_WINDOW_BYTES:
-            self._waiting_for_body[stream] = self._loop.call_later(SLOW_REQUEST_S, self._start_without_body, stream)
+            self._waiting_for_body[stream] = self._loop.time() + SLOW_REQUEST_S
+            self._body_timer = self._body_timer or self._loop.call_later(SLOW_REQUEST_S, self._start_overdue)
         else:
             self._ready.append(stream)
 
     def stop_waiting(self, stream: Stream) -> None:
         """Call this when a request is complete, or its stream is closed."""
-        if (timer := self._waiting_for_body.pop(stream, None)) is not None:
-            timer.cancel()
+        if self._waiting_for_body.pop(stream, None) is not None:
             self._ready.append(stream)
 
     def start(self) -> None:
@@ -56,8 +57,14 @@ class Starter:
         if self._ready and not self._is_scheduled:
             self._start_group()
 
-    def _start_without_body(self, stream: Stream) -> None:
-        self.stop_waiting(stream)
+    def _start_overdue(self) -> None:
+        """Start the requests whose bodies are late, and wait for the next deadline."""
+        self._body_timer = None
+        for stream, deadline in list(self._waiting_for_body.items()):
+            if deadline > self._loop.time():
+                self._body_timer = self._loop.call_at(deadline, self._start_overdue)
+                break
+            self.stop_waiting(stream)
         self.start()
 
     def _start_group(self) -> None:

@@ -71,13 +71,14 @@ def _message(name: str, data: bytes, budget: _Budget) -> dict[str, Any]:
         raise MalformedError("the message is nested too deeply")
     budget.levels -= 1
     message_fields = messages()[name]
+    unset_values = _unset_values(name)
     document: dict[str, Any] = {}
     for number, raw in fields(data):
         budget.fields -= 1
         if budget.fields < 0:
             raise too_many_values()
         field = message_fields.get(number)
-        if field is None:
+        if field is None or raw == unset_values.get(number):
             continue
         if field.many == "list":
             document.setdefault(field.name, []).append(_value(field.type, raw, budget))
@@ -92,6 +93,16 @@ def _message(name: str, data: bytes, budget: _Budget) -> dict[str, Any]:
                 document[field.name] = value
     budget.levels += 1
     return document
+
+
+@cache
+def _unset_values(message: str) -> Mapping[int, int | bytes]:
+    """Return what Go writes for each scalar field that is not set. These are most fields of an object."""
+    return {
+        number: _absent(field.type)
+        for number, field in messages()[message].items()
+        if field.type in ("string", "int", "bool") and not field.many and not _is_pointer(message, field)
+    }
 
 
 @cache

@@ -26,7 +26,10 @@ def fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
             value, offset = _read_varint(data, offset)
             yield number, value
         elif wire_type == 2:
-            length, offset = _read_varint(data, offset)
+            if offset < end and (length := data[offset]) < 0x80:
+                offset += 1
+            else:
+                length, offset = _read_varint(data, offset)
             if offset + length > end:
                 raise MalformedError("the message is truncated")
             yield number, data[offset : offset + length]
@@ -44,6 +47,8 @@ def fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
 def _read_varint(data: bytes, offset: int) -> tuple[int, int]:
     if offset < len(data) and data[offset] < 0x80:
         return data[offset], offset + 1
+    if offset + 1 < len(data) and data[offset + 1] < 0x80:  # the length of most messages
+        return data[offset] & 0x7F | data[offset + 1] << 7, offset + 2
     value = shift = 0
     while shift < 64:
         if offset >= len(data):

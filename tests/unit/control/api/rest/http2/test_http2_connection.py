@@ -298,6 +298,15 @@ async def test_a_request_whose_body_is_late_starts_without_it(monkeypatch):
     assert reply.body == b"4"
 
 
+async def test_a_late_body_is_noticed_after_an_earlier_one_has_arrived_in_time(monkeypatch):
+    monkeypatch.setattr(starter, "SLOW_REQUEST_S", 0.2)
+    async with served() as (server, client):
+        assert (await client.ask("PUT", "/plain", b"body", content_length="4")).status == 200
+        client.start("PUT", "/upload", [("content-length", "4")], end=False)
+        client.flush()
+        await until(lambda: server.running)
+
+
 async def test_a_declared_length_may_have_any_number_of_leading_zeros():
     async with served() as (server, client):
         assert (await client.ask("PUT", "/plain", b"body", content_length="0" * 5000 + "4")).status == 200
