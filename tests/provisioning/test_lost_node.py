@@ -11,6 +11,7 @@ import re
 import pytest
 
 from lab.drill.applications import pod
+from tests.e2e.raised import eventually
 from tests.provisioning.administrator import Administrator
 from tests.provisioning.commands import await_output, everywhere, fails, switch_off, switch_on
 from tests.provisioning.plays import Site
@@ -44,7 +45,8 @@ def rejoin(admin: Administrator) -> None:
     control, node = everywhere(admin.site)
     screen = admin.follow(control, runbook("recover.md", "A node cannot rejoin"))
     (command,) = re.findall(r"echo .* cluster join .*", screen)
-    admin.on(node, command)
+    # An attempt to connect while the cluster was starting counts as a heartbeat, and takes the name for one lease.
+    eventually(lambda: admin.on(node, command), "the node joins", every=2)
 
 
 def test_a_directory_is_refused_until_the_unit_may_write_to_it(site: Site, admin: Administrator) -> None:
