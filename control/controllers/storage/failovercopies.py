@@ -78,7 +78,8 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001
     if may_stay:  # try the nodes in turn
         chosen = min(candidates, key=lambda name: (name < present, name), default=present)
     else:
-        chosen = min(candidates, key=lambda name: (view.loads.get(name, 0), name), default="")
+        occupied = set(map(local.node_of, view.twins))  # a copy is not promoted beside a twin
+        chosen = min(candidates, key=lambda name: (name in occupied, view.loads.get(name, 0), name), default="")
     if chosen != annotations.get(failover.NODE, ""):
         problem = failover.unconfirmed_message(chosen) if chosen else None
         patch = {"metadata": {"annotations": {failover.NODE: chosen or None, failover.PROBLEM: problem}}}

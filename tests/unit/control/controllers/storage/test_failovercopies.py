@@ -32,7 +32,7 @@ def chosen(nodes, annotations=None, pod_spec=None, loads=None, twin_on=None):
     }
     volume = PersistentVolume.from_dict({"metadata": {"name": "pvc", "annotations": own | (annotations or {})}})
     pods = [Pod.from_dict({"metadata": {"name": "db"}, "spec": {"nodeName": "a", **pod_spec}})] if pod_spec else []
-    twin = {"name": "pvc-b", "annotations": own | {failover.NODE: twin_on}}
+    twin = {"name": "pvc-b", "annotations": own | {local.SELECTED_NODE: "b2", failover.NODE: twin_on}}
     twins = [PersistentVolume.from_dict({"metadata": twin})] if twin_on else []
     intents = reconcile(View(volume, [node("a"), *nodes], pods, loads or {}, twins), NOW).intents
     return intents[0].patch["metadata"]["annotations"][failover.NODE] if intents else UNCHANGED
@@ -51,7 +51,8 @@ def test_the_copy_goes_where_the_pod_could_run_and_fewest_copies_are():
 
 
 def test_the_copy_avoids_that_of_a_volume_with_the_same_path():
-    assert chosen([node("b"), node("c")], twin_on="b") == "c"
+    assert chosen([node("b"), node("b2"), node("c")], twin_on="b") == "c"
+    assert chosen([node("b"), node("b2")], twin_on="b") == "b2"
     assert chosen([node("b"), node("c")], {failover.NODE: "b"}, twin_on="b") == UNCHANGED
 
 
