@@ -49,6 +49,7 @@ class _Link:
         copied_at: the moment that the copy has; None until its node has said that it has one.
         own_problem: why this node could not serve the last request.
         send_problem: why `btrfs send` has failed `failed_sends` times in a row.
+        tries_whole: the next stream is a whole snapshot.
         is_cleared: the volume is too full, and its snapshots were deleted.
     """
 
@@ -60,6 +61,7 @@ class _Link:
     own_problem: str = ""
     send_problem: str = ""
     failed_sends: int = 0
+    tries_whole: bool = False
     is_cleared: bool = False
     sending: subprocess.Popen[bytes] | None = None
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
@@ -79,6 +81,7 @@ class _Link:
         elif process.returncode > 0:
             is_long = os.strerror(errno.ENAMETOOLONG) in message
             self.send_problem = LONG_PATH if is_long else f"btrfs send failed: {diskimage.stable_message(message)}"
+            self.tries_whole = self.failed_sends % WHOLE_EVERY == 0
             self.failed_sends += 1
 
 
@@ -129,8 +132,8 @@ class Sender:
         link, path = self._link(volume), provisioned.path_of(volume)
         async with link.lock:
             asked_at = link.asked_at = self._clock.monotonic()
-            if link.failed_sends % WHOLE_EVERY == 1:
-                question = msgspec.structs.replace(question, wants_all=True)
+            if link.tries_whole and not question.only_reports:
+                question, link.tries_whole = msgspec.structs.replace(question, wants_all=True), False
             try:
                 await in_thread(link.stop_sending)
                 found = await in_thread(snapshots.next_round, volume, question, lambda: self._stage_of(path))
@@ -170,7 +173,7 @@ class Sender:
             )
         else:
             reported = link.question.problem[: protocol.MAX_PROBLEM] if link.question else ""
-            reason = link.own_problem or link.send_problem or reported
+            reason = link.own_problem or ". ".join(filter(None, (link.send_problem, reported)))
         if link.question is not None and link.copied_at is not None:
             reason = reason or "The changes take longer than that to send"
             return f"The failover copy on {link.node} is from {link.question.time}, more than a minute ago. {reason}"

@@ -13,7 +13,7 @@ import pytest
 
 from node.host.commands import run
 from node.volumes import btrfs, diskimage, provisioned
-from node.volumes.failover import copies, protocol
+from node.volumes.failover import copies, protocol, sender
 from node.volumes.failover.sender import Sender
 from node.volumes.lineage import Stage
 from steersman.clock import ManualClock
@@ -84,8 +84,9 @@ async def test_the_problem_of_a_node_with_an_earlier_epoch_is_reported(disk: Dis
     assert "is confirmed yet. b: its disk fails" in node.problem
 
 
-async def test_a_path_that_btrfs_cannot_send_is_named_and_its_deletion_gets_through(disk: Disk) -> None:
+async def test_a_path_that_btrfs_cannot_send_is_named_and_its_deletion_gets_through(disk: Disk, monkeypatch) -> None:
     """Renaming a directory takes its files beyond the limit unnoticed, and no stream of changes can then delete them."""
+    monkeypatch.setattr(sender, "WHOLE_EVERY", 2)
     node, keeper = Node(disk), Side(disk.folder, "b")
     copies.make_room(keeper.volume(), keeper.notes, room_without_trash())
 
@@ -102,9 +103,12 @@ async def test_a_path_that_btrfs_cannot_send_is_named_and_its_deletion_gets_thro
     assert await is_copied(f"mkdir deep; {nest}")
     assert await is_copied(nest)
     assert not await is_copied("rm -r deep")
-    await node.ask(only_reports=True)
+    copy = {"epoch": copies.read(keeper.path).copy.epoch, "number": 2, "age_s": 61}
+    await node.ask(**copy, only_reports=True, problem="b: its disk is full")
     assert "a path of more than 4095 bytes" in node.problem
-    assert await is_copied()
+    assert "its disk is full" in node.problem
+    await node.ask(**copy)  # the other node drops this whole snapshot
+    assert [await is_copied() for _ in range(3)] == [False, False, True]
 
 
 async def test_a_stalled_stream_gives_its_space_to_the_application(disk: Disk) -> None:
