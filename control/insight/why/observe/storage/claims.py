@@ -183,8 +183,8 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
     problem = next((condition for condition in claim.status.conditions if condition.type in PROBLEMS), None)
     if claim.status.phase == "Lost" and view.get(PersistentVolume, "", journal_name(claim.spec.volume_name)):
         cause = Cause("volume-moving", "its volume is being switched to another node")
-        remedy = "if the command that moves it was interrupted, repeat that command. The data is kept"
-        yield wrong("has no volume at the moment", cause, remedy)
+        repeat = "if the command that moves it was interrupted, repeat that command. The data is kept"
+        yield wrong("has no volume at the moment", cause, repeat)
     elif claim.status.phase == "Lost":
         cause = Cause(
             "volume-deleted", "{object} was deleted", object=Ref("PersistentVolume", "", claim.spec.volume_name)
