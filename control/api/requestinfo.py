@@ -93,8 +93,6 @@ def _parse(path: str) -> RequestInfo | None:
         return None
     if "%" in path:
         rest = [unquote(part) for part in rest]
-        if any("/" in part for part in rest[:4]):
-            raise bad_request(f"invalid resource name in {path}: [may not contain '/']")
     if len(rest) > 1 and not rest[-1]:
         rest.pop()  # a trailing slash
     while len(rest) > 1 and not rest[-1] and "proxy" not in rest:
@@ -114,6 +112,8 @@ def _parse(path: str) -> RequestInfo | None:
     if "" in rest[:3]:  # an empty resource, name or subresource
         return None
     plural, name, subresource = (*rest, "", "")[:3]
+    if "/" in namespace + plural + name + subresource:
+        raise bad_request(f"invalid resource name in {path}: [may not contain '/']")
     remainder = "/".join(rest[3:])
     return RequestInfo(group, version, plural, namespace, name, subresource, remainder, watch, has_empty_namespace)
 

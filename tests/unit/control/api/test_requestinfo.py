@@ -40,6 +40,23 @@ def test_other_paths_mean_themselves(path: str) -> None:
     assert request_info(path) is None
 
 
-def test_a_slash_in_a_name_cannot_lead_elsewhere() -> None:
+@pytest.mark.parametrize(
+    "path",
+    [
+        "namespaces/a/secrets/..%2F..%2Fb",
+        "watch/namespaces/a/secrets/..%2Fb",
+        "namespaces/a%2Fb/secrets",
+        "namespaces/a%2Fb/status",
+        "nodes/a%2Fb",
+        "nodes/a/proxy%2Fb",
+    ],
+)
+def test_a_slash_in_a_name_cannot_lead_elsewhere(path: str) -> None:
     with pytest.raises(ApiError, match="may not contain '/'"):
-        request_info("/api/v1/namespaces/a/secrets/..%2F..%2Fb")
+        request_info(f"/api/v1/{path}")
+
+
+@pytest.mark.parametrize("target", ["nodes/n", "namespaces/a/pods/p"])
+def test_a_proxys_path_may_have_an_escaped_slash(target: str) -> None:
+    """Generated clients send it so."""
+    assert request_info(f"/api/v1/{target}/proxy/stats%2Fsummary").path == "stats/summary"
