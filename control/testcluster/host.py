@@ -9,12 +9,14 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from control.api.context import ApiContext
+from control.controllers.framework.ownerreferences import is_kind
 from control.simulation.pods.checkinghost import CheckingHost
 from control.simulation.pods.host import Behavior
 from control.testcluster import rules
 from control.testcluster.rules import TASK_S, Rule
 from control.testcluster.usage import Usage
 from steersman._testing.protocol import SIMULATE
+from steersman.types import Job
 from steersman.types.core import Container, Namespace, Pod
 from steersman_common.kubelet.obstacles import Obstacle, Step
 from steersman_common.wellknown import HELM_HOOK
@@ -129,4 +131,4 @@ def _is_task(pod: Pod) -> bool:
     if pod.spec.restart_policy == "Always":
         return False
     owner = pod.metadata.controller
-    return HELM_HOOK in pod.metadata.annotations or (owner is not None and owner.kind == "Job")
+    return HELM_HOOK in pod.metadata.annotations or (owner is not None and is_kind(owner, Job))
