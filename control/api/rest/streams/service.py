@@ -186,12 +186,14 @@ def _stream_flags(query: Mapping[str, str]) -> dict[str, bool]:
 
 
 def node_path(path: str) -> str:
-    """Return the part after /proxy/ in the path of a node.
+    """Return the part after /proxy/ in the path of a node. Generated clients escape its slashes.
 
+    >>> node_path("/api/v1/nodes/n/proxy/stats%2Fsummary")
+    'stats/summary'
     >>> node_path("/api/v1/nodes/proxy/proxy/metrics/cadvisor")
     'metrics/cadvisor'
     """
-    parts = path.split("/", 6)  # "", "api", "v1", "nodes", name, "proxy", what follows
+    parts = path.replace("%2F", "/").replace("%2f", "/").split("/", 6)  # "", "api", "v1", "nodes", name, "proxy", what follows
     return parts[6] if len(parts) > 6 else ""
 
 
