@@ -236,7 +236,7 @@ async def _relay_response(request: web.Request, upstream: aiohttp.ClientResponse
         while len(page) <= PAGE_MAX and (piece := await upstream.content.read(PAGE_MAX)):
             page += piece
         if len(page) <= PAGE_MAX:
-            page = with_prefix_encoded(page, upstream.headers.get("Content-Encoding", ""), _proxy_path(request, path))
+            page = with_prefix_encoded(page, upstream.headers.get("Content-Encoding", ""), _proxy_path(request))
             response.headers.popall("Content-Length", None)
     await response.prepare(request)
     if page:
@@ -250,11 +250,11 @@ async def _relay_response(request: web.Request, upstream: aiohttp.ClientResponse
 def _relocated(request: web.Request, location: str, path: str) -> str:
     """Add the proxy's path to a redirect whose location is an absolute path. Raises ApiError 503."""
     if SCRAPE_HEADER in request.headers:
-        return _proxy_path(request, path) + _within_pod(request, location, path)
+        return _proxy_path(request) + _within_pod(request, location, path)
     parts = urlsplit(location)
     if parts.scheme or parts.netloc or not location.startswith("/"):
         return location
-    return _proxy_path(request, path) + location
+    return _proxy_path(request) + location
 
 
 def _within_pod(request: web.Request, location: str, path: str) -> str:
@@ -270,7 +270,6 @@ def _within_pod(request: web.Request, location: str, path: str) -> str:
     raise unavailable("the pod redirects the scrape to another server: serve the metrics from the pod", retry_after=0)
 
 
-def _proxy_path(request: web.Request, path: str) -> str:
-    """Return the request's path up to `/proxy`. `path` is the part after that."""
-    raw = request.rel_url.raw_path
-    return raw.removesuffix(path).rstrip("/") if path else raw.rstrip("/")
+def _proxy_path(request: web.Request) -> str:
+    """Return the request's path up to `/proxy`."""
+    return "/".join(request.rel_url.raw_path.split("/")[:8])  # "", "api", "v1", "namespaces", …, kind, name, "proxy"

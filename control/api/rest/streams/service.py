@@ -185,25 +185,33 @@ def _stream_flags(query: Mapping[str, str]) -> dict[str, bool]:
     return {name: bool(flag(query, name)) for name in ("stdin", "stdout", "stderr", "tty")}
 
 
+def _with_slashes(path: str) -> str:
+    """Generated clients escape the slashes of a proxy's path, and Kubernetes decodes them."""
+    return path.replace("%2F", "/").replace("%2f", "/")
+
+
 def node_path(path: str) -> str:
-    """Return the part after /proxy/ in the path of a node. Generated clients escape its slashes.
+    """Return the part after /proxy/ in the path of a node.
 
     >>> node_path("/api/v1/nodes/n/proxy/stats%2Fsummary")
     'stats/summary'
     >>> node_path("/api/v1/nodes/proxy/proxy/metrics/cadvisor")
     'metrics/cadvisor'
     """
-    parts = path.replace("%2F", "/").replace("%2f", "/").split("/", 6)  # "", "api", "v1", "nodes", name, "proxy", what follows
+    parts = _with_slashes(path).split("/", 6)  # "", "api", "v1", "nodes", name, "proxy", what follows
     return parts[6] if len(parts) > 6 else ""
 
 
 def proxied_path(raw: str) -> str:
-    """Return the part after /proxy/ in a request's path, exactly as it was sent.
+    """Return the part after /proxy/ in a request's path. Only its slashes are decoded.
 
+    >>> proxied_path("/api/v1/namespaces/a/pods/b/proxy/c%2Fd?e=%2F")
+    'c/d'
     >>> proxied_path("/api/v1/namespaces/proxy/pods/proxy:80/proxy/a%20b/proxy")
     'a%20b/proxy'
     >>> proxied_path("/api/v1/namespaces/a/services/b/proxy")
     ''
     """
-    parts = raw.partition("?")[0].split("/", 8)  # "", "api", "v1", "namespaces", …, kind, name, "proxy", what follows
+    path = _with_slashes(raw.partition("?")[0])
+    parts = path.split("/", 8)  # "", "api", "v1", "namespaces", …, kind, name, "proxy", what follows
     return parts[8] if len(parts) > 8 else ""
