@@ -17,6 +17,7 @@ from steersman_cli.volumes import transfer
 from steersman_cli.volumes.listing import list_volumes
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES
 from steersman_common.volumes import local
+from steersman_common.volumes.lineage import LINEAGE
 from steersman_common.volumes.listing import Volume
 from tests.e2e.raised import Lab, eventually
 from tests.support.restic import create_repository
@@ -123,9 +124,12 @@ class Claim:
     def state(self) -> Document:
         volume = self.client.get(VOLUMES, self.volume_name)
         eventually(lambda: self.get()["status"]["phase"] == "Bound", "the claim is bound")
+        annotations = volume["metadata"]["annotations"] | {local.ACTUAL_CAPACITY: "reported later"}
+        if LINEAGE in annotations:
+            annotations[LINEAGE] = "random"
         return {
             "copies": [(copy.node, self.files(copy.node)) for copy in self.copies()],
             "policy": volume["spec"]["persistentVolumeReclaimPolicy"],
             "finalizers": sorted(volume["metadata"]["finalizers"]),
-            "annotations": volume["metadata"]["annotations"] | {local.ACTUAL_CAPACITY: "reported later"},
+            "annotations": annotations,
         }

@@ -58,6 +58,7 @@ async def test_every_end_is_counted_once_though_pods_are_deleted_at_any_moment(
 ) -> None:
     async with simulation(seed) as world:
         await world.nodes.add("node-1", cpu="64")
+        await world.fixpoint()  # a pod that meets a new node's taint would wait for the scheduler's back-off
         world.shuffled = True
         await world.apply(job(completions=12, parallelism=5, completionMode=mode, backoffLimit=100))
         won = lost = 0
