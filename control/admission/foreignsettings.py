@@ -43,7 +43,8 @@ def admit(request: Request, _view: View) -> ApiError | None:
 
 def validate(request: Request, view: View) -> ApiError | None:
     if request.operation != DELETE and not request.subresource and not request.caller.is_member:
-        request.warnings += [finding.message for finding in findings(request.subject, view)]
+        for finding in findings(request.subject, view):
+            request.warnings.append(finding.message)
         if not request.resource.namespaced and request.old is None and evidence.shows_metallb(request.subject):
             request.warnings += _addresses_at_risk(view)
     return None

@@ -182,11 +182,13 @@ def _ingress_class(ingress_class: Manifest) -> Iterator[Finding]:
 
 
 def _config_map(config_map: Manifest) -> Iterator[Finding]:
-    data = mapping(config_map, "data")
+    data = config_map.get("data")
+    if not isinstance(data, MAPPINGS):
+        return
     yield from _mentions(data.values())
     metadata = config_map.get("metadata") or {}
     if metadata.get("name") == corefile.NAME and metadata.get("namespace") == corefile.NAMESPACE:
-        yield from (Finding(COREDNS, IGNORED, corefile.NAME, problem) for problem in corefile.parse(data).problems)
+        yield from (Finding(COREDNS, IGNORED, corefile.NAME, problem) for problem in corefile.parse(mapping(config_map, "data")).problems)
 
 
 def _mentions(texts: Iterable[Any]) -> Iterator[Finding]:

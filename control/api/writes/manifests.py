@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable
+
 from control import registry
 from control.api import conversion
 from control.api.context import ApiContext
@@ -104,9 +106,9 @@ class Create(Change):
         # The generated name exists, so try another suffix. Two collisions in a row are about one in 10^14.
         return await self._created(*self._decode())
 
-    async def _created(self, resource: Resource, document: Document, warnings: list[str]) -> Plan:
+    def _created(self, resource: Resource, document: Document, warnings: list[str]) -> Awaitable[Plan]:
         status = keptstatus.take(resource, document)
-        return await self.created(resource, document, warnings, body=self._data, status=status)
+        return self.created(resource, document, warnings, body=self._data, status=status)
 
     async def _replace_builtin(self, resource: Resource, name: str, exists_error: ApiError) -> Plan:
         """Replace an existing built-in definition that users may replace. For any other object, raise `exists_error`."""

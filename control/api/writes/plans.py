@@ -284,8 +284,7 @@ class Change(Write):
 
         def answer(committed: Committed | None) -> pb.WriteResponse:
             if committed is not None and served is None and isinstance(first, Put):
-                response = pb.WriteResponse(outcome=outcome)
-                response.warnings.extend(warnings)
+                response = pb.WriteResponse(outcome=outcome, warnings=warnings or None)
                 if self.bare:
                     response.object.json = committed.values[0]
                 else:
