@@ -45,7 +45,7 @@ async def test_the_page_follows_the_cluster_and_shows_it_as_it_was(rest: Rest, p
         await link.wait_for()  # nobody has loaded anything again
         await link.click()
         await page.get_by_text(MARKUP).wait_for()
-        await page.get_by_role("link", name="History").click()
+        await page.get_by_role("link", name="History", exact=True).click()
         await page.get_by_text("admin created it").wait_for()
         await page.get_by_text(re.compile(r"Show status updates \([1-9]")).wait_for()
         assert "status." not in await page.locator(".history").inner_text()
