@@ -23,6 +23,7 @@ from steersman.types import ConfigMap, KubeObject, ObjectMeta, Service
 from steersman.types.ingress import Ingress
 from steersman.types.networking import NetworkPolicy
 from steersman_common import corefile
+from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.components import ingressclass
 from steersman_common.network import destinations, mesh, tracing
 from steersman_common.network.ipfamilies import Network
@@ -189,6 +190,13 @@ def load_balancer_pool(cluster: Cluster) -> Iterator[Affected]:
                 pool = parse_pool(flags.get("--load-balancer-addresses"))
                 outside = [address for address in loadbalancer.addresses(service) if pool and address not in pool]
                 yield from (Affected(f"{_label(document)}: {address}", breaks=True) for address in outside)
+
+
+def load_balancer_class(cluster: Cluster) -> Iterator[Affected]:
+    """Find the Services that a node announces, although they name another controller's class."""
+    for service in cluster.views("services", Service):
+        if service.metadata.annotations.get(ANNOUNCED_BY) and loadbalancer.is_left_to_others(service):
+            yield Affected(f"{label('service', service)}: {', '.join(loadbalancer.addresses(service))}")
 
 
 def mesh_self_calls(cluster: Cluster) -> Iterator[Affected]:

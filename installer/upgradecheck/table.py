@@ -333,6 +333,11 @@ CHECKS: Final = {
             "Health no longer guesses that these pods are unready or pending on purpose, so they can raise alerts",
             f"if they are, run `steer annotate OBJECT {EXPECTED_UNREADY}=true`",
         ),
+        Check(
+            network.load_balancer_class,
+            "Nodes stop announcing the address of a Service that has another controller's loadBalancerClass",
+            "make sure that the other controller announces the address, or recreate the Service without the class",
+        ),
     ),
 }
 NAMES: Final = frozenset(check.name for checks in CHECKS.values() for check in checks)

@@ -15,6 +15,7 @@ from installer.upgradecheck.report import examine, judge
 from installer.upgradecheck.state import Cluster
 from installer.upgradecheck.table import KINDS
 from steersman.version import VERSION
+from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.volumes import local
 from tests.support.clusters import new_cluster
 from tests.support.objects import pod
@@ -56,6 +57,12 @@ def balancer(address, manager=loadbalancer.NAME):
     fields = [{"manager": manager, "fieldsV1": {"f:status": {"f:loadBalancer": {"f:ingress": {}}}}}]
     status = {"loadBalancer": {"ingress": [{"ip": address}]}}
     return {"kind": "Service", "metadata": {"name": "lb", "managedFields": fields}, "status": status}
+
+
+def announced(class_name, node="node-1"):
+    service = balancer("192.0.2.15", "other")
+    service["metadata"]["annotations"] = {ANNOUNCED_BY: node} if node else {}
+    return service | {"spec": {"type": "LoadBalancer", "loadBalancerClass": class_name}}
 
 
 def policy(expression):
@@ -103,6 +110,9 @@ FULL_SIDECAR = {"podRef": {"uid": "logger"}, "containers": [{"name": "side", "ro
         (old_cluster(balancer("192.0.2.15")), {}),
         (old_cluster(balancer("192.0.2.16")), {"load-balancer-pool": "error"}),
         (old_cluster(balancer("192.0.2.16", "metallb")), {}),
+        (old_cluster(announced("example.com/lb")), {"load-balancer-class": "warning"}),
+        (old_cluster(announced("example.com/lb", node="")), {}),
+        (old_cluster(announced(loadbalancer.CLASS)), {}),
         (old_cluster(CONFINED, facts=APPARMOR), {"apparmor": "error"}),
         (old_cluster(CONFINED, facts=APPARMOR + "apparmor_profile=strict"), {"apparmor": "warning"}),
         (old_cluster(CONFINED | {"status": {"phase": "Succeeded"}}), {}),
