@@ -83,7 +83,7 @@ async def test_two_of_three_nodes_are_cut_from_each_other(world):
     assert await is_healthy(third)
     mend(first)
     mend(second)
-    assert await is_healthy(first)
+    await until(lambda: is_healthy(first), "the self-test passes")  # IPv6 must discover its neighbour again
 
 
 @pytest.mark.slow
