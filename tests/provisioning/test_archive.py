@@ -49,10 +49,10 @@ class Cluster:
 
     def type(self, commands: str, timeout_s: float = COMMAND_S) -> str:
         """Return what commands print in the user's terminal. They must succeed."""
-        return self.reader.run(Block("terminal", "sh", commands, "", ""), timeout_s)
+        return self.reader.run(Block("terminal", "", "sh", commands, "", ""), timeout_s)
 
     def await_nginx(self, curl_arguments: str) -> None:
-        self.reader.run(Block("terminal", "sh", f"curl -m 5 {curl_arguments}", "until", NGINX_PAGE))
+        self.reader.run(Block("terminal", "", "sh", f"curl -m 5 {curl_arguments}", "until", NGINX_PAGE))
 
     def on(self, name: str, script: str, stdin: str = "") -> str:
         return self.servers.on(self.servers.topology.host(name), script, stdin)

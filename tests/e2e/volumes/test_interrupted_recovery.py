@@ -19,7 +19,7 @@ import pytest
 from steersman.client import AsyncClient
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.backup.noderecovery import job, planning
+from steersman_cli.backup.noderecovery import job, planning, survey
 from steersman_cli.backup.restic import Restic
 from tests.e2e.raised import Lab, eventually, own_topology
 from tests.e2e.sampledata import database, repository_flags
@@ -39,7 +39,7 @@ POINTS = (
 def recover(directory: Path, namespace: str) -> int:
     read_objects = planning.read_objects
 
-    async def read_namespace(client: AsyncClient) -> planning.Objects:
+    async def read_namespace(client: AsyncClient) -> survey.Objects:
         objects = await read_objects(client)
         return replace(objects, claims=[c for c in objects.claims if c["metadata"]["namespace"] == namespace])
 
