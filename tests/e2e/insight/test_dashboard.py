@@ -63,7 +63,7 @@ def act(page: Page, button: str, fields: dict[str, str] | None = None) -> None:
 def test_a_problem_shows_its_cause_and_opens_to_its_log(lab: Lab, namespace: str, page: Page) -> None:
     lab.apply(application("web", "cat /etc/app.yml"), namespace=namespace)
     row = page.get_by_role("region", name="Problems").locator("details", has_text="Deployment")
-    row.locator("summary code", has_text="/etc/app.yml").wait_for()
+    row.locator("summary", has_text="/etc/app.yml").wait_for()
     log = row.locator("pre", has_text="No such file")
     assert not log.is_visible()
     row.locator("summary").click()
