@@ -76,14 +76,22 @@ def extras() -> list[Document]:
 
 def discarded() -> list[Document]:
     """A claim, and a pod that writes 2 MiB to it. Deleting both puts the volume into the trash."""
-    writer = pod(
-        "old",
+    return [_claim("old"), _writer("old")]
+
+
+def replicated() -> list[Document]:
+    """A claim with a failover copy, and a pod that writes to it once."""
+    return [_claim("ledger", "256Mi", storageClassName="replicated"), _writer("ledger")]
+
+
+def _writer(claim: str) -> Document:
+    return pod(
+        claim,
         "dd if=/dev/urandom of=/data/rows bs=1M count=2 conv=fsync",
         restartPolicy="Never",
-        volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "old"}}],
+        volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": claim}}],
         container={"volumeMounts": [{"name": "data", "mountPath": "/data"}]},
     )
-    return [_claim("old"), writer]
 
 
 def priority_class() -> Document:
@@ -102,8 +110,8 @@ def _database(node: str) -> Document:
     return database
 
 
-def _claim(name: str) -> Document:
-    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "32Mi"}}}
+def _claim(name: str, size: str = "32Mi", **fields: Any) -> Document:
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}, **fields}
     return document("v1", "PersistentVolumeClaim", name, spec=spec)
 
 

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from tests.e2e.monitored import faults
-from tests.e2e.monitored.applications import BLOG, SHOP, host_of
+from tests.e2e.monitored.applications import BLOG, SHOP, host_of, replicated
 from tests.e2e.monitored.cluster import Monitored, monitored
 from tests.e2e.monitored.dashboards import HOME, legend, panels_of
 from tests.e2e.monitored.facts import Facts
@@ -82,6 +82,16 @@ def test_every_rule_evaluates(cluster: Monitored) -> None:
     assert {rule["name"]: rule.get("lastError") for rule in cluster.prometheus.rules() if rule["health"] != "ok"} == {}
 
 
+@pytest.fixture
+def replicated_claim(cluster: Monitored) -> Iterator[None]:
+    """The claim exists for one test only, because its first copy and the faults of either node raise its alert."""
+    cluster.lab.apply(*replicated(), namespace=BLOG)
+    yield
+    cluster.lab.steer("delete", "-n", BLOG, "pod/ledger", "pvc/ledger")
+    cluster.wait_until_quiet()
+
+
+@pytest.mark.usefixtures("replicated_claim")
 def test_every_query_has_data(cluster: Monitored) -> None:
     def check() -> None:
         missing = [
