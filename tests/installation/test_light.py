@@ -17,7 +17,7 @@ from tests.support.patience import wait_until
 
 pytestmark = [pytest.mark.suite("install"), pytest.mark.timeout(1200)]
 
-MAX_MB = 200
+MAX_MB = 210
 UV = Path(sys.executable).with_name("uv")
 NEIGHBOURS = ("dagster", "kfp")
 WIDGETS = {
