@@ -126,7 +126,7 @@ class Claim:
         eventually(lambda: self.get()["status"]["phase"] == "Bound", "the claim is bound")
         annotations = volume["metadata"]["annotations"] | {local.ACTUAL_CAPACITY: "reported later"}
         if LINEAGE in annotations:
-            annotations[LINEAGE] = "random"
+            annotations[LINEAGE] = len(annotations[LINEAGE])  # its versions are random
         return {
             "copies": [(copy.node, self.files(copy.node)) for copy in self.copies()],
             "policy": volume["spec"]["persistentVolumeReclaimPolicy"],

@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import Final
 
+from steersman._client.conflicts import retry_on_conflict
 from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
@@ -141,13 +142,15 @@ async def rehome(
 
     Call this inside `mounts_blocked`.
     """
-    document = await reread(client, volume)
-    if document["metadata"]["annotations"].get(local.MOVING_TO) != node.name:
-        raise VolumeError(f"the move of {volume.name} was cancelled; the copy on {node.name} is orphaned")
+
+    async def attempt() -> None:
+        document = await reread(client, volume)
+        if document["metadata"]["annotations"].get(local.MOVING_TO) != node.name:
+            raise VolumeError(f"the move of {volume.name} was cancelled; the copy on {node.name} is orphaned")
+        await recovery.recreate_on(client, document, node, layout, moved_from, data_id, promoted_epoch)
+
     # The object is deleted and created again, and Ctrl-C must not come between these steps.
-    recreating = asyncio.ensure_future(
-        recovery.recreate_on(client, document, node, layout, moved_from, data_id, promoted_epoch)
-    )
+    recreating = asyncio.ensure_future(retry_on_conflict(attempt))  # agents and controllers also write to it
     try:
         await asyncio.shield(recreating)
     finally:

@@ -11,9 +11,9 @@ import pytest
 
 from lab.drill.applications import BUSYBOX
 from steersman.types import Node
-from steersman_cli.volumes import placement, transfer
+from steersman_cli.volumes import placement, replacement, transfer
 from steersman_cli.volumes.moving import move
-from steersman_cli.volumes.recovery import CLAIMS, VolumeError
+from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_common.volumes import local
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.sampledata import Claim
@@ -61,6 +61,38 @@ def test_a_move_never_switches_to_a_copy_that_a_concurrent_move_has_deleted(
     (volume,), target = claim.copies(), lab.client.get(Node, claim.target)
     with pytest.raises(VolumeError, match="another command is moving"):
         lab.client.call(lambda client: move(client, volume, target, Mock()))
+    assert claim.files(claim.source) == ["rows"]
+
+
+def move_beside_a_writer(lab: Lab, claim: Claim, annotations: dict, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Move a volume that gets annotations between its last read and its replacement."""
+    real_replace = replacement.replace
+
+    async def replace(client, old, new) -> None:
+        await client.patch(VOLUMES, claim.volume_name, {"metadata": {"annotations": annotations}})
+        await real_replace(client, old, new)
+
+    monkeypatch.setattr(replacement, "replace", replace)
+    (volume,), target = claim.copies(), lab.client.get(Node, claim.target)
+    lab.client.call(lambda client: move(client, volume, target, Mock()))
+
+
+@pytest.mark.slow
+def test_a_late_write_to_the_volume_does_not_fail_its_move(
+    lab: Lab, namespace: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    claim = Claim(lab, namespace)
+    move_beside_a_writer(lab, claim, {"example.com/note": "late"}, monkeypatch)
+    state = claim.state()
+    assert (state["copies"], state["policy"]) == ([(claim.target, ["rows"])], "Delete")
+
+
+@pytest.mark.slow
+def test_a_late_cancellation_stops_a_move(lab: Lab, namespace: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    claim = Claim(lab, namespace)
+    with pytest.raises(VolumeError, match="was cancelled"):
+        move_beside_a_writer(lab, claim, {local.MOVING_TO: None}, monkeypatch)
+    assert claim.state()["annotations"][local.SELECTED_NODE] == claim.source
     assert claim.files(claim.source) == ["rows"]
 
 
