@@ -188,7 +188,8 @@ def _config_map(config_map: Manifest) -> Iterator[Finding]:
     yield from _mentions(data.values())
     metadata = config_map.get("metadata") or {}
     if metadata.get("name") == corefile.NAME and metadata.get("namespace") == corefile.NAMESPACE:
-        yield from (Finding(COREDNS, IGNORED, corefile.NAME, problem) for problem in corefile.parse(mapping(config_map, "data")).problems)
+        for problem in corefile.parse(mapping(config_map, "data")).problems:
+            yield Finding(COREDNS, IGNORED, corefile.NAME, problem)
 
 
 def _mentions(texts: Iterable[Any]) -> Iterator[Finding]:
