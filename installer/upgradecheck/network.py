@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Final
 from urllib.parse import urlsplit
 
-from control.controllers.network import loadbalancer
+from control.controllers.network import loadbalancer, metallb
 from control.controllers.network.addresspool import parse_pool
 from control.ingress import ingresses
 from control.ingress.gateway import definitions, portassignment
@@ -192,10 +192,11 @@ def load_balancer_pool(cluster: Cluster) -> Iterator[Affected]:
                 yield from (Affected(f"{_label(document)}: {address}", breaks=True) for address in outside)
 
 
-def load_balancer_class(cluster: Cluster) -> Iterator[Affected]:
-    """Find the Services that a node announces, although they name another controller's class."""
+def other_load_balancers(cluster: Cluster) -> Iterator[Affected]:
+    """Find the Services that a node announces, although they have another class or an address from MetalLB."""
     for service in cluster.views("services", Service):
-        if service.metadata.annotations.get(ANNOUNCED_BY) and loadbalancer.is_left_to_others(service):
+        annotations = service.metadata.annotations
+        if annotations.get(ANNOUNCED_BY) and (loadbalancer.is_left_to_others(service) or metallb.is_marked(service)):
             yield Affected(f"{label('service', service)}: {', '.join(loadbalancer.addresses(service))}")
 
 

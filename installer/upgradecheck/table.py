@@ -334,9 +334,9 @@ CHECKS: Final = {
             f"if they are, run `steer annotate OBJECT {EXPECTED_UNREADY}=true`",
         ),
         Check(
-            network.load_balancer_class,
-            "Nodes stop announcing the address of a Service that has another controller's loadBalancerClass",
-            "make sure that the other controller announces the address, or recreate the Service without the class",
+            network.other_load_balancers,
+            "Nodes stop announcing a Service that has another loadBalancerClass, or an address from an installed MetalLB",
+            "make sure that the other controller announces the address",
         ),
     ),
 }

@@ -47,8 +47,7 @@ class Requests:
 
     def has_allocated(self, service: Service) -> bool:
         """Whether the real MetalLB has given a Service its address, or has adopted the address that it had."""
-        is_marked = bool(values.metallb_key(service.metadata.annotations, "ip-allocated-from-pool"))
-        return is_marked and self._webhooks.get("", values.METALLB_WEBHOOK) is not None
+        return is_marked(service) and self._webhooks.get("", values.METALLB_WEBHOOK) is not None
 
     def has_given_up(self, service: Service) -> bool:
         """Whether the nodes must not announce a Service's address, even if that is in the pool."""
@@ -77,3 +76,8 @@ def describe_request(service: Service) -> str:
     if address in values.requested_addresses(annotations):
         return f"{values.metallb_key(annotations, 'loadBalancerIPs')} {address[:100]}"
     return f"spec.loadBalancerIP {address}"
+
+
+def is_marked(service: Service) -> bool:
+    """Whether a Service has the annotation that MetalLB sets when it allocates an address."""
+    return bool(values.metallb_key(service.metadata.annotations, "ip-allocated-from-pool"))

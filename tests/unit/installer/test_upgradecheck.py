@@ -59,9 +59,9 @@ def balancer(address, manager=loadbalancer.NAME):
     return {"kind": "Service", "metadata": {"name": "lb", "managedFields": fields}, "status": status}
 
 
-def announced(class_name, node="node-1"):
+def announced(class_name, annotations=()):
     service = balancer("192.0.2.15", "other")
-    service["metadata"]["annotations"] = {ANNOUNCED_BY: node} if node else {}
+    service["metadata"]["annotations"] = {ANNOUNCED_BY: "node-1"} | dict(annotations)
     return service | {"spec": {"type": "LoadBalancer", "loadBalancerClass": class_name}}
 
 
@@ -110,8 +110,9 @@ FULL_SIDECAR = {"podRef": {"uid": "logger"}, "containers": [{"name": "side", "ro
         (old_cluster(balancer("192.0.2.15")), {}),
         (old_cluster(balancer("192.0.2.16")), {"load-balancer-pool": "error"}),
         (old_cluster(balancer("192.0.2.16", "metallb")), {}),
-        (old_cluster(announced("example.com/lb")), {"load-balancer-class": "warning"}),
-        (old_cluster(announced("example.com/lb", node="")), {}),
+        (old_cluster(announced("example.com/lb")), {"other-load-balancers": "warning"}),
+        (old_cluster(announced(None, {"metallb.io/ip-allocated-from-pool": "a"})), {"other-load-balancers": "warning"}),
+        (old_cluster(announced("example.com/lb", {ANNOUNCED_BY: ""})), {}),
         (old_cluster(announced(loadbalancer.CLASS)), {}),
         (old_cluster(CONFINED, facts=APPARMOR), {"apparmor": "error"}),
         (old_cluster(CONFINED, facts=APPARMOR + "apparmor_profile=strict"), {"apparmor": "warning"}),
