@@ -147,15 +147,25 @@ async def rehome(
         document = await reread(client, volume)
         if document["metadata"]["annotations"].get(local.MOVING_TO) != node.name:
             raise VolumeError(f"the move of {volume.name} was cancelled; the copy on {node.name} is orphaned")
-        await recovery.recreate_on(client, document, node, layout, moved_from, data_id, promoted_epoch)
+        if _is_given_up(document) and not _is_given_up(volume.document):
+            raise VolumeError(f"{volume.name} or its claim was deleted meanwhile; the copy on {node.name} is not used")
+        # The object is deleted and created again, and Ctrl-C must not come between these steps.
+        recreating = asyncio.ensure_future(
+            recovery.recreate_on(client, document, node, layout, moved_from, data_id, promoted_epoch)
+        )
+        try:
+            await asyncio.shield(recreating)
+        except asyncio.CancelledError:
+            with ignoring("Conflict"):  # which would start another attempt
+                await recreating
+            raise
 
-    # The object is deleted and created again, and Ctrl-C must not come between these steps.
-    recreating = asyncio.ensure_future(retry_on_conflict(attempt))  # agents and controllers also write to it
-    try:
-        await asyncio.shield(recreating)
-    finally:
-        await recreating
+    await retry_on_conflict(attempt)  # agents and controllers also write to the volume
     await reschedule_pods(client, volume, node.name, progress)
+
+
+def _is_given_up(volume: Document) -> bool:
+    return "deletionTimestamp" in volume["metadata"] or volume.get("status", {}).get("phase") == "Released"
 
 
 async def reschedule_pods(client: AsyncClient, volume: Volume, node: str, progress: Progress) -> None:

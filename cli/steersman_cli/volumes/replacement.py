@@ -55,9 +55,16 @@ async def resume(client: AsyncClient, selects: Callable[[Document], bool]) -> No
             continue
         if name not in volumes:
             await client.create(entry["new"])
-        elif volumes[name]["metadata"]["uid"] == entry["rollback"]["metadata"]["uid"]:
+        elif volumes[name]["metadata"]["uid"] == entry["rollback"]["metadata"]["uid"] and _is_unprotected(
+            volumes[name]
+        ):
             await client.patch(VOLUMES, name, entry["rollback"])
         await _delete_journal(client, journal)
+
+
+def _is_unprotected(volume: Document) -> bool:
+    """Whether `replace` has changed a volume. If not, a rollback could undo its owner's change of the reclaim policy."""
+    return not volume["metadata"].get("finalizers")
 
 
 def _journal(old: Document, new: Document) -> Document:
@@ -80,6 +87,6 @@ def _journal(old: Document, new: Document) -> Document:
 async def _delete_journal(client: AsyncClient, journal: Document) -> None:
     """Delete a journal. Its finalizer is removed first, so that its name is free at once."""
     metadata = journal["metadata"]
-    await client.patch(VOLUMES, metadata["name"], {"metadata": {"finalizers": None}})
+    await client.patch(VOLUMES, metadata["name"], {"metadata": {"uid": metadata["uid"], "finalizers": None}})
     if not metadata.get("deletionTimestamp"):
-        await client.delete(VOLUMES, metadata["name"])
+        await client.delete(VOLUMES, metadata["name"], uid=metadata["uid"])

@@ -64,12 +64,16 @@ def test_a_move_never_switches_to_a_copy_that_a_concurrent_move_has_deleted(
     assert claim.files(claim.source) == ["rows"]
 
 
-def move_beside_a_writer(lab: Lab, claim: Claim, annotations: dict, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Move a volume that gets annotations between its last read and its replacement."""
+def move_beside_a_writer(lab: Lab, claim: Claim, patch: dict | None, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Move a volume that is patched, or else deleted, between its last read and its replacement."""
     real_replace = replacement.replace
 
     async def replace(client, old, new) -> None:
-        await client.patch(VOLUMES, claim.volume_name, {"metadata": {"annotations": annotations}})
+        monkeypatch.setattr(replacement, "replace", real_replace)
+        if patch:
+            await client.patch(VOLUMES, claim.volume_name, patch)
+        else:
+            await client.delete(VOLUMES, claim.volume_name)
         await real_replace(client, old, new)
 
     monkeypatch.setattr(replacement, "replace", replace)
@@ -78,20 +82,26 @@ def move_beside_a_writer(lab: Lab, claim: Claim, annotations: dict, monkeypatch:
 
 
 @pytest.mark.slow
-def test_a_late_write_to_the_volume_does_not_fail_its_move(
+def test_a_late_write_to_the_volume_survives_its_move(
     lab: Lab, namespace: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     claim = Claim(lab, namespace)
-    move_beside_a_writer(lab, claim, {"example.com/note": "late"}, monkeypatch)
+    move_beside_a_writer(lab, claim, {"spec": {replacement.POLICY: "Retain"}}, monkeypatch)
     state = claim.state()
-    assert (state["copies"], state["policy"]) == ([(claim.target, ["rows"])], "Delete")
+    assert (state["copies"], state["policy"]) == ([(claim.target, ["rows"])], "Retain")
 
 
 @pytest.mark.slow
-def test_a_late_cancellation_stops_a_move(lab: Lab, namespace: str, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(
+    ("patch", "message"),
+    [({"metadata": {"annotations": {local.MOVING_TO: None}}}, "was cancelled"), (None, "was deleted")],
+)
+def test_a_late_cancellation_or_deletion_stops_a_move(
+    lab: Lab, namespace: str, patch: dict | None, message: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     claim = Claim(lab, namespace)
-    with pytest.raises(VolumeError, match="was cancelled"):
-        move_beside_a_writer(lab, claim, {local.MOVING_TO: None}, monkeypatch)
+    with pytest.raises(VolumeError, match=message):
+        move_beside_a_writer(lab, claim, patch, monkeypatch)
     assert claim.state()["annotations"][local.SELECTED_NODE] == claim.source
     assert claim.files(claim.source) == ["rows"]
 
