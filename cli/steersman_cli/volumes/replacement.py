@@ -55,16 +55,17 @@ async def resume(client: AsyncClient, selects: Callable[[Document], bool]) -> No
             continue
         if name not in volumes:
             await client.create(entry["new"])
-        elif volumes[name]["metadata"]["uid"] == entry["rollback"]["metadata"]["uid"] and _is_unprotected(
-            volumes[name]
-        ):
+        elif _needs_rollback(volumes[name], entry["rollback"]):
             await client.patch(VOLUMES, name, entry["rollback"])
         await _delete_journal(client, journal)
 
 
-def _is_unprotected(volume: Document) -> bool:
+def _needs_rollback(volume: Document, rollback: Document) -> bool:
     """Whether `replace` has changed a volume. If not, a rollback could undo its owner's change of the reclaim policy."""
-    return not volume["metadata"].get("finalizers")
+    now, before = volume["metadata"], rollback["metadata"]
+    finalizers = set(now.get("finalizers") or ())
+    is_untouched = bool(finalizers) and finalizers.issuperset(before["finalizers"] or ())
+    return now["uid"] == before["uid"] and not is_untouched
 
 
 def _journal(old: Document, new: Document) -> Document:

@@ -64,6 +64,15 @@ def test_a_move_never_switches_to_a_copy_that_a_concurrent_move_has_deleted(
     assert claim.files(claim.source) == ["rows"]
 
 
+@pytest.mark.slow
+def test_a_new_finalizer_does_not_hide_an_interrupted_move(lab: Lab, namespace: str) -> None:
+    claim = Claim(lab, namespace)
+    assert run(claim.command, claim.env, target=BEFORE_DELETION).status < 0
+    lab.client.patch(VOLUMES, claim.volume_name, {"metadata": {"finalizers": ["kubernetes.io/pv-protection"]}})
+    lab.steer(*claim.command)
+    assert claim.state()["policy"] == "Delete"
+
+
 def move_beside_a_writer(lab: Lab, claim: Claim, patch: dict | None, monkeypatch: pytest.MonkeyPatch) -> None:
     """Move a volume that is patched, or else deleted, between its last read and its replacement."""
     real_replace = replacement.replace
