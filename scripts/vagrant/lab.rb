@@ -96,6 +96,7 @@ module Steersman
         # A recreated machine has a new key. The default key exchange is very slow on an emulated processor.
         "ansible_ssh_common_args" => "-o UserKnownHostsFile=/dev/null -o LogLevel=ERROR -o KexAlgorithms=curve25519-sha256",
         "mitogen_ssh_compression" => false, # for the box of scripts/build-box; the release is already compressed
+        "ansible_become_exe" => "sudo", # that box's Mitogen cannot run the command line in ansible.cfg
         "steersman_cluster" => self["cluster"],
         "steersman_ip_family" => self["ip_family"],
         "steersman_disable" => disabled,
@@ -175,7 +176,7 @@ module Steersman
 
     def validate
       invalid("ip_family must be ipv4, dual or ipv6") unless %w[ipv4 dual ipv6].include?(self["ip_family"])
-      invalid("disable can name only traefik and servicelb") unless (disabled - %w[traefik servicelb]).empty?
+      invalid("disable must name only traefik and servicelb") unless (disabled - %w[traefik servicelb]).empty?
       invalid("control must be 1, 3 or 5: an even number adds no fault tolerance") unless [1, 3, 5].include?(self["control"])
       invalid("nodes must be between 1 and 99") unless (1..99).cover?(self["nodes"])
       { "provider" => %w[libvirt virtualbox], "accelerator" => %w[kvm qemu] }.each do |name, choices|
