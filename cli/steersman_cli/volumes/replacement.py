@@ -61,11 +61,12 @@ async def resume(client: AsyncClient, selects: Callable[[Document], bool]) -> No
 
 
 def _needs_rollback(volume: Document, rollback: Document) -> bool:
-    """Whether `replace` has changed a volume. If not, a rollback could undo its owner's change of the reclaim policy."""
+    """Whether a volume has lost its finalizers. If not, a rollback could undo its owner's new reclaim policy."""
     now, before = volume["metadata"], rollback["metadata"]
+    if now["uid"] != before["uid"] or "deletionTimestamp" in now:  # an object that is being deleted takes no finalizer
+        return False
     finalizers = set(now.get("finalizers") or ())
-    is_untouched = bool(finalizers) and finalizers.issuperset(before["finalizers"] or ())
-    return now["uid"] == before["uid"] and not is_untouched
+    return not finalizers or not finalizers.issuperset(before["finalizers"] or ())
 
 
 def _journal(old: Document, new: Document) -> Document:
