@@ -12,9 +12,10 @@ from hypothesis import strategies as st
 from control import registry
 from control.api.rest import protobuf
 from control.api.rest.protobuf import event, from_json, knows, to_json
-from control.api.rest.protobuf.messages import message_of, messages
+from control.api.rest.protobuf.messages import Field, message_of, messages
 from control.api.rest.protobuf.reader import _READERS, _SCHEMAS, MAGIC
 from control.api.rest.protobuf.wire import fields
+from control.registry.serialization import TYPE_META
 from steersman.errors import ApiError
 
 
@@ -111,6 +112,36 @@ def test_every_kind_of_kubernetes_has_a_message() -> None:
     assert [kind for kind in kinds if not knows(*kind)] == [("storage.steersman.io/v1", "TrashedVolume")]
     assert not knows("apps.example.com/v1", "Deployment")
     assert not knows("example.com/v1", "Status")
+
+
+def fields_by_name(name: str) -> dict[str, Field]:
+    """The fields of a message, with those of its inlined messages."""
+    by_name = {}
+    for field in messages()[name].values():
+        by_name |= fields_by_name(field.type) if field.name == "-" else {field.name: field}
+    return by_name
+
+
+def test_every_field_of_the_served_schemas_has_a_number() -> None:
+    """A field without one would be dropped from each create and update of client-go's typed clients."""
+    pending = []
+    for resource in registry.REGISTRY.resources:
+        if name := message_of(resource.api_version, resource.kind):
+            pending.append((name, resource.schema))
+    visited, missing = set(), set()
+    while pending:
+        name, schema = pending.pop()
+        if name in visited:
+            continue
+        visited.add(name)
+        numbered = fields_by_name(name)
+        for field_name, field in schema.fields.items():
+            if field_name in numbered and numbered[field_name].type in messages():
+                pending.append((numbered[field_name].type, field.schema.item or field.schema))
+            elif field_name not in numbered and field_name not in TYPE_META:
+                missing.add(f"{name}.{field_name}")
+    # The history is Steersman's own, and clients never write metrics.
+    assert missing == {"metrics.v1beta1.NodeMetrics.history", "metrics.v1beta1.PodMetrics.history"}
 
 
 # One of each kind of type: the object's own message by the published numbers, and the document that it stands for.
