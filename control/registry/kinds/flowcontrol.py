@@ -33,7 +33,7 @@ _SUBJECTS: Final = {
 
 def _default_flow(document: Document) -> None:
     spec = document.setdefault("spec", {})
-    spec.setdefault("matchingPrecedence", 1000)
+    spec["matchingPrecedence"] = spec.get("matchingPrecedence") or 1000
     spec.setdefault("priorityLevelConfiguration", {}).setdefault("name", "")
 
 

@@ -20,7 +20,7 @@ from control.api.rest.protobuf.messages import Field, message_of, messages
 from control.api.rest.protobuf.wire import MalformedError, fields
 from control.cel.times import Duration
 from control.registry.codec import VALUE_LIMIT, too_many_values
-from control.registry.emptiness import Emptiness, emptiness
+from control.registry.emptiness import emptiness
 from steersman.clock import rfc3339, rfc3339_micro
 from steersman.errors import ApiError, bad_request
 
@@ -111,7 +111,8 @@ def _is_pointer(message: str, field: Field) -> bool:
     if message in _OPTIONS:
         return True
     kind = {"int": "integer", "bool": "boolean", "double": "number"}.get(field.type, field.type)
-    return emptiness(message, field.name, kind, required=False)[0] is Emptiness.KEPT
+    _, zero = emptiness(message, field.name, kind, required=False)
+    return zero is None
 
 
 def _entry(kind: str, raw: int | bytes, budget: _Budget) -> tuple[str, Any]:

@@ -1,7 +1,7 @@
 """Converts JSON to protobuf, for clients that accept only protobuf.
 
-The documents come from the server, so they match their message types. Fields without a number are newer than the
-encoding, and are omitted.
+The documents come from the server, so they match their message types. Steersman's own fields have no number, and are
+omitted.
 """
 
 from __future__ import annotations

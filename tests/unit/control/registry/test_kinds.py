@@ -300,7 +300,7 @@ INVALID: list[tuple[str, str, Any, set[tuple[str, str]]]] = [
     ("PriorityClass", "preemptionPolicy", "X", {("preemptionPolicy", "NotSupported")}),
     ("RuntimeClass", "handler", None, {("handler", "Required")}),
     ("CSIStorageCapacity", "capacity", "-1", {("capacity", "Invalid")}),
-    ("FlowSchema", "spec.matchingPrecedence", 0, {("spec.matchingPrecedence", "Invalid")}),
+    ("FlowSchema", "spec.matchingPrecedence", -1, {("spec.matchingPrecedence", "Invalid")}),
     ("FlowSchema", "spec.rules.0.subjects.0.kind", "Group",
      {("spec.rules[0].subjects[0].user", "Forbidden"), ("spec.rules[0].subjects[0].group.name", "Required")}),
     ("FlowSchema", "spec.rules.0.resourceRules.0.verbs", ["*", "get"], {("spec.rules[0].resourceRules[0].verbs", "Invalid")}),
@@ -334,6 +334,13 @@ def test_an_error_is_reported_with_its_path(
         prepare_create(resource, decoded, client.context)
     assert refused.value.code == 422
     assert causes(refused.value) == found
+
+
+def test_a_flow_schemas_precedence_of_zero_is_not_set(client: Any) -> None:
+    document = manifest("FlowSchema")
+    put(document, "spec.matchingPrecedence", 0)  # as Go's JSON has it
+    _, decoded, _ = client.decode(document)
+    assert decoded["spec"]["matchingPrecedence"] == 1000
 
 
 def test_a_stateful_set_mounts_what_its_claims_will_be(client: Any) -> None:

@@ -71,6 +71,12 @@ def test_what_a_go_struct_writes_for_unset_fields_is_left_out() -> None:
     }
 
 
+def test_an_empty_string_stays_in_a_pointer_that_json_always_has() -> None:
+    source = message((1, ""), (2, "PersistentVolumeClaim"), (3, "original"))
+    claim = read("v1", "PersistentVolumeClaim", message((2, message((7, source)))))
+    assert claim["spec"]["dataSource"] == {"apiGroup": "", "kind": "PersistentVolumeClaim", "name": "original"}
+
+
 def test_bytes_are_base64_and_quantities_times_and_numbers_what_json_has() -> None:
     secret = message((1, META), (2, message((1, "key"), (2, b"\x00\xff"))), (3, "Opaque"), (5, 0))
     assert read("v1", "Secret", secret)["data"] == {"key": "AP8="}
