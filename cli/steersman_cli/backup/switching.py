@@ -6,7 +6,6 @@ before the first switch until after the last, and no pod starts on them meanwhil
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Final
@@ -14,9 +13,8 @@ from typing import Final
 from steersman._client.conflicts import retry_on_conflict
 from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
-from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.types import Node
-from steersman_cli.volumes import recovery, verification
+from steersman_cli.volumes import placement, recovery, verification
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_common.volumes.data import SWAPPING
 
@@ -65,11 +63,7 @@ async def leave_lost_node(
         current: Document = await client.get(VOLUMES, volume["metadata"]["name"])
         if current["metadata"]["uid"] != volume["metadata"]["uid"]:
             raise VolumeError(MOVED_MEANWHILE)
+        placement.check_still_wanted(volume, current, node.name)
         await recovery.recreate_on(client, current, node, layout, promoted_epoch=promoted_epoch)
 
-    # A node that returns reports on the volume. The object is deleted and created again, so Ctrl-C must wait.
-    switch = asyncio.ensure_future(retry_on_conflict(attempt, DEFAULT_TIMEOUT_S))
-    try:
-        await asyncio.shield(switch)
-    finally:
-        await switch
+    await retry_on_conflict(attempt)  # a node that returns reports on the volume

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
@@ -147,21 +146,21 @@ async def rehome(
         document = await reread(client, volume)
         if document["metadata"]["annotations"].get(local.MOVING_TO) != node.name:
             raise VolumeError(f"the move of {volume.name} was cancelled; the copy on {node.name} is orphaned")
-        if _is_given_up(document) and not _is_given_up(volume.document):
-            raise VolumeError(f"{volume.name} or its claim was deleted meanwhile; the copy on {node.name} is not used")
-        # The object is deleted and created again, and Ctrl-C must not come between these steps.
-        recreating = asyncio.ensure_future(
-            recovery.recreate_on(client, document, node, layout, moved_from, data_id, promoted_epoch)
-        )
-        try:
-            await asyncio.shield(recreating)
-        except asyncio.CancelledError:
-            with ignoring("Conflict"):  # which would start another attempt
-                await recreating
-            raise
+        check_still_wanted(volume.document, document, node.name)
+        await recovery.recreate_on(client, document, node, layout, moved_from, data_id, promoted_epoch)
 
     await retry_on_conflict(attempt)  # agents and controllers also write to the volume
+    if "deletionTimestamp" in volume.document["metadata"]:
+        command = shell_command("steer delete pv {}", volume.name)
+        progress.warn(f"this has cancelled the deletion of {volume.name}. To delete it again, run `{command}`")
     await reschedule_pods(client, volume, node.name, progress)
+
+
+def check_still_wanted(before: Document, now: Document, node: str) -> None:
+    """Raises VolumeError if a volume was given up while its data was put on a node. A replacement would revive it."""
+    if _is_given_up(now) and not _is_given_up(before):
+        name = now["metadata"]["name"]
+        raise VolumeError(f"{name} or its claim was deleted meanwhile; the copy on {node} is not used")
 
 
 def _is_given_up(volume: Document) -> bool:

@@ -5,34 +5,53 @@ journal is a PersistentVolume too: it needs no further permission, its creation 
 volume, and it keeps the new node's data from being listed as orphaned. No claim can bind it, and nodes ignore it.
 While it exists, the volume binder does not restore the finalizers of either volume.
 
-The deletion of the old volume is the commit point. `resume` rolls back before it, and forward after it.
+One write takes the old volume's finalizers away, sets its policy to Retain, and marks it with the journal's UID. Its
+deletion is the commit point. `resume` rolls a marked volume back before that point, and rolls forward after it.
 """
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
 from steersman.client import AsyncClient
-from steersman.document import Document
+from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
+from steersman_common.notfound import ignoring
 from steersman_common.volumes import local
-from steersman_common.volumes.local import JOURNAL
+from steersman_common.volumes.local import JOURNAL, UNPROTECTED
 
 VOLUMES: Final = "persistentvolumes"
 POLICY: Final = "persistentVolumeReclaimPolicy"
 
 
 async def replace(client: AsyncClient, old: Document, new: Document) -> None:
-    """Replace a volume, unless it has changed since `old` was read. The old node keeps its data. Raises ApiError."""
-    name, revision = old["metadata"]["name"], old["metadata"]["resourceVersion"]
+    """Replace a volume, unless it has changed since `old` was read. The old node keeps its data. Raises ApiError.
+
+    Ctrl-C takes effect afterwards, so that it does not leave a claim without its volume.
+    """
+    replacing = asyncio.ensure_future(_replace(client, old, new))
+    try:
+        await asyncio.shield(replacing)
+    except asyncio.CancelledError:
+        with ignoring("Conflict"):  # for which the caller would start another attempt
+            await replacing
+        raise
+
+
+async def _replace(client: AsyncClient, old: Document, new: Document) -> None:
+    name = old["metadata"]["name"]
     try:
         journal = await client.create(_journal(old, new))
-        unprotected = await client.patch(
-            VOLUMES, name, {"metadata": {"resourceVersion": revision, "finalizers": None}, "spec": {POLICY: "Retain"}}
-        )
+        metadata = {
+            "resourceVersion": old["metadata"]["resourceVersion"],
+            "finalizers": None,
+            "annotations": {UNPROTECTED: journal["metadata"]["uid"]},
+        }
+        unprotected = await client.patch(VOLUMES, name, {"metadata": metadata, "spec": {POLICY: "Retain"}})
         if not unprotected["metadata"].get("deletionTimestamp"):
             await client.delete(VOLUMES, name, revision=int(unprotected["metadata"]["resourceVersion"]))
         await client.create(new)
@@ -47,32 +66,46 @@ async def resume(client: AsyncClient, selects: Callable[[Document], bool]) -> No
     """Roll back or complete the interrupted replacements whose new volume is selected. Raises ApiError."""
     volumes = {volume["metadata"]["name"]: volume for volume in (await client.list(VOLUMES)).items}
     for journal in volumes.values():
-        if JOURNAL not in journal["metadata"].get("annotations", {}):
+        if JOURNAL not in annotations_of(journal):
             continue
-        entry = json.loads(journal["metadata"]["annotations"][JOURNAL])
+        entry = json.loads(annotations_of(journal)[JOURNAL])
         name = entry["new"]["metadata"]["name"]
         if not selects(entry["new"]):
             continue
         if name not in volumes:
             await client.create(entry["new"])
-        elif _needs_rollback(volumes[name], entry["rollback"]):
-            await client.patch(VOLUMES, name, entry["rollback"])
+        elif _needs_rollback(volumes[name], journal, entry["rollback"]):
+            await _roll_back(client, volumes[name], entry["rollback"])
         await _delete_journal(client, journal)
 
 
-def _needs_rollback(volume: Document, rollback: Document) -> bool:
-    """Whether a volume has lost its finalizers. If not, a rollback could undo its owner's new reclaim policy."""
-    now, before = volume["metadata"], rollback["metadata"]
-    if now["uid"] != before["uid"] or "deletionTimestamp" in now:  # an object that is being deleted takes no finalizer
+def _needs_rollback(volume: Document, journal: Document, rollback: Document) -> bool:
+    """Whether a journal's replacement has changed a volume. If not, a rollback could undo its owner's new policy."""
+    metadata = volume["metadata"]
+    if metadata["uid"] != rollback["metadata"]["uid"]:
         return False
-    finalizers = set(now.get("finalizers") or ())
-    return not finalizers or not finalizers.issuperset(before["finalizers"] or ())
+    if "deletionTimestamp" in metadata:  # it takes no finalizer, so it keeps Retain
+        return False
+    if "annotations" not in rollback["metadata"]:  # the journal of an earlier release, which marked no volume
+        return not metadata.get("finalizers")
+    return bool(annotations_of(volume).get(UNPROTECTED) == journal["metadata"]["uid"])
+
+
+async def _roll_back(client: AsyncClient, volume: Document, rollback: Document) -> None:
+    """Give a volume its reclaim policy and finalizers back, and keep the finalizers that it has got since."""
+    finalizers = [*(rollback["metadata"]["finalizers"] or ()), *volume["metadata"].get("finalizers", ())]
+    metadata = rollback["metadata"] | {"finalizers": list(dict.fromkeys(finalizers))}
+    await client.patch(VOLUMES, volume["metadata"]["name"], rollback | {"metadata": metadata})
 
 
 def _journal(old: Document, new: Document) -> Document:
     name = old["metadata"]["name"]
     rollback = {
-        "metadata": {key: old["metadata"].get(key) for key in ("uid", "finalizers")},
+        "metadata": {
+            "uid": old["metadata"]["uid"],
+            "finalizers": old["metadata"].get("finalizers"),
+            "annotations": {UNPROTECTED: None},
+        },
         "spec": {POLICY: old["spec"][POLICY]},
     }
     annotations = new["metadata"]["annotations"] | {

@@ -43,6 +43,7 @@ NODE_STATE: Final = (
     local.MOVING_TO,
     local.COPIED_TO,
     local.MOVED_FROM,
+    local.UNPROTECTED,
     local.LOSS_ACCEPTED,
     local.OTHER_COPY,
     local.LEFT_ON,

@@ -56,6 +56,7 @@ MOVING_TO: Final = "steersman.io/moving-to"  # the node that the data is being c
 COPIED_TO: Final = "steersman.io/copied-to"  # "NODE/ID" of an unfinished move that may have left a copy there
 MOVED_FROM: Final = "steersman.io/moved-from"  # "NODE/UID" of the volume before a move, until the old copy is deleted
 JOURNAL: Final = "steersman.io/replacement"  # marks the volume that records an unfinished move; see `journal_name`
+UNPROTECTED: Final = "steersman.io/unprotected-by"  # the UID of the journal that has the finalizers and reclaim policy
 LEFT_ON: Final = "steersman.io/left-on"  # the nodes that had the volume's data when it was restored on another node
 
 # Annotation in which the leader says that a node has a copy with changes that the volume may lack.

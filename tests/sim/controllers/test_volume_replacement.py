@@ -1,0 +1,197 @@
+"""Replacing a PersistentVolume, while its owner changes it, and while the command is killed or interrupted."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Awaitable, Callable
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+
+from steersman import ApiError
+from steersman.types import Node
+from steersman_cli.backup import switching
+from steersman_cli.volumes import placement, recovery, replacement
+from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_cli.volumes.replacement import POLICY
+from steersman_common.volumes import listing, local
+from steersman_common.wellknown import VOLUME_FINALIZER
+from tests.sim.controllers.volumes import claim, nodes, storage_class
+
+OWN_FINALIZER = "example.com/audit"
+# The writes of a replacement, in their order.
+CREATE_JOURNAL, UNPROTECT, DELETE_OLD, CREATE_NEW, RELEASE_JOURNAL, DELETE_JOURNAL = WRITES = range(6)
+
+
+class KilledError(Exception):
+    pass
+
+
+async def kill() -> None:
+    raise KilledError
+
+
+class InterceptedClient:
+    """Calls `action` before the write with the given number."""
+
+    def __init__(self, client: Any, write: int, action: Callable[[], Awaitable[Any]]) -> None:
+        self._client = client
+        self._remaining = write
+        self._action = action
+
+    def __getattr__(self, name: str) -> Any:
+        method = getattr(self._client, name)
+        if name not in ("create", "patch", "delete"):
+            return method
+
+        async def write(*arguments: Any, **options: Any) -> Any:
+            self._remaining -= 1
+            if self._remaining == -1:
+                await self._action()
+            return await method(*arguments, **options)
+
+        return write
+
+
+@pytest.fixture
+async def volume(world: Any) -> dict[str, Any]:
+    """A bound volume on n1, with the reclaim policy Delete."""
+    await nodes(world, "n1", "n2")
+    metadata = {"name": "data", "annotations": {local.SELECTED_NODE: "n1"}}
+    await world.apply(storage_class(), claim() | {"metadata": metadata})
+    await world.fixpoint()
+    (document,) = await world.client.list(VOLUMES)
+    assert document["spec"][POLICY] == "Delete"
+    return document
+
+
+async def replace(world: Any, volume: dict[str, Any], write: int, action: Callable[[], Awaitable[Any]]) -> None:
+    client: Any = InterceptedClient(world.client, write, action)
+    await recovery.recreate_on(client, volume, await world.client.get(Node, "n2"), local.IMAGE)
+
+
+async def kill_before(world: Any, volume: dict[str, Any], write: int) -> None:
+    with pytest.raises(KilledError):
+        await replace(world, volume, write, kill)
+
+
+async def change(world: Any, volume: dict[str, Any], finalizers: list[str] | None, policy: str = "") -> None:
+    patch = {"metadata": {"finalizers": finalizers}} | ({"spec": {POLICY: policy}} if policy else {})
+    await world.client.patch(VOLUMES, volume["metadata"]["name"], patch)
+
+
+async def resumed(world: Any) -> dict[str, Any]:
+    """Resume the replacement, and return the only volume."""
+    await replacement.resume(world.client, lambda _volume: True)
+    (document,) = await world.client.list(VOLUMES)
+    return document
+
+
+def node_of(volume: dict[str, Any]) -> str:
+    return volume["metadata"]["annotations"][local.SELECTED_NODE]
+
+
+@pytest.mark.parametrize("write", WRITES)
+async def test_a_killed_replacement_is_rolled_back_or_completed(world, volume, write):
+    await kill_before(world, volume, write)
+    await world.fixpoint()
+    after = await resumed(world)
+    assert (node_of(after), after["spec"][POLICY]) == ("n2" if write > DELETE_OLD else "n1", "Delete")
+    assert after["metadata"]["finalizers"] == volume["metadata"]["finalizers"]
+    if write <= DELETE_OLD:
+        assert after["metadata"]["annotations"] == volume["metadata"]["annotations"]
+
+
+@pytest.mark.parametrize("finalizers", [None, [VOLUME_FINALIZER], [VOLUME_FINALIZER, local.FINALIZER]])
+async def test_an_owners_late_retain_is_not_rolled_back(world, volume, finalizers):
+    with pytest.raises(ApiError) as raised:
+        await replace(world, volume, UNPROTECT, lambda: change(world, volume, finalizers, "Retain"))
+    assert raised.value.reason == "Conflict"
+    assert (await resumed(world))["spec"][POLICY] == "Retain"
+
+
+async def test_the_marker_of_an_abandoned_replacement_causes_no_rollback(world, volume):
+    await kill_before(world, volume, DELETE_OLD)
+    name = volume["metadata"]["name"]
+    await world.client.patch(VOLUMES, local.journal_name(name), {"metadata": {"finalizers": None}})
+    await world.client.delete(VOLUMES, local.journal_name(name))
+    await change(world, volume, volume["metadata"]["finalizers"], "Delete")
+    await kill_before(world, await world.client.get(VOLUMES, name), UNPROTECT)
+    await change(world, volume, None, "Retain")
+    assert (await resumed(world))["spec"][POLICY] == "Retain"
+
+
+@pytest.mark.parametrize("finalizers", [[VOLUME_FINALIZER], [VOLUME_FINALIZER, local.FINALIZER], [OWN_FINALIZER]])
+async def test_a_rollback_restores_the_policy_and_keeps_new_finalizers(world, volume, finalizers):
+    await kill_before(world, volume, DELETE_OLD)
+    await change(world, volume, finalizers)
+    after = await resumed(world)
+    assert after["spec"][POLICY] == "Delete"
+    assert sorted(after["metadata"]["finalizers"]) == sorted({*volume["metadata"]["finalizers"], *finalizers})
+
+
+async def test_a_volume_that_is_deleted_before_its_rollback_keeps_its_data(world, volume):
+    await kill_before(world, volume, DELETE_OLD)
+    await change(world, volume, [OWN_FINALIZER])
+    await world.client.delete(VOLUMES, volume["metadata"]["name"])
+    assert (await resumed(world))["spec"][POLICY] == "Retain"
+
+
+@pytest.mark.parametrize(("write", "policy"), [(UNPROTECT, "Retain"), (DELETE_OLD, "Delete")])
+async def test_the_journal_of_an_earlier_release_is_resumed(world, volume, write, policy):
+    """Its `steer` set no marker. In the first case, Retain is the owner's choice."""
+    await kill_before(world, volume, UNPROTECT)
+    journal = await world.client.get(VOLUMES, local.journal_name(volume["metadata"]["name"]))
+    entry = json.loads(journal["metadata"]["annotations"][local.JOURNAL])
+    entry["rollback"]["metadata"].pop("annotations", None)
+    patch = {"metadata": {"annotations": {local.JOURNAL: json.dumps(entry)}}}
+    await world.client.patch(VOLUMES, journal["metadata"]["name"], patch)
+    await change(world, volume, None if write == DELETE_OLD else volume["metadata"]["finalizers"], "Retain")
+    after = await resumed(world)
+    assert (after["spec"][POLICY], after["metadata"]["finalizers"]) == (policy, volume["metadata"]["finalizers"])
+
+
+@pytest.mark.parametrize("write", WRITES)
+async def test_ctrl_c_waits_for_a_replacement(world, volume, write):
+    async def interrupt() -> None:
+        command.cancel()
+        await asyncio.sleep(0)
+
+    command = asyncio.ensure_future(replace(world, volume, write, interrupt))
+    with pytest.raises(asyncio.CancelledError):
+        await command
+    assert [node_of(document) for document in await world.client.list(VOLUMES)] == ["n2"]
+
+
+async def test_ctrl_c_is_not_lost_in_a_conflict(world, volume):
+    async def interrupt() -> None:
+        await change(world, volume, [*volume["metadata"]["finalizers"], OWN_FINALIZER])
+        command.cancel()
+
+    client: Any = InterceptedClient(world.client, UNPROTECT, interrupt)
+    target = await world.client.get(Node, "n2")
+    command = asyncio.ensure_future(switching.leave_lost_node(client, volume, target, local.IMAGE))
+    with pytest.raises(asyncio.CancelledError):
+        await command
+    assert [node_of(document) for document in await world.client.list(VOLUMES)] == ["n1"]
+
+
+async def test_a_recovery_does_not_revive_a_volume_that_was_deleted_meanwhile(world, volume):
+    await world.client.delete(VOLUMES, volume["metadata"]["name"])
+    with pytest.raises(VolumeError, match="was deleted meanwhile"):
+        await switching.leave_lost_node(world.client, volume, await world.client.get(Node, "n2"), local.IMAGE)
+    assert [node_of(document) for document in await world.client.list(VOLUMES)] == ["n1"]
+
+
+async def test_a_move_says_that_it_cancels_the_deletion_of_a_bound_volume(world, volume):
+    await world.client.delete(VOLUMES, volume["metadata"]["name"])
+    await world.fixpoint()
+    (listed,) = listing.compare(await world.client.list(VOLUMES), await world.client.list("nodes"), {})
+    progress = Mock()
+    async with placement.mounts_blocked(world.client, listed, "n2"):
+        await placement.rehome(world.client, listed, await world.client.get(Node, "n2"), local.IMAGE, progress)
+    await world.fixpoint()
+    assert (await world.client.get(CLAIMS, "data", "default"))["status"]["phase"] == "Bound"
+    assert f"steer delete pv {listed.name}" in progress.warn.call_args.args[0]
