@@ -47,12 +47,12 @@ _POINTERS: Final = _names("""
     preemptionPolicy preferredHolder preventPodSchedulingIfMissing priority privileged procMount
     progressDeadlineSeconds readOnlyRootFilesystem ready reclaimPolicy recursiveReadOnly recursiveReadOnlyMounts
     reinvocationPolicy replicas requiresRepublish resourceClaimName resourceClaimTemplateName restartPolicy
-    revisionHistoryLimit runAsGroup runAsNonRoot runAsUser runAsUserName runtimeClassName scope seLinuxChangePolicy
-    seLinuxMount secretNamespace selectPolicy service serviceAccountTokenInSecrets serving setHostnameAsFQDN shareID
-    shareProcessNamespace sideEffects stabilizationWindowSeconds started startingDeadlineSeconds stopSignal
-    storageCapacity strategy string succeededCount succeededIndexes successfulJobsHistoryLimit
-    supplementalGroupsPolicy suspend targetCPUUtilizationPercentage terminating terminatingReplicas
-    terminationGracePeriodSeconds timeZone timeoutSeconds tolerationSeconds trafficDistribution
+    revisionHistoryLimit runAsGroup runAsNonRoot runAsUser runAsUserName runningInUserNamespace runtimeClassName
+    scope seLinuxChangePolicy seLinuxMount secretNamespace selectPolicy service serviceAccountTokenInSecrets serving
+    setHostnameAsFQDN shareID shareProcessNamespace sideEffects stabilizationWindowSeconds started
+    startingDeadlineSeconds stopSignal storageCapacity strategy string succeededCount succeededIndexes
+    successfulJobsHistoryLimit supplementalGroupsPolicy suspend targetCPUUtilizationPercentage terminating
+    terminatingReplicas terminationGracePeriodSeconds timeZone timeoutSeconds tolerationSeconds trafficDistribution
     ttlSecondsAfterFinished unhealthyPodEvictionPolicy url userNamespaces version volumeAttributesClassName
     volumeBindingMode volumeMode x-kubernetes-list-type x-kubernetes-map-type x-kubernetes-preserve-unknown-fields
     zone

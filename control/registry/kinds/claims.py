@@ -29,6 +29,15 @@ def default_claim_spec(spec: dict[str, Any]) -> None:
     spec.setdefault("volumeMode", "Filesystem")
 
 
+def without_empty_groups(spec: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a spec to compare with another. A data source's empty apiGroup means the same as none."""
+    comparable = dict(spec)
+    for name in ("dataSource", "dataSourceRef"):
+        if name in spec and not spec[name].get("apiGroup"):
+            comparable[name] = {key: value for key, value in spec[name].items() if key != "apiGroup"}
+    return comparable
+
+
 def validate_modes(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     """Validate the accessModes and volumeMode of a volume or claim."""
     modes = spec.get("accessModes", [])

@@ -14,7 +14,13 @@ from control.registry import formats
 from control.registry.codec import copy
 from control.registry.documents import copy_fields, value_at
 from control.registry.fielderrors import ErrorList, keyed
-from control.registry.kinds.claims import default_claim_spec, modes_text, validate_claim_spec, validate_modes
+from control.registry.kinds.claims import (
+    default_claim_spec,
+    modes_text,
+    validate_claim_spec,
+    validate_modes,
+    without_empty_groups,
+)
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.placement import validate_node_selector
 from control.registry.kinds.pods.volumes import validate_source
@@ -290,7 +296,7 @@ def _validate_claim_update(new: Document, old: Document, errors: ErrorList) -> N
         after["resources"]["requests"]["storage"] = old_request
     _validate_attributes_change(after, before, status, errors)
     copy_fields(after, before, "volumeAttributesClassName")
-    if after != before:
+    if without_empty_groups(after) != without_empty_groups(before):
         errors.forbidden("spec", CLAIM_IS_IMMUTABLE)
     errors.immutable("volumeMode", after.get("volumeMode"), before.get("volumeMode"))
 

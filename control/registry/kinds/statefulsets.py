@@ -22,7 +22,7 @@ from control.registry.kinds.apps import (
     validate_pod_owner,
     validate_share,
 )
-from control.registry.kinds.claims import default_claim_spec, validate_claim_spec
+from control.registry.kinds.claims import default_claim_spec, validate_claim_spec, without_empty_groups
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.defaults import default_template
 from control.registry.kinds.pods.warnings import empty_volume_mode, fractional_bytes, of_template
@@ -135,7 +135,7 @@ def _validate_stateful_set_update(new: Document, old: Document, errors: ErrorLis
     if "volumeClaimTemplates" in after:
         templates = before["volumeClaimTemplates"] = _claim_templates(old)
         after["volumeClaimTemplates"] = [
-            _without_expansion(*pair) for pair in zip_longest(after["volumeClaimTemplates"], templates)
+            _without_expansion(*pair) for pair in zip_longest(_claim_templates(new), templates)
         ]
     changed = sorted(name for name in {*before, *after} if before.get(name) != after.get(name))
     if changed:
@@ -147,8 +147,9 @@ def _validate_stateful_set_update(new: Document, old: Document, errors: ErrorLis
 
 
 def _claim_templates(stateful_set: Document) -> list[Document]:
-    """Return the claim templates. Earlier releases stored any apiVersion and kind in them."""
-    return [claim | CLAIM_TYPE for claim in stateful_set["spec"].get("volumeClaimTemplates", ())]
+    """Return the claim templates to compare. Earlier releases stored any apiVersion and kind in them."""
+    claims = stateful_set["spec"].get("volumeClaimTemplates", ())
+    return [claim | CLAIM_TYPE | {"spec": without_empty_groups(claim.get("spec", {}))} for claim in claims]
 
 
 def _stateful_set_warnings(document: Document, old: Document | None) -> list[str]:

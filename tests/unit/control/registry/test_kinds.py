@@ -368,6 +368,28 @@ def test_a_claim_template_may_grow_and_change_in_no_other_way(client: Any, size:
         prepare_update(client.resource(stored), changed, stored, client.context)
 
 
+@pytest.mark.parametrize("kind", ["PersistentVolumeClaim", "StatefulSet"])
+@pytest.mark.parametrize(("before", "after"), [({}, {"apiGroup": ""}), ({"apiGroup": ""}, {})])
+def test_a_data_sources_empty_group_is_no_change(client: Any, kind: str, before: Any, after: Any) -> None:
+    """Earlier releases dropped it from protobuf, but not from JSON."""
+    source = {"kind": "PersistentVolumeClaim", "name": "original"}
+    document, place = manifest(kind), "spec"
+    if kind == "StatefulSet":
+        put(document, "spec.volumeClaimTemplates", [manifest("PersistentVolumeClaim") | {"metadata": {"name": "data"}}])
+        place = "spec.volumeClaimTemplates.0.spec"
+    for name in ("dataSource", "dataSourceRef"):
+        put(document, f"{place}.{name}", source | before)
+    stored = client.create(document)
+    changed = copy.deepcopy(stored)
+    for name in ("dataSource", "dataSourceRef"):
+        put(changed, f"{place}.{name}", source | after)
+    prepare_update(client.resource(stored), changed, stored, client.context)
+    put(changed, f"{place}.dataSource.name", "another")
+    put(changed, f"{place}.dataSourceRef.name", "another")
+    with pytest.raises(ApiError, match=r"immutable|may not change"):
+        prepare_update(client.resource(stored), changed, stored, client.context)
+
+
 IMMUTABLE: list[tuple[str, str, Any, tuple[str, str]]] = [
     ("PersistentVolume", "spec.hostPath.path", "/other", ("spec.persistentvolumesource", "Forbidden")),
     ("PersistentVolume", "spec.volumeMode", "Block", ("volumeMode", "Invalid")),

@@ -77,6 +77,11 @@ def test_an_empty_string_stays_in_a_pointer_that_json_always_has() -> None:
     assert claim["spec"]["dataSource"] == {"apiGroup": "", "kind": "PersistentVolumeClaim", "name": "original"}
 
 
+def test_a_node_can_say_that_it_is_in_no_user_namespace() -> None:
+    node = read("v1", "Node", message((3, message((7, message((12, 0)))))))
+    assert node["status"]["nodeInfo"] == {"runningInUserNamespace": False}
+
+
 def test_bytes_are_base64_and_quantities_times_and_numbers_what_json_has() -> None:
     secret = message((1, META), (2, message((1, "key"), (2, b"\x00\xff"))), (3, "Opaque"), (5, 0))
     assert read("v1", "Secret", secret)["data"] == {"key": "AP8="}
