@@ -150,9 +150,8 @@ async def rehome(
         await recovery.recreate_on(client, document, node, layout, moved_from, data_id, promoted_epoch)
 
     await retry_on_conflict(attempt)  # agents and controllers also write to the volume
-    if "deletionTimestamp" in volume.document["metadata"]:
-        command = shell_command("steer delete pv {}", volume.name)
-        progress.warn(f"this has cancelled the deletion of {volume.name}. To delete it again, run `{command}`")
+    for warning in recovery.revival_warnings(volume.document):
+        progress.warn(warning)
     await reschedule_pods(client, volume, node.name, progress)
 
 

@@ -280,6 +280,15 @@ def _starting_empty() -> Document:
     return {local.LOSS_ACCEPTED: "true", DATA_ID: f"pvc-{SystemEntropy().uid()}"}
 
 
+def revival_warnings(volume: Document) -> list[str]:
+    """Warn if a volume is being deleted, because the one that `recreate_on` creates is not."""
+    if "deletionTimestamp" not in volume["metadata"]:
+        return []
+    name = volume["metadata"]["name"]
+    command = shell_command("steer delete pv {}", name)
+    return [f"putting {name} on another node cancels its deletion. To delete it, run `{command}` afterwards"]
+
+
 async def recreate_on(
     client: AsyncClient,
     old: Document,

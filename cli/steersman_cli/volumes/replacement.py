@@ -15,12 +15,13 @@ import asyncio
 import json
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
+from steersman._client.conflicts import retry_on_conflict
 from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
-from steersman_common.notfound import ignoring
 from steersman_common.volumes import local
 from steersman_common.volumes.local import JOURNAL, UNPROTECTED
 
@@ -37,7 +38,7 @@ async def replace(client: AsyncClient, old: Document, new: Document) -> None:
     try:
         await asyncio.shield(replacing)
     except asyncio.CancelledError:
-        with ignoring("Conflict"):  # for which the caller would start another attempt
+        with suppress(ApiError):  # the caller would try again, or continue with another volume
             await replacing
         raise
 
@@ -74,9 +75,22 @@ async def resume(client: AsyncClient, selects: Callable[[Document], bool]) -> No
             continue
         if name not in volumes:
             await client.create(entry["new"])
-        elif _needs_rollback(volumes[name], journal, entry["rollback"]):
-            await _roll_back(client, volumes[name], entry["rollback"])
+        else:
+            await retry_on_conflict(partial(_roll_back, client, name, journal, entry["rollback"]))
         await _delete_journal(client, journal)
+
+
+async def _roll_back(client: AsyncClient, name: str, journal: Document, rollback: Document) -> None:
+    """Give a volume its reclaim policy and finalizers back, and keep the finalizers that it has got since."""
+    volume: Document = await client.get(VOLUMES, name)
+    if not _needs_rollback(volume, journal, rollback):
+        return
+    finalizers = [*(rollback["metadata"]["finalizers"] or ()), *volume["metadata"].get("finalizers", ())]
+    metadata = rollback["metadata"] | {
+        "resourceVersion": volume["metadata"]["resourceVersion"],
+        "finalizers": list(dict.fromkeys(finalizers)),
+    }
+    await client.patch(VOLUMES, name, rollback | {"metadata": metadata})
 
 
 def _needs_rollback(volume: Document, journal: Document, rollback: Document) -> bool:
@@ -86,16 +100,9 @@ def _needs_rollback(volume: Document, journal: Document, rollback: Document) -> 
         return False
     if "deletionTimestamp" in metadata:  # it takes no finalizer, so it keeps Retain
         return False
-    if "annotations" not in rollback["metadata"]:  # the journal of an earlier release, which marked no volume
+    if "annotations" not in rollback["metadata"]:  # earlier releases set no marker; in doubt, Retain stays
         return not metadata.get("finalizers")
     return bool(annotations_of(volume).get(UNPROTECTED) == journal["metadata"]["uid"])
-
-
-async def _roll_back(client: AsyncClient, volume: Document, rollback: Document) -> None:
-    """Give a volume its reclaim policy and finalizers back, and keep the finalizers that it has got since."""
-    finalizers = [*(rollback["metadata"]["finalizers"] or ()), *volume["metadata"].get("finalizers", ())]
-    metadata = rollback["metadata"] | {"finalizers": list(dict.fromkeys(finalizers))}
-    await client.patch(VOLUMES, volume["metadata"]["name"], rollback | {"metadata": metadata})
 
 
 def _journal(old: Document, new: Document) -> Document:

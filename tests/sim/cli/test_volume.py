@@ -42,6 +42,14 @@ def test_an_interrupted_accept_loss_is_finished_in_the_namespace_of_the_context(
     assert f"{volume} of claim {namespace}/data starts empty on node-1" in steer("volume accept-loss data")
 
 
+def test_accept_loss_says_that_it_cancels_a_volumes_deletion(steer, cluster, namespace):
+    cluster.client.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "gone"}})
+    volume = provision(cluster, namespace, "gone")
+    cluster.client.delete("nodes", "gone")
+    cluster.client.delete("pv", volume)
+    assert f"`steer delete pv {volume}`" in steer("volume accept-loss data")
+
+
 @pytest.mark.parametrize(
     ("command", "refusal"), [("accept-loss data", "has not reported"), ("delete data --yes", "Delete the claim first")]
 )

@@ -16,6 +16,7 @@ from steersman_cli.backup import switching
 from steersman_cli.volumes import placement, recovery, replacement
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.replacement import POLICY
+from steersman_common.notfound import ignoring
 from steersman_common.volumes import listing, local
 from steersman_common.wellknown import VOLUME_FINALIZER
 from tests.sim.controllers.volumes import claim, nodes, storage_class
@@ -132,6 +133,27 @@ async def test_a_rollback_restores_the_policy_and_keeps_new_finalizers(world, vo
     assert sorted(after["metadata"]["finalizers"]) == sorted({*volume["metadata"]["finalizers"], *finalizers})
 
 
+async def test_a_late_rollback_keeps_what_the_owner_changed_after_another_rollback(world, volume):
+    async def roll_back_and_retain() -> None:
+        await resumed(world)
+        await change(world, volume, [OWN_FINALIZER], "Retain")
+
+    await kill_before(world, volume, DELETE_OLD)
+    with ignoring("NotFound"):  # the journal is gone
+        await replacement.resume(InterceptedClient(world.client, 0, roll_back_and_retain), lambda _volume: True)
+    after = await resumed(world)
+    assert (after["spec"][POLICY], after["metadata"]["finalizers"]) == ("Retain", [OWN_FINALIZER])
+
+
+async def test_a_rollback_is_repeated_after_another_write(world, volume):
+    await kill_before(world, volume, DELETE_OLD)
+    client = InterceptedClient(world.client, 0, lambda: change(world, volume, [OWN_FINALIZER]))
+    await replacement.resume(client, lambda _volume: True)
+    (after,) = await world.client.list(VOLUMES)
+    assert after["spec"][POLICY] == "Delete"
+    assert after["metadata"]["finalizers"] == [*volume["metadata"]["finalizers"], OWN_FINALIZER]
+
+
 async def test_a_volume_that_is_deleted_before_its_rollback_keeps_its_data(world, volume):
     await kill_before(world, volume, DELETE_OLD)
     await change(world, volume, [OWN_FINALIZER])
@@ -139,18 +161,19 @@ async def test_a_volume_that_is_deleted_before_its_rollback_keeps_its_data(world
     assert (await resumed(world))["spec"][POLICY] == "Retain"
 
 
-@pytest.mark.parametrize(("write", "policy"), [(UNPROTECT, "Retain"), (DELETE_OLD, "Delete")])
-async def test_the_journal_of_an_earlier_release_is_resumed(world, volume, write, policy):
-    """Its `steer` set no marker. In the first case, Retain is the owner's choice."""
+@pytest.mark.parametrize(("finalizers", "policy"), [(None, "Delete"), ([VOLUME_FINALIZER], "Retain")])
+async def test_the_journal_of_an_earlier_release_is_resumed(world, volume, finalizers, policy):
+    """Its `steer` set no marker, so the Retain of a volume with a finalizer may be its owner's choice."""
     await kill_before(world, volume, UNPROTECT)
     journal = await world.client.get(VOLUMES, local.journal_name(volume["metadata"]["name"]))
     entry = json.loads(journal["metadata"]["annotations"][local.JOURNAL])
     entry["rollback"]["metadata"].pop("annotations", None)
     patch = {"metadata": {"annotations": {local.JOURNAL: json.dumps(entry)}}}
     await world.client.patch(VOLUMES, journal["metadata"]["name"], patch)
-    await change(world, volume, None if write == DELETE_OLD else volume["metadata"]["finalizers"], "Retain")
+    await change(world, volume, finalizers, "Retain")
     after = await resumed(world)
-    assert (after["spec"][POLICY], after["metadata"]["finalizers"]) == (policy, volume["metadata"]["finalizers"])
+    assert after["spec"][POLICY] == policy
+    assert VOLUME_FINALIZER in after["metadata"]["finalizers"]
 
 
 @pytest.mark.parametrize("write", WRITES)
@@ -165,10 +188,12 @@ async def test_ctrl_c_waits_for_a_replacement(world, volume, write):
     assert [node_of(document) for document in await world.client.list(VOLUMES)] == ["n2"]
 
 
-async def test_ctrl_c_is_not_lost_in_a_conflict(world, volume):
+@pytest.mark.parametrize("reason", ["Conflict", "ServiceUnavailable"])
+async def test_ctrl_c_is_not_lost_in_an_error(world, volume, reason):
     async def interrupt() -> None:
-        await change(world, volume, [*volume["metadata"]["finalizers"], OWN_FINALIZER])
         command.cancel()
+        await asyncio.sleep(0)
+        raise ApiError(reason, "the write failed")
 
     client: Any = InterceptedClient(world.client, UNPROTECT, interrupt)
     target = await world.client.get(Node, "n2")

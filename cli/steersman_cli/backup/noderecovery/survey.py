@@ -18,6 +18,7 @@ import msgspec
 from steersman.document import Document, annotations_of
 from steersman.types import Pod
 from steersman_cli.backup.selection import claim_key
+from steersman_cli.volumes.recovery import revival_warnings
 from steersman_common.backups.savedobjects import controller_of, is_ephemeral_claim
 from steersman_common.pods.references import claim_names
 from steersman_common.volumes import local
@@ -111,6 +112,7 @@ def survey(objects: Objects, node: str) -> Survey:
             )
         elif is_on_node:
             claims.append(Claim(key, volume, is_held=is_held))
+            warnings += revival_warnings(volume)
         elif marker.node == node and marker.group:
             claims.append(Claim(key, volume, moved_to=home, is_held=is_held))
         elif key in in_use and "hostPath" in volume["spec"] and not home and not is_provisioned(volume):

@@ -322,6 +322,8 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
     print_warnings(hints.other_copies(listing, selected) if selected.status == MISSING else ())
     occupied = {entry.node for entry in (*listing.volumes, *listing.trash) if entry.path == selected.path}
     node = session.run(lambda client: recovery.accept_loss(client, selected, target, occupied - {selected.node}))
+    if node != selected.node:
+        print_warnings(recovery.revival_warnings(selected.document))
     text = f"volume/{selected.name} of claim {selected.claim} starts empty{f' on {node}' if node else ''}"
     print_outcome(output, {"volume": selected.name, "claim": selected.claim, "node": node}, text)
 

@@ -300,3 +300,10 @@ def test_the_claims_of_a_statefulsets_missing_pod_stay_together(cluster):
     spec = {"template": {"spec": {"containers": [{"name": "app"}]}}, "volumeClaimTemplates": templates}
     cluster.objects.workloads.append(document("StatefulSet", "db", spec=spec))
     assert cluster.groups() == [["shop/data-db-0", "shop/wal-db-0"], ["shop/data-db-1", "shop/wal-db-1"]]
+
+
+def test_the_plan_says_that_it_cancels_a_volumes_deletion(cluster: Cluster) -> None:
+    cluster.add_claim("kept")
+    cluster.add_claim("deleted")["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+    (warning,) = survey(cluster.objects, "a").warnings
+    assert "`steer delete pv deleted`" in warning
