@@ -187,7 +187,12 @@ class RaftSimulation:
         for member in members:
             if member.propose(b"%d" % self._sequence) and self.random.random() < 0.8:
                 break  # now and then, also offer it to another that believes to lead
-        self.random.choice(members).read(self._sequence)
+        for member in self._readers(members):
+            member.read(self._sequence)
+
+    def _readers(self, members: list[Member]) -> list[Member]:
+        """The members that the client reads from in one turn."""
+        return [self.random.choice(members)]
 
     def acknowledge(self, index: int, proposed: tuple[int, bytes]) -> None:
         self.check(self.committed[index - 1] == proposed, f"entry {index} was acknowledged as {proposed}")

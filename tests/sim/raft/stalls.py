@@ -51,6 +51,10 @@ class StallWorld(RaftSimulation):
         self._expect_service()
         self._expect_elections(term, at_most=0)
 
+    def _readers(self, members: list[Member]) -> list[Member]:
+        """All members, because each must answer by a deadline, and a random choice can miss one for that long."""
+        return members
+
     # --- scenarios
 
     def _stall_leader(self, leader: Member, followers: Sequence[Member]) -> None:
