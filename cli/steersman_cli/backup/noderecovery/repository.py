@@ -167,7 +167,7 @@ def _without_schedule(claim: str, node: str) -> str:
     return (
         "the cluster has no backup schedule, so it knows no repository. If you have a backup, give its repository to "
         "`steer backup schedule set CRON --repo REPOSITORY` and repeat this command. "
-        f"Or run `{delete}` and `{restore}` with --repo"
+        f"Or run `{delete}` if the node is still listed, and `{restore}` with --repo"
     )
 
 

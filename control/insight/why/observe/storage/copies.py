@@ -127,10 +127,11 @@ def _not_searched(reasons: dict[str, str]) -> tuple[Finding, ...]:
     by_reason: dict[str, list[str]] = {}
     for node, reason in reasons.items():
         by_reason.setdefault(reason, []).append(node)
-    return tuple(
-        Finding(text=f"not searched for a copy: {listed(nodes)}, because {reason}")
-        for reason, nodes in by_reason.items()
-    )
+    findings = []
+    for reason, nodes in by_reason.items():
+        because = "each because" if len(nodes) > 1 else "because"
+        findings.append(Finding(text=f"not searched for a copy: {listed(nodes)}, {because} {reason}"))
+    return tuple(findings)
 
 
 def has_copy(view: View, namespace: str, claim: str) -> bool:
