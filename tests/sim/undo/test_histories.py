@@ -28,6 +28,7 @@ KINDS = sorted(EXAMPLES)
 APART = ("limitranges",)
 # A controller replaces its objects of these kinds, so they get no controller that does not exist.
 REPLACEABLE = ("Pod", "ReplicaSet", "ControllerRevision", "EndpointSlice", "Job", "PersistentVolumeClaim")
+WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ReplicationController", "Job", "CronJob")
 example = functools.cache(example_of)
 
 
@@ -36,6 +37,7 @@ class Command(NamedTuple):
     run: Callable[[UndoCluster], Awaitable[int]]
     owner: str = ""
     dependents: tuple[tuple[str, str], ...] = ()
+    abandoned_workload: str = ""  # the name of a workload that it deletes without its pods
 
 
 def instance(version: str, plural: str, namespace: str, number: int) -> Document:
@@ -80,7 +82,9 @@ def random_command(dice: random.Random, world: UndoCluster, number: int) -> Comm
         return Command(f"{user} edits {kind} {name}: {patch}", lambda world: world.patch(kind, name, patch, user))
     policy = dice.choice(("Background", "Foreground", "Orphan"))
     return Command(
-        f"{user} deletes {kind} {name}: {policy}", lambda world: world.delete(kind, name, user, propagation=policy)
+        f"{user} deletes {kind} {name}: {policy}",
+        lambda world: world.delete(kind, name, user, propagation=policy),
+        abandoned_workload=name if policy == "Orphan" and kind.rpartition("/")[2] in WORKLOADS else "",
     )
 
 
@@ -148,6 +152,9 @@ def test_a_change_is_undone_exactly_or_not_at_all(seed: int) -> None:
                 and "/Db" in command.text
             ):
                 continue  # its kind is no longer served
+            abandoned = [later.abandoned_workload for later in history if later.abandoned_workload]
+            if any(key.endswith(f"/{name}") for key in created for name in abandoned):
+                continue  # a user has chosen to keep its pods, which the replay would never create
             result = await world.undo(revision)
             print("undo", revision, result)
             if not result.done and not result.undone_by:
