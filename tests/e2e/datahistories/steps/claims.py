@@ -252,6 +252,8 @@ def _clone(user: History, source: str, kind: str, size: int) -> None:
         fill(user, key)
     if not has_started or user.chance(0.7):
         remove(user, key)
+    if model.previous.get(key) == WAITING and model.contents(key) == GONE:
+        del model.previous[key]  # an undo would bring back the request, and the clone would appear later after all
 
 
 @action(0.7, urgent_if=lambda user: any(disk.is_crowded for disk in user.cluster.disks.values()))
