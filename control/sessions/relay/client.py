@@ -31,12 +31,17 @@ CALL_TIMEOUT_S: Final = 10.0
 
 async def locate(channel: grpc.aio.Channel, start: Frame) -> str:
     """Ask the leader for the address of the follower that serves a stream, or "" for itself. Raises ApiError."""
-    location: relay_pb2.Location = await ask(channel, "Locate", start, unanswered=not_started)
+    itself = relay_pb2.Location()  # a leader of version 0.2.0 has no relay, and serves every session
+    location: relay_pb2.Location = await ask(channel, "Locate", start, unanswered=not_started, if_unimplemented=itself)
     return location.address
 
 
 async def ask(
-    channel: grpc.aio.Channel, method: str, request: Any, unanswered: Callable[[str], ApiError] = unavailable
+    channel: grpc.aio.Channel,
+    method: str,
+    request: Any,
+    unanswered: Callable[[str], ApiError] = unavailable,
+    if_unimplemented: Any = None,
 ) -> Any:
     """Make one of the relay's unary calls. Raises the leader's ApiError, or the one that `unanswered` builds."""
     try:
@@ -44,6 +49,8 @@ async def ask(
     except grpc.aio.AioRpcError as error:
         if any(key == DETAILS_KEY for key, _ in error.trailing_metadata() or ()):
             raise ApiError.from_rpc(error) from None
+        if error.code() == grpc.StatusCode.UNIMPLEMENTED and if_unimplemented is not None:
+            return if_unimplemented
         raise unanswered(f"the leader could not be reached: {error.details()}") from None
     except asyncio.CancelledError:
         if is_cancelled():

@@ -16,9 +16,10 @@ from control.sessions.feed import Feeds
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.published import document
 from control.sessions.relay import proxies
-from control.sessions.relay.client import RelayClient
+from control.sessions.relay.client import RelayClient, locate
 from control.sessions.relay.server import Relays
 from control.sessions.sessions import Session, Sessions
+from control.sessions.streams import Frame
 from control.transport.rpc import ReferralError
 from steersman.errors import ApiError
 from steersman.types import ObjectMeta, Pod
@@ -228,3 +229,15 @@ async def test_a_session_outlives_a_broken_relay_to_the_same_leader(plane: Plane
 
     assert (await agent.receive("heartbeat_ack")).sequence == 2
     assert not agent.session.done()
+
+
+async def test_a_leader_without_a_relay_serves_every_stream_itself() -> None:
+    """Version 0.2.0 has no such service."""
+    server = grpc.aio.server()
+    port = server.add_insecure_port("127.0.0.1:0")
+    await server.start()
+    try:
+        async with grpc.aio.insecure_channel(f"127.0.0.1:{port}") as channel:
+            assert await locate(channel, Frame()) == ""
+    finally:
+        await server.stop(None)
