@@ -80,7 +80,7 @@ def _validate_sources_agree(spec: Mapping[str, Any], path: str, errors: ErrorLis
         return
     if reference.get("namespace"):
         errors.invalid(path, "dataSource", "may not be specified when dataSourceRef.namespace is specified")
-    elif any(source.get(name) != reference.get(name) for name in ("apiGroup", "kind", "name")):
+    elif any((source.get(name) or "") != (reference.get(name) or "") for name in ("apiGroup", "kind", "name")):
         errors.invalid(path, "dataSource", "must match dataSourceRef")
 
 

@@ -383,7 +383,7 @@ def test_a_data_sources_empty_group_is_no_change(client: Any, kind: str, before:
     changed = copy.deepcopy(stored)
     for name in ("dataSource", "dataSourceRef"):
         put(changed, f"{place}.{name}", source | after)
-    prepare_update(client.resource(stored), changed, stored, client.context)
+        prepare_update(client.resource(stored), copy.deepcopy(changed), stored, client.context)
     put(changed, f"{place}.dataSource.name", "another")
     put(changed, f"{place}.dataSourceRef.name", "another")
     with pytest.raises(ApiError, match=r"immutable|may not change"):
