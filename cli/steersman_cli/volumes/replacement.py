@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import logging
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -22,8 +23,11 @@ from steersman._client.conflicts import retry_on_conflict
 from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
+from steersman_common.notfound import or_none
 from steersman_common.volumes import local
 from steersman_common.volumes.local import JOURNAL, UNPROTECTED
+
+log = logging.getLogger(__name__)
 
 VOLUMES: Final = "persistentvolumes"
 POLICY: Final = "persistentVolumeReclaimPolicy"
@@ -38,8 +42,11 @@ async def replace(client: AsyncClient, old: Document, new: Document) -> None:
     try:
         await asyncio.shield(replacing)
     except asyncio.CancelledError:
-        with suppress(ApiError):  # the caller would try again, or continue with another volume
+        try:
             await replacing
+        except ApiError as error:  # if it were raised, the caller would try again, or continue with another volume
+            if error.reason != "Conflict":
+                log.warning("replacing %s failed: %s. Repeat the command", old["metadata"]["name"], error.message)
         raise
 
 
@@ -65,44 +72,50 @@ async def _replace(client: AsyncClient, old: Document, new: Document) -> None:
 
 async def resume(client: AsyncClient, selects: Callable[[Document], bool]) -> None:
     """Roll back or complete the interrupted replacements whose new volume is selected. Raises ApiError."""
-    volumes = {volume["metadata"]["name"]: volume for volume in (await client.list(VOLUMES)).items}
-    for journal in volumes.values():
+    for journal in (await client.list(VOLUMES)).items:
         if JOURNAL not in annotations_of(journal):
             continue
         entry = json.loads(annotations_of(journal)[JOURNAL])
-        name = entry["new"]["metadata"]["name"]
-        if not selects(entry["new"]):
-            continue
-        if name not in volumes:
-            await client.create(entry["new"])
-        else:
-            await retry_on_conflict(partial(_roll_back, client, name, journal, entry["rollback"]))
-        await _delete_journal(client, journal)
+        if selects(entry["new"]):
+            await retry_on_conflict(partial(_conclude, client, journal, entry["new"], entry["rollback"]))
+            await _delete_journal(client, journal)
 
 
-async def _roll_back(client: AsyncClient, name: str, journal: Document, rollback: Document) -> None:
-    """Give a volume its reclaim policy and finalizers back, and keep the finalizers that it has got since."""
-    volume: Document = await client.get(VOLUMES, name)
-    if not _needs_rollback(volume, journal, rollback):
+async def _conclude(client: AsyncClient, journal: Document, new: Document, rollback: Document) -> None:
+    """Bring a volume into a state in which it needs no journal."""
+    volume: Document | None = await or_none(client.get(VOLUMES, new["metadata"]["name"]))
+    if volume is None:
+        await client.create(new)
+    elif volume["metadata"]["uid"] != rollback["metadata"]["uid"]:
         return
+    elif not _is_unprotected(volume, journal, rollback):
+        await _stop_running_replacement(client, volume)
+    elif "deletionTimestamp" not in volume["metadata"]:  # such a volume takes no finalizer, so it keeps Retain
+        await _roll_back(client, volume, rollback)
+
+
+def _is_unprotected(volume: Document, journal: Document, rollback: Document) -> bool:
+    """Whether a journal's replacement has changed a volume. If not, a rollback could undo its owner's new policy."""
+    if "annotations" not in rollback["metadata"]:  # earlier releases set no marker; in doubt, Retain stays
+        return not volume["metadata"].get("finalizers")
+    return bool(annotations_of(volume).get(UNPROTECTED) == journal["metadata"]["uid"])
+
+
+async def _stop_running_replacement(client: AsyncClient, volume: Document) -> None:
+    """Change a volume's version. If the journal's command still runs, it gets a conflict, and starts a new journal."""
+    for marker in ("none", None):
+        metadata = {"resourceVersion": volume["metadata"]["resourceVersion"], "annotations": {UNPROTECTED: marker}}
+        volume = await client.patch(VOLUMES, volume["metadata"]["name"], {"metadata": metadata})
+
+
+async def _roll_back(client: AsyncClient, volume: Document, rollback: Document) -> None:
+    """Give a volume its reclaim policy and finalizers back, and keep the finalizers that it has got since."""
     finalizers = [*(rollback["metadata"]["finalizers"] or ()), *volume["metadata"].get("finalizers", ())]
     metadata = rollback["metadata"] | {
         "resourceVersion": volume["metadata"]["resourceVersion"],
         "finalizers": list(dict.fromkeys(finalizers)),
     }
-    await client.patch(VOLUMES, name, rollback | {"metadata": metadata})
-
-
-def _needs_rollback(volume: Document, journal: Document, rollback: Document) -> bool:
-    """Whether a journal's replacement has changed a volume. If not, a rollback could undo its owner's new policy."""
-    metadata = volume["metadata"]
-    if metadata["uid"] != rollback["metadata"]["uid"]:
-        return False
-    if "deletionTimestamp" in metadata:  # it takes no finalizer, so it keeps Retain
-        return False
-    if "annotations" not in rollback["metadata"]:  # earlier releases set no marker; in doubt, Retain stays
-        return not metadata.get("finalizers")
-    return bool(annotations_of(volume).get(UNPROTECTED) == journal["metadata"]["uid"])
+    await client.patch(VOLUMES, volume["metadata"]["name"], rollback | {"metadata": metadata})
 
 
 def _journal(old: Document, new: Document) -> Document:

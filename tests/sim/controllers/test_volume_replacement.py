@@ -154,6 +154,28 @@ async def test_a_rollback_is_repeated_after_another_write(world, volume):
     assert after["metadata"]["finalizers"] == [*volume["metadata"]["finalizers"], OWN_FINALIZER]
 
 
+async def test_a_replacement_stops_when_another_command_has_deleted_its_journal(world, volume):
+    """Otherwise it would delete the volume, and nothing could bring that back after a kill."""
+    with pytest.raises(ApiError) as raised:
+        await replace(world, volume, UNPROTECT, lambda: resumed(world))
+    assert raised.value.reason == "Conflict"
+    assert (await resumed(world))["metadata"]["annotations"] == volume["metadata"]["annotations"]
+
+
+async def test_a_rollback_that_comes_too_late_completes_the_replacement(world, volume):
+    await kill_before(world, volume, DELETE_OLD)
+    real_get = world.client.get
+
+    async def get(kind: str, name: str) -> Any:
+        await world.client.delete(kind, name)
+        return await real_get(kind, name)
+
+    client: Any = InterceptedClient(world.client, len(WRITES), kill)
+    client.get = get
+    await replacement.resume(client, lambda _volume: True)
+    assert [node_of(document) for document in await world.client.list(VOLUMES)] == ["n2"]
+
+
 async def test_a_volume_that_is_deleted_before_its_rollback_keeps_its_data(world, volume):
     await kill_before(world, volume, DELETE_OLD)
     await change(world, volume, [OWN_FINALIZER])
@@ -189,7 +211,7 @@ async def test_ctrl_c_waits_for_a_replacement(world, volume, write):
 
 
 @pytest.mark.parametrize("reason", ["Conflict", "ServiceUnavailable"])
-async def test_ctrl_c_is_not_lost_in_an_error(world, volume, reason):
+async def test_ctrl_c_is_not_lost_in_an_error(world, volume, reason, caplog):
     async def interrupt() -> None:
         command.cancel()
         await asyncio.sleep(0)
@@ -201,6 +223,7 @@ async def test_ctrl_c_is_not_lost_in_an_error(world, volume, reason):
     with pytest.raises(asyncio.CancelledError):
         await command
     assert [node_of(document) for document in await world.client.list(VOLUMES)] == ["n1"]
+    assert ("the write failed" in caplog.text) == (reason != "Conflict")
 
 
 async def test_a_recovery_does_not_revive_a_volume_that_was_deleted_meanwhile(world, volume):

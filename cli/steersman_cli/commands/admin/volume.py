@@ -319,11 +319,10 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
     _resume_replacement(session, name)
     listing = _listing(session, "")
     selected = _select_from(listing, name, session.namespace, orphans_first=False)
-    print_warnings(hints.other_copies(listing, selected) if selected.status == MISSING else ())
+    if selected.status == MISSING:
+        print_warnings([*hints.other_copies(listing, selected), *recovery.revival_warnings(selected.document)])
     occupied = {entry.node for entry in (*listing.volumes, *listing.trash) if entry.path == selected.path}
     node = session.run(lambda client: recovery.accept_loss(client, selected, target, occupied - {selected.node}))
-    if node != selected.node:
-        print_warnings(recovery.revival_warnings(selected.document))
     text = f"volume/{selected.name} of claim {selected.claim} starts empty{f' on {node}' if node else ''}"
     print_outcome(output, {"volume": selected.name, "claim": selected.claim, "node": node}, text)
 
