@@ -152,9 +152,6 @@ def test_a_change_is_undone_exactly_or_not_at_all(seed: int) -> None:
                 and "/Db" in command.text
             ):
                 continue  # its kind is no longer served
-            abandoned = [later.abandoned_workload for later in history if later.abandoned_workload]
-            if any(key.endswith(f"/{name}") for key in created for name in abandoned):
-                continue  # a user has chosen to keep its pods, which the replay would never create
             result = await world.undo(revision)
             print("undo", revision, result)
             if not result.done and not result.undone_by:
@@ -163,6 +160,9 @@ def test_a_change_is_undone_exactly_or_not_at_all(seed: int) -> None:
             await world.cluster.settle(15)
             assert before.keys() - world.objects().keys() <= created
             assert result.done or {s.object.kind for s in result.steps if s.error} == {"CertificateSigningRequest"}
+            abandoned = [later.abandoned_workload for later in history if later.abandoned_workload]
+            if any(key.endswith(f"/{name}") for key in created for name in abandoned):
+                return None  # a user has chosen to keep its pods, which the replay would never create
             history.remove(command)
             return world.contents() if result.done else None
         raise AssertionError("every undo was refused")
