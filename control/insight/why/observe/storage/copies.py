@@ -129,8 +129,8 @@ def _not_searched(reasons: dict[str, str]) -> tuple[Finding, ...]:
         by_reason.setdefault(reason, []).append(node)
     findings = []
     for reason, nodes in by_reason.items():
-        because = "each because" if len(nodes) > 1 else "because"
-        findings.append(Finding(text=f"not searched for a copy: {listed(nodes)}, {because} {reason}"))
+        because = f", because {reason}" if len(nodes) == 1 else f". The reason for each: {reason}"
+        findings.append(Finding(text=f"not searched for a copy: {listed(nodes)}{because}"))
     return tuple(findings)
 
 
