@@ -661,6 +661,7 @@ steersman.localvolumes.RESIZE_FAILED: value
 steersman.localvolumes.SELECTED_NODE: value
 steersman.localvolumes.SHARED_PATH: value
 steersman.localvolumes.SIZE: value
+steersman.localvolumes.UNPROTECTED: value
 steersman.localvolumes.WATCHED: value
 steersman.localvolumes.is_local: (volume)
 steersman.localvolumes.journal_name: (volume)

@@ -47,7 +47,11 @@ def test_accept_loss_says_that_it_cancels_a_volumes_deletion(steer, cluster, nam
     volume = provision(cluster, namespace, "gone")
     cluster.client.delete("nodes", "gone")
     cluster.client.delete("pv", volume)
-    assert f"`steer delete pv {volume}`" in steer("volume accept-loss data")
+    output = steer("volume accept-loss data")
+    cluster.settle()
+    assert "deletionTimestamp" not in cluster.client.get("pv", volume)["metadata"]
+    steer(shlex.join([*advised(output, "volumes.recovery: steer delete pv {}"), "--wait=false"]))
+    assert "deletionTimestamp" in cluster.client.get("pv", volume)["metadata"]
 
 
 @pytest.mark.parametrize(
