@@ -371,7 +371,7 @@ def over_ssh(
         progress(f"{'upgrading' if archive else 'rolling back'} {name}")
         steer = f'{FIND_INSTALLER}; {AS_ROOT} "$current/bin/steer"'
         # Only a rollback needs these. An upgrade's start is recorded, and the host may not know the newer checks.
-        goes_back = versions.parse(targets[name].version) < versions.parse(installed[name].version)
+        goes_back = versions.Build.parse(targets[name].version) < versions.Build.parse(installed[name].version)
         flags = shlex.join(ignore_flags(installed[name].version, ignored if goes_back else ()))
         if archive:
             results.append(json.loads(on(name, f"{steer} {upgrade} {flags} -", archives[name])))

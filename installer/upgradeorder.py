@@ -35,11 +35,11 @@ def check(host: Host, directory: Path) -> None:
     if current is None or identity is None or host.layout.unit(MEMBER).exists():
         return
     target = Release.read(directory).version
-    if versions.parse(target) <= versions.parse(Release.read(current).version):
+    if versions.Build.parse(target) <= versions.Build.parse(Release.read(current).version):
         return
     older = []
     for address, version in _member_versions(host, identity).items():
-        if versions.parse(version) < versions.parse(target):
+        if versions.Build.parse(version) < versions.Build.parse(target):
             older.append(f"the member at {address} has version {version}")
     if older:
         raise InstallError(
@@ -94,4 +94,4 @@ def _version_at(address: str, tls: ssl.SSLContext, timeout_s: float) -> str:
         response = connection.getresponse()
         if response.status != HTTPStatus.OK:
             raise HTTPException(f"GET /version returned {response.status} {response.reason}")
-        return ".".join(map(str, versions.of_agent(json.load(response)["gitVersion"])))
+        return versions.own_part(json.load(response)["gitVersion"])

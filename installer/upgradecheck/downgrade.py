@@ -25,7 +25,7 @@ from steersman_common.annotations import OBSERVED_ADDRESS
 from steersman_common.backups import results as backups
 from steersman_common.backups.retention import Retention
 from steersman_common.checks.findings import Status
-from steersman_common.cluster import versions
+from steersman_common.cluster.versions import Build
 from steersman_common.components import switches
 from steersman_common.components.effects import of_settings, read_state
 from steersman_common.foreign.values import TRAEFIK_CLASS
@@ -293,9 +293,11 @@ SINCE: Final = {
 
 
 def lost_features(current: str, target: str) -> list[str]:
-    """Return the names of the checks whose feature version `current` has, and version `target` lacks."""
-    newer, older = versions.parse(current), versions.parse(target)
-    return [name for name, since in SINCE.items() if older < versions.parse(since) <= newer]
+    """Return the names of the checks whose feature version `current` may have, and version `target` may lack."""
+    newer, older = Build.parse(current), Build.parse(target)
+    if newer <= older:
+        return []
+    return [name for name, since in SINCE.items() if older < Build.parse(since) <= Build(newer.version)]
 
 
 async def examine(client: AsyncClient, names: list[str], ignored: Collection[str]) -> Report:

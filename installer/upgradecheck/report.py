@@ -16,7 +16,7 @@ import msgspec
 
 from installer.host import DEFAULT_TIMEOUT_S
 from installer.upgradecheck import hosts, refusals, state
-from installer.upgradecheck.table import CHECKS, KINDS
+from installer.upgradecheck.table import CHECKS, KINDS, OLDEST_CHECKED, Check
 from steersman.client import AsyncClient
 from steersman.clock import parse_time, rfc3339
 from steersman.errors import ApiError
@@ -24,7 +24,7 @@ from steersman.types import KubeObject
 from steersman.version import VERSION
 from steersman_common import newdefaults
 from steersman_common.checks.findings import Status
-from steersman_common.cluster import versions
+from steersman_common.cluster.versions import Build
 
 STARTED: Final = "steersman.io/upgrade-started"  # an annotation of kube-system: "VERSION TIME"
 STARTED_VALID_FOR: Final = dt.timedelta(days=1)  # after that, only mixed versions show that an upgrade is in progress
@@ -68,14 +68,23 @@ class Report(msgspec.Struct, rename="camel"):
             yield f"not checked: {', '.join(names)}: {reason}"
 
 
+def _applicable(cluster: state.Cluster) -> list[Check]:
+    """Return the checks of the changes that the cluster's oldest build may lack."""
+    checks: list[Check] = []
+    for release, changes in CHECKS.items():
+        if min(cluster.versions) < Build(release):
+            checks += changes
+    return checks
+
+
 def judge(cluster: state.Cluster, ignored: Collection[str] = ()) -> Report:
     """Run the checks that apply to the cluster's oldest version. The errors of `ignored` checks become warnings."""
     report = Report()
-    if min(cluster.versions) < min(CHECKS):
+    if min(cluster.versions).version < OLDEST_CHECKED:
         report.not_checked["the cluster is older than the checks: read the changelog"] = ["version"]
-    if max(cluster.versions) > versions.parse(VERSION):
+    if max(cluster.versions) > Build.parse(VERSION):
         report.not_checked["the cluster is newer than this steer: use the steer of the new release"] = ["version"]
-    for check in (check for last, checks in CHECKS.items() if min(cluster.versions) <= last for check in checks):
+    for check in _applicable(cluster):
         cluster.gaps.clear()
         affected: set[state.Affected] = set()
         try:
@@ -96,7 +105,7 @@ def judge(cluster: state.Cluster, ignored: Collection[str] = ()) -> Report:
 
 
 def _is_in_progress(cluster: state.Cluster, now: dt.datetime) -> bool:
-    if len(cluster.versions) > 1 and versions.parse(VERSION) in cluster.versions:
+    if len(cluster.versions) > 1 and Build.parse(VERSION) in cluster.versions:
         return True
     annotations = {item.name: item.metadata.annotations for item in cluster.views("namespaces", KubeObject)}
     version, _, time = annotations.get("kube-system", {}).get(STARTED, "").partition(" ")
@@ -124,7 +133,7 @@ async def examine(
     cluster.hosts = await asyncio.to_thread(hosts.read_over_ssh, addresses, ssh, timeout_s) if ssh else dict(facts)
     in_progress = _is_in_progress(cluster, now)
     # Once the upgrade has begun, reading every object again for each host would take long, and stop nothing.
-    if min(cluster.versions) <= max(CHECKS) and not (start and in_progress):
+    if _applicable(cluster) and not (start and in_progress):
         await refusals.scan(client, cluster)
     report = judge(cluster, ignored)
     report.in_progress = in_progress

@@ -38,7 +38,7 @@ class Cluster:
     """A snapshot of a cluster's objects, node statistics and host facts.
 
     Attributes:
-        versions: the versions of the answering member and of all agents.
+        versions: the builds of the answering member and of all agents.
         members: the address of each member, by name.
         documents: the objects by the plural name of their kind, or why they could not be listed.
         summaries: each node's /stats/summary with its pods' "threads" added, or why it could not be read.
@@ -47,7 +47,7 @@ class Cluster:
         gaps: a message for each piece of data that the current check could not get.
     """
 
-    versions: set[versions.Version]
+    versions: set[versions.Build]
     members: dict[str, str]
     documents: dict[str, list[Document] | str]
     summaries: dict[str, Document | str] = field(default_factory=dict)

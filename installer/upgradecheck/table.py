@@ -53,9 +53,10 @@ class Check(NamedTuple):
         return self.find.__name__.replace("_", "-")
 
 
-# The checks, grouped by the last version that has the old behaviour.
+OLDEST_CHECKED: Final = (0, 2, 0)
+# The checks, grouped by the first release that has the new behaviour.
 CHECKS: Final = {
-    (0, 2, 0): (
+    (0, 3, 0): (
         Check(
             nodes.eviction,
             "Nodes evict pods when memory, disk space or inodes run low",
@@ -217,7 +218,7 @@ CHECKS: Final = {
             "if you do not want the range used, run `steer delete OBJECT`",
         ),
     ),
-    (0, 3, 0): (
+    (0, 4, 0): (
         Check(
             workloads.sidecar_storage,
             "A pod in which only sidecars have an ephemeral-storage limit is evicted when they exceed it",
@@ -240,14 +241,14 @@ CHECKS: Final = {
             "review it with `steer edit OBJECT`, or delete it",
         ),
     ),
-    (0, 4, 0): (
+    (0, 5, 0): (
         Check(
             network.strict_mesh,
             "A strict Service's pods also refuse direct connections while they are not ready, and over both IP families",
             "if clients need such connections, run `steer label OBJECT steersman.io/mesh=enabled --overwrite`",
         ),
     ),
-    (0, 5, 0): (
+    (0, 6, 0): (
         Check(
             refusals.refused_objects,
             "Validation follows Kubernetes more closely. These objects keep working and can be restored, but their "
@@ -277,7 +278,7 @@ CHECKS: Final = {
             "guard the expression with has(), or set `failurePolicy: Ignore` with `steer edit OBJECT`",
         ),
     ),
-    (0, 6, 0): (
+    (0, 7, 0): (
         Check(
             controllers.named_escalation,
             "The verb escalate with resourceNames no longer covers a plain create request for a role, as in Kubernetes",
@@ -327,7 +328,7 @@ CHECKS: Final = {
             "to switch to an installed Prometheus, pass `--prometheus-url none`",
         ),
     ),
-    (0, 7, 0): (
+    (0, 8, 0): (
         Check(
             health.standby_pods,
             "Health no longer guesses that these pods are unready or pending on purpose, so they can raise alerts",

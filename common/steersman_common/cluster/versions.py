@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from steersman.types import Node
 
@@ -15,12 +16,36 @@ def parse(text: str) -> Version:
     return tuple(map(int, re.findall(r"\d+", text)[:3]))
 
 
+class Build(NamedTuple):
+    """A release, or a development build such as "0.9.0.dev0", which sorts before its release.
+
+    A development build may have any part of its release's changes. Whether a feature can be used depends on `version`
+    alone, so that such a build can use its own features. Upgrades and rollbacks compare whole builds.
+    """
+
+    version: Version
+    is_release: bool = True
+
+    @classmethod
+    def parse(cls, text: str) -> Build:
+        return cls(parse(text), is_release=".dev" not in text)
+
+
+def own_part(kubernetes_version: str) -> str:
+    """Return the "0.3.0" of "v1.37.0+steersman.0.3.0". It is empty for another program's version."""
+    return kubernetes_version.partition("+steersman.")[2]
+
+
 def of_agent(kubelet_version: str) -> Version:
     """The version in a Node's status. It is empty for a node without an agent of Steersman."""
-    return parse(kubelet_version.partition("+steersman.")[2])
+    return parse(own_part(kubelet_version))
 
 
-def running(member_version: str, nodes: Iterable[Node]) -> set[Version]:
-    """The versions of one member and of all agents. Nodes without an agent of Steersman are left out."""
-    agents = (of_agent(node.status.node_info.kubelet_version) for node in nodes)
-    return {parse(member_version), *filter(None, agents)}
+def running(member_version: str, nodes: Iterable[Node]) -> set[Build]:
+    """The builds of one member and of all agents. Nodes without an agent of Steersman are left out."""
+    builds = {Build.parse(member_version)}
+    for node in nodes:
+        build = Build.parse(own_part(node.status.node_info.kubelet_version))
+        if build.version:
+            builds.add(build)
+    return builds

@@ -8,12 +8,13 @@ import pytest
 
 from installer.upgradecheck.celrules import audit_annotation_errors, cel_results
 from installer.upgradecheck.state import Cluster
+from steersman_common.cluster.versions import Build
 
 SET = {"type": "array", "items": {"type": "string"}, "x-kubernetes-list-type": "set"}
 
 
 def named(**documents):
-    cluster = Cluster({(0, 5, 0)}, {}, defaultdict(list, documents))
+    cluster = Cluster({Build((0, 5, 0))}, {}, defaultdict(list, documents))
     return [affected.description.partition(" uses ")[2] for affected in cel_results(cluster)]
 
 
@@ -76,4 +77,4 @@ def test_policy_is_named_if_an_audit_annotation_can_start_to_deny(action, failur
         "validatingadmissionpolicies": [{"kind": "ValidatingAdmissionPolicy", "metadata": {"name": "a"}, "spec": spec}],
         "validatingadmissionpolicybindings": [{"spec": {"policyName": "a", "validationActions": [action]}}],
     }
-    assert any(audit_annotation_errors(Cluster({(0, 5, 0)}, {}, documents))) == is_named
+    assert any(audit_annotation_errors(Cluster({Build((0, 5, 0))}, {}, documents))) == is_named

@@ -248,3 +248,17 @@ async def test_a_stopped_target_and_a_node_behind_nat_are_warnings():
     report = await downgrade.examine(client, ["stopped-targets", "nodes-behind-nat"], [])
     named = [(finding.status, [text.split()[0] for text in finding.objects]) for finding in report.findings]
     assert named == [("warning", ["hpa/web"]), ("warning", ["node/home"])]
+
+
+@pytest.mark.parametrize(
+    ("current", "target", "is_lost"),
+    [
+        ("0.8.0.dev0", "0.7.0", True),
+        ("0.8.0", "0.8.0.dev0", True),
+        ("0.8.0.dev0", "0.8.0.dev0", False),
+        ("0.8.0.dev0", "0.8.0", False),
+        ("0.9.0.dev0", "0.8.0", False),
+    ],
+)
+def test_a_development_build_may_have_or_lack_the_features_of_its_release(current, target, is_lost):
+    assert ("replicated-volumes" in downgrade.lost_features(current, target)) == is_lost

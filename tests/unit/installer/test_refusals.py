@@ -6,6 +6,7 @@ from control.registry import REGISTRY
 from installer.upgradecheck import refusals
 from installer.upgradecheck.state import Affected, Cluster
 from steersman import ApiError
+from steersman_common.cluster.versions import Build
 from tests.support.clusters import new_cluster
 from tests.support.lenient import as_released, refused_variable
 
@@ -27,7 +28,7 @@ async def scanned(*documents: dict) -> Cluster:
     with as_released():
         for document in documents:
             await client.create(document)
-    cluster = Cluster({(0, 5, 0)}, {}, {"customresourcedefinitions": []})
+    cluster = Cluster({Build((0, 5, 0))}, {}, {"customresourcedefinitions": []})
     await refusals.scan(client, cluster)
     return cluster
 

@@ -16,6 +16,7 @@ from installer.upgradecheck.state import Cluster
 from installer.upgradecheck.table import KINDS
 from steersman.version import VERSION
 from steersman_common.annotations import ANNOUNCED_BY
+from steersman_common.cluster.versions import Build
 from steersman_common.volumes import local
 from tests.support.clusters import new_cluster
 from tests.support.objects import pod
@@ -40,7 +41,9 @@ def old_cluster(*objects, facts="", free_percent=50, **summary):
         documents[plural].append(item | {"metadata": metadata})
     disk = {"availableBytes": free_percent, "capacityBytes": 100, "inodesFree": 0, "inodes": 0}  # as on btrfs
     summary["node"] = {"memory": {"availableBytes": 1 << 29}, "fs": disk, "runtime": {"imageFs": disk}}
-    return Cluster({(0, 2, 0)}, {"node-1": ""}, documents, {"node-1": summary}, {"node-1": HostFacts(UNIT + facts)})
+    return Cluster(
+        {Build((0, 2, 0))}, {"node-1": ""}, documents, {"node-1": summary}, {"node-1": HostFacts(UNIT + facts)}
+    )
 
 
 def results(cluster):
@@ -131,7 +134,7 @@ def test_a_large_cluster_with_fenced_pods_needs_a_longer_lease():
 
 def test_changes_that_the_cluster_already_has_are_not_reported():
     cluster = old_cluster(*CASES["proxy-backends"], *CASES["sidecar-storage"])
-    cluster.versions = {(0, 3, 0)}
+    cluster.versions = {Build((0, 3, 0))}
     assert results(cluster) == {"sidecar-storage": "warning"}
 
 
@@ -185,7 +188,7 @@ def test_an_older_cluster_is_told_what_stays_open():
 def test_strict_services_are_named(mode, expected):
     metadata = {"name": "web", "labels": {"steersman.io/mesh": mode}}
     cluster = old_cluster({"kind": "Service", "metadata": metadata, "spec": {"clusterIP": "10.96.0.7"}})
-    cluster.versions = {(0, 4, 0)}
+    cluster.versions = {Build((0, 4, 0))}
     assert results(cluster) == expected
 
 
@@ -207,7 +210,7 @@ def test_budgets_that_will_block_evictions_are_named(limit, owner, is_named):
         {"apiVersion": "v1", "kind": owner, "name": "owner", "uid": "u", "controller": True}
     ]
     cluster = old_cluster(budget, selected)
-    cluster.versions = {(0, 5, 0)}
+    cluster.versions = {Build((0, 5, 0))}
     assert results(cluster) == ({"blocking-budgets": "warning"} if is_named else {})
 
 
@@ -216,7 +219,7 @@ def test_claim_templates_with_owners_are_named():
     cluster = old_cluster(
         {"kind": "StatefulSet", "metadata": {"name": "db"}, "spec": {"volumeClaimTemplates": [template]}}
     )
-    cluster.versions = {(0, 5, 0)}
+    cluster.versions = {Build((0, 5, 0))}
     assert results(cluster) == {"claim-template-owners": "warning"}
 
 
@@ -269,12 +272,30 @@ CLONE = {
     ],
 )
 def test_the_changes_after_version_0_6_0_are_found(cluster, expected):
-    cluster.versions = {(0, 6, 0)}
+    cluster.versions = {Build((0, 6, 0))}
     assert list(results(cluster)) == expected
 
 
 def test_a_dry_run_from_version_0_6_0_is_complete_without_ssh():
     cluster = old_cluster(WEBHOOK)
-    cluster.versions = {(0, 6, 0)}
+    cluster.versions = {Build((0, 6, 0))}
     cluster.hosts = {}
     assert results(cluster) == {"member-proxy": "warning", "crun": "warning"}
+
+
+@pytest.mark.parametrize(
+    ("version", "is_checked"), [("0.7.0", True), ("0.7.1", True), ("0.8.0.dev0", True), ("0.8.0", False)]
+)
+def test_a_check_applies_to_every_build_before_its_release(version, is_checked):
+    cluster = old_cluster(announced("other"))
+    cluster.versions = {Build.parse(version)}
+
+    assert ("other-load-balancers" in results(cluster)) == is_checked
+
+
+def test_a_development_build_does_not_vouch_for_a_cluster_of_its_release(monkeypatch):
+    monkeypatch.setattr("installer.upgradecheck.report.VERSION", "0.9.0.dev0")
+    cluster = old_cluster()
+    cluster.versions = {Build.parse("0.9.0")}
+
+    assert list(judge(cluster).not_checked.values()) == [["version"]]

@@ -96,7 +96,7 @@ def _choices(enable: Sequence[str], disable: Sequence[str]) -> dict[str, str]:
 
 
 async def _read_upgraded(client: AsyncClient) -> State:
-    oldest = min(versions.running((await client.cluster_status()).version, await client.list(Node)))
+    oldest = min(versions.running((await client.cluster_status()).version, await client.list(Node))).version
     if oldest < versions.parse(switches.SINCE):
         raise click.ClickException(f"nothing was changed: first upgrade all members and agents to {switches.SINCE}")
     return await effects.read_state(client)

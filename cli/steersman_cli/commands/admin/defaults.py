@@ -394,7 +394,7 @@ async def review(client: AsyncClient, adopt: tuple[str, ...] = ()) -> dict[str, 
     """Forecast the newer defaults, and adopt the named ones. An administrator's own setting is never replaced."""
     settings = (await client.get(Namespace, trash.SETTINGS_NAMESPACE)).metadata.annotations
     created_by = settings.get(CREATED_BY_VERSION, "")
-    oldest = min(versions.running((await client.cluster_status()).version, await client.list(Node)))
+    oldest = min(versions.running((await client.cluster_status()).version, await client.list(Node))).version
     rows = []
     for name, default in DEFAULTS.items():
         since, current = versions.parse(default.since), settings.get(default.annotation)
