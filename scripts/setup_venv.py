@@ -11,6 +11,7 @@ from __future__ import annotations
 import ast
 import hashlib
 import importlib.util
+import json
 import os
 import re
 import shutil
@@ -21,6 +22,7 @@ import tomllib
 import venv
 from pathlib import Path
 from typing import Final
+from urllib.parse import unquote, urlsplit
 
 ROOT: Final = Path(__file__).resolve().parent.parent
 VENV: Final = ROOT / ".venv"
@@ -72,6 +74,17 @@ def fingerprint() -> str:
 def is_usable() -> bool:
     """Whether .venv is complete and belongs to this Python, which a system upgrade may have replaced."""
     return not HALF_MADE.exists() and PYTHON.resolve() == Path(sys.executable).resolve() and site_packages().is_dir()
+
+
+def runs_this_clone() -> bool:
+    """Whether .venv has the editable installation of this clone, which `pip install ./light`, `./sdk` or `.` replaces."""
+    try:
+        (record,) = site_packages().glob("steersman-*.dist-info/direct_url.json")
+        origin = json.loads(record.read_text())
+    except ValueError:
+        return False
+    source = Path(unquote(urlsplit(origin["url"]).path))
+    return bool(origin.get("dir_info", {}).get("editable")) and source.resolve() == ROOT
 
 
 def site_packages() -> Path:
@@ -170,8 +183,10 @@ def main(kind: str) -> None:
     digest = fingerprint()
     has_dashboards = (ROOT / "monitoring/grafana/dashboards").is_dir()  # Git deletes them when it leaves version 0.3
     if has_dashboards and is_usable() and STAMP.exists() and STAMP.read_text() in (f"{digest}-{kind}", f"{digest}-dev"):
-        compile_bytecode(libraries=False)  # `git pull` may have changed our sources
-        return
+        if runs_this_clone():
+            compile_bytecode(libraries=False)  # `git pull` may have changed our sources
+            return
+        say("The full installation in .venv was replaced or removed: restoring it")
     for directory in (ROOT, VENV):
         if directory.exists() and not os.access(directory, os.W_OK):
             sys.exit(f"setup: {directory} is not writable. To make it yours, run: sudo chown -R {os.getuid()} {ROOT}")

@@ -3,6 +3,8 @@
 import sys
 from unittest import mock
 
+import pytest
+
 from scripts import setup_venv
 
 
@@ -18,7 +20,7 @@ def test_missing_dashboards_are_generated_again(tmp_path, monkeypatch):
         HALF_MADE=tmp_path / "half-made",
         INPUTS=(),
         is_usable=lambda: True,
-        site_packages=lambda: tmp_path,
+        runs_this_clone=lambda: True,
         compile_bytecode=lambda **_: None,
         install=lambda _extras: dashboards.mkdir(parents=True),
     ):
@@ -27,6 +29,29 @@ def test_missing_dashboards_are_generated_again(tmp_path, monkeypatch):
         dashboards.rmdir()
         setup_venv.main("base")
     assert dashboards.is_dir()
+
+
+@pytest.mark.parametrize(
+    ("origins", "expected"),
+    [
+        ({"0.9.0": '{"dir_info": {"editable": true}, "url": "URL"}'}, True),
+        ({"0.9.0+light": '{"dir_info": {}, "url": "URL/light"}'}, False),
+        ({"0.9.0+client": '{"dir_info": {"editable": true}, "url": "URL/sdk"}'}, False),
+        ({"0.9.0": '{"dir_info": {}, "url": "URL"}'}, False),
+        ({"0.9.0": '{"dir_info": {"editable": true}, "url": "URL-copy"}'}, False),
+        ({"0.9.0": ""}, False),
+        ({}, False),
+    ],
+)
+def test_only_an_editable_installation_of_the_whole_clone_is_kept(tmp_path, origins, expected):
+    root = tmp_path / "my clone+ä"
+    for version, origin in origins.items():
+        metadata = tmp_path / f"steersman-{version}.dist-info"
+        metadata.mkdir()
+        (metadata / "direct_url.json").write_text(origin.replace("URL", root.as_uri()))
+
+    with mock.patch.multiple(setup_venv, ROOT=root, site_packages=lambda: tmp_path):
+        assert setup_venv.runs_this_clone() == expected
 
 
 def test_bytecode_is_written_even_if_the_environment_forbids_it(tmp_path, monkeypatch):

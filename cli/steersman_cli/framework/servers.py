@@ -2,25 +2,39 @@
 
 from __future__ import annotations
 
+import sys
 from importlib import import_module
 from importlib.util import find_spec
+from pathlib import Path
 from typing import Any
 
 import click
+
+from steersman_common.text.shell import shell_command
 
 
 def require_servers(command: str) -> Any:
     """Return the module `steersman_servers`, or fail with the way to install it."""
     if find_spec("steersman_servers") is None:
+        remedy = _repair_advice() or "run `pip install .` or `pip install ./light` in a clone of the repository"
         raise click.ClickException(
-            f"`{command}` needs the full installation or the light one, but only the client is installed: run "
-            "`pip install .` or `pip install ./light` in a clone of the repository"
+            f"`{command}` needs the full installation or the light one, but only the client is installed: {remedy}"
         )
     return import_module("steersman_servers")
 
 
 def needs_full_installation(command: str) -> click.ClickException:
     """Return the error for a command that neither the client nor the light installation has."""
-    return click.ClickException(
-        f"`{command}` needs the full installation: run `pip install .` in a clone of the repository"
+    remedy = _repair_advice() or "run `pip install .` in a clone of the repository"
+    return click.ClickException(f"`{command}` needs the full installation: {remedy}")
+
+
+def _repair_advice() -> str:
+    """Return what to do if scripts/setup has made this environment, which then once had the full installation."""
+    environment = Path(sys.prefix)
+    setup = environment.parent / "scripts" / "setup"
+    if not (environment / ".stamp").exists() or not setup.exists():
+        return ""
+    return (
+        f"pip has replaced the full one in {environment}. To restore it, run `{shell_command('{} --base', str(setup))}`"
     )
