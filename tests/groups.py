@@ -35,7 +35,7 @@ THREE_MEMBERS = (
 # Modules that use the lab `quick`.
 MONITORED = ("test_autoscale", "test_monitoring")
 # Modules that raise a lab of their own, the longest first.
-LONG = ("test_manual", "test_ageing", "test_faults", "test_first_hour", "test_data_histories")
+LONG = ("test_readme", "test_manual", "test_ageing", "test_faults", "test_first_hour", "test_data_histories")
 SHORT = (
     "test_agent_loop",
     "test_stalled_node_disk",

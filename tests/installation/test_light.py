@@ -1,6 +1,5 @@
 """The light installation, made by pip from a Git URL. The URL has only committed changes."""
 
-import re
 import subprocess
 import sys
 import tomllib
@@ -118,18 +117,6 @@ def test_a_command_says_what_to_install(environment: Path, tmp_path: Path, words
     result = subprocess.run(command, cwd=tmp_path, env={"HOME": tmp_path}, capture_output=True, text=True, check=False)
 
     assert (result.returncode, f"`{advice}`" in result.stderr) == (1, True), result.stderr
-
-
-def test_the_readmes_example_needs_only_what_its_command_installs(environment: Path, tmp_path: Path) -> None:
-    """The packages go to another directory, so that the environment keeps its size. The PATH has no kubectl."""
-    section = (ROOT / "README.md").read_text().partition("## Test with pytest")[2]
-    packages = re.findall(r"`pip install \./light ([^`]+)`", section)[0].split()
-    (tmp_path / "test_nginx.py").write_text(section.partition("```python\n")[2].partition("```")[0])
-    python, target = environment / "bin/python", tmp_path / "packages"
-    run(UV, "pip", "install", "--python", python, "--target", target, *packages)
-
-    variables = {"PATH": str(python.parent), "PYTHONPATH": str(target)}
-    assert "1 passed" in run(python, "-m", "pytest", "test_nginx.py", cwd=tmp_path, **variables)
 
 
 def test_only_google_re2_lacks_a_wheel_for_alpine(tmp_path: Path) -> None:

@@ -1,8 +1,8 @@
 """What users install: the README's Ansible commands build the archive, convert it, and install it on servers.
 
 A user without root types them in a fresh clone. The servers have other Pythons and no checkout. They pull images from the
-test world's registries, and the inventory is the example with only its hosts filled in. The rest of the README, the
-tutorial and every program of the archive then run on that cluster.
+test world's registries, and the inventory is the example with only its hosts filled in. The rest of a new user's
+first hour and every program of the archive then run on that cluster.
 """
 
 from __future__ import annotations
@@ -19,15 +19,13 @@ import yaml
 
 from installer.packing import Platform
 from lab import hosts
-from tests.e2e.hosts.workstation import USER, workstation
-from tests.e2e.monitored.programs import default_images
+from tests.e2e.hosts.workstation import USER, Workstation, workstation
 from tests.e2e.raised import eventually
-from tests.installation.trial import copy_checkout
 from tests.provisioning.plays import COMMAND_S, PLAY_S, RECAP, RELEASE, ROOT
 from tests.provisioning.servers import ADMINISTRATOR, Servers, servers_in
-from tests.support.manual import Block, blocks
+from tests.support import newcomer
+from tests.support.manual import README, Block, blocks
 from tests.support.reader import Reader
-from tests.vm import mirror
 from tests.world import NGINX_PAGE, names
 
 pytestmark = [
@@ -58,18 +56,10 @@ class Cluster:
         return self.servers.on(self.servers.topology.host(name), script, stdin)
 
 
-def _prepare_workstation(reader: Reader, servers: Servers) -> None:
-    station = reader.station
-    other_pythons = sorted(set(PYTHONS.values()))
-    station.world.publish(names.PYTHON_INDEX, mirror.python_index(Platform.native().python, hosts=other_pythons))
-    station.world.run("sh", "-c", "cat >/etc/pip.conf", input=mirror.CLIENT_FILES["etc/pip.conf"])
-    for name, image in default_images().items():
-        station.world.images.add(name, image)
-    reader.clone.parent.mkdir()
-    copy_checkout(reader.clone)
+def _give_ssh_key(station: Workstation, servers: Servers) -> None:
     (station.home / ".ssh").mkdir()
     shutil.copy(servers.lab.key, station.home / ".ssh/id_ed25519")
-    station.world.run("chown", "-R", f"{USER}:", station.home)
+    station.world.run("chown", "-R", f"{USER}:", station.home / ".ssh")
 
 
 def _enter_hosts(inventory: Path, servers: Servers) -> None:
@@ -88,12 +78,10 @@ def cluster() -> Iterator[Cluster]:
         for host in servers.hosts:
             servers.replace_python(host, PYTHONS[host.name])
         servers.add_administrator(servers.topology.host(SUDO_HOST))
-        ansible = Path(shutil.which("ansible-playbook") or "").parent
-        reader = Reader(station, f"/usr/bin:/bin:{ansible}", clone="my projects/steersman")
-        _prepare_workstation(reader, servers)
-        reader.open_terminal()
+        reader = newcomer.arrive(station, sorted(set(PYTHONS.values())))
+        _give_ssh_key(station, servers)
         cluster = Cluster(reader, servers)
-        (commands,) = (block.text for block in blocks("README.md") if PLAYBOOK in block.text)
+        (commands,) = (block.text for block in blocks(README) if PLAYBOOK in block.text)
         preparation, _, rest = commands.partition(PLAYBOOK)
         cluster.type(preparation, PLAY_S)
         _enter_hosts(reader.clone / "ansible/inventory.yml", servers)
@@ -117,35 +105,24 @@ def test_a_second_run_changes_nothing(cluster: Cluster) -> None:
     assert {changed for _, _, changed, _, _ in RECAP.findall(output)} == {"0"}, output
 
 
-def test_the_readme_works(cluster: Cluster) -> None:
-    for block in blocks("README.md"):
-        if block.text.startswith("pytest "):  # it starts a simulated cluster of its own
-            continue
-        cluster.reader.follow([block])
-        if "open the EXTERNAL-IP" in block.text:
-            cluster.await_nginx("$(steer get service nginx -o jsonpath='{.status.loadBalancer.ingress[0].ip}')")
-        if "REPLICAS goes from 1 to 3" in block.text:
-            cluster.type(f"steer wait hpa/shop --for=jsonpath={{.status.desiredReplicas}}=3 --timeout {COMMAND_S:.0f}s")
-
-
-def test_the_tutorial_works_after_the_readme(cluster: Cluster) -> None:
-    """The reader switches a machine off and on, where the page says `steer lab`."""
+def test_a_reader_follows_the_readme_the_tutorial_and_the_ingress_guide(cluster: Cluster) -> None:
+    """The playbook has taken the place of `./quickstart`. The reader switches a machine off and on instead of a lab's host."""
     servers = cluster.servers
     switches = {
         "steer lab kill $NODE": lambda host: hosts.kill(servers.topology, host),
         "steer lab start $NODE": servers.lab.boot,
     }
 
-    def page() -> Iterator[Block]:
-        for block in blocks("docs/start/tutorial.md"):
+    def steps() -> Iterator[Block]:
+        for block in newcomer.journey():
             first_line, _, rest = block.text.partition("\n")
             if first_line in switches:
                 switches[first_line](servers.topology.host(cluster.type("echo $NODE").strip()))
                 yield replace(block, text=rest)
-            elif first_line not in ("steer lab stop", "steer lab down"):
+            elif not first_line.startswith("./quickstart") and block.heading != newcomer.CLEAN_UP:
                 yield block
 
-    cluster.reader.follow(page())
+    cluster.reader.follow(steps(), PLAY_S)
     cluster.type("steer delete -f examples/metrics/shop.yaml; steer monitoring uninstall --delete-data")
 
 
@@ -195,7 +172,6 @@ def _run_compose(cluster: Cluster) -> None:
 
 def _run_envoy(cluster: Cluster) -> None:
     cluster.type("""
-        steer delete service nginx --ignore-not-found  # the README's has port 80 of the nodes
         steer run web --image nginx
         steer expose pod web --port 80
         steer create ingress web --rule 'web.example/*=web:80'

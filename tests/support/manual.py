@@ -5,9 +5,9 @@ In `PAGES`, every `sh` block is run and must succeed. An HTML comment on the lin
     <!-- expect: TEXT -->           the block must also print TEXT
     <!-- until: TEXT -->            it is repeated until it succeeds and prints TEXT; the page tells readers to wait
     <!-- fails: TEXT -->            it must exit with an error and print TEXT
-    <!-- keeps running: TEXT -->    it must print TEXT, and is left running until the end of the page
+    <!-- keeps running: TEXT -->    it must print TEXT, and is left running until the reader has finished
     <!-- not run: REASON -->        it is skipped
-    <!-- file: PATH -->             a block in any language is saved under this name
+    <!-- file: PATH -->             a block in any language is saved under this name, in the working directory
 
 Blocks in other languages are only shown.
 
@@ -28,6 +28,14 @@ PAGES = [
     for pattern in ("README.md", "docs/guides/*.md", "examples/*/README.md", "docs/start/*.md")
     for page in sorted(ROOT.glob(pattern))
 ]
+README = "README.md"
+TUTORIAL = "docs/start/tutorial.md"
+INGRESS_GUIDE = "docs/guides/ingress.md"
+FIRST_HOUR = (
+    README,
+    TUTORIAL,
+    INGRESS_GUIDE,
+)  # `newcomer.py` follows these pages in one go, the others are tested alone
 RUNBOOKS = (
     "backup.md",
     "incremental-backups.md",

@@ -19,6 +19,7 @@ from tests.support.patience import PATIENCE_S, wait_until
 from tests.world import names
 
 REPEAT_S = 0.5
+BLOCK_S = 2 * PATIENCE_S
 REGISTRY_LOGIN = {"REGISTRY_USER": names.USERNAME, "REGISTRY_PASSWORD": names.PASSWORD}  # readers set these themselves
 # Variables and the working directory carry over from block to block, as in one terminal.
 BLOCK_SCRIPT = """\
@@ -26,8 +27,9 @@ set -aeo pipefail
 trap 'echo "exit code $?: $BASH_COMMAND" >&2' ERR
 . ~/.terminal
 {text}
-{{ export -p; printf 'cd %q\\n' "$PWD"; }} >~/.terminal
+{{ printf 'cd %q\\n' "$PWD"; export -p; }} >~/.terminal
 """
+SAVE_SCRIPT = '. ~/.terminal; mkdir -p "$(dirname "$1")"; cat >"$1"; chmod +x "$1"'
 
 
 class Reader:
@@ -38,23 +40,24 @@ class Reader:
         self.path = path
         self.clone = station.home / clone
 
-    def save(self, path: Path, text: str) -> None:
-        self.station.output("sh", "-ec", 'mkdir -p "${1%/*}"; cat >"$1"; chmod +x "$1"', "sh", path, stdin=text)
-
     def open_terminal(self) -> None:
-        self.save(self.station.home / ".terminal", f"cd {shlex.quote(str(self.clone))}\n")
+        self.station.output("sh", "-c", "cat >~/.terminal", stdin=f"cd {shlex.quote(str(self.clone))}\n")
 
-    def follow(self, blocks: Iterable[Block]) -> None:
+    def save(self, path: str | Path, text: str) -> None:
+        """Write a file. A relative path starts at the terminal's working directory."""
+        self.station.output("bash", "-ec", SAVE_SCRIPT, "bash", path, stdin=text)
+
+    def follow(self, blocks: Iterable[Block], timeout_s: float = BLOCK_S) -> None:
         with ExitStack() as running:
             for block in blocks:
                 if block.rule == "file":
-                    self.save(self.clone / block.argument, block.text)
+                    self.save(block.argument, block.text)
                 elif block.is_run and block.rule == "keeps running":
                     running.enter_context(self._left_running(block))
                 elif block.is_run:
-                    self.run(block)
+                    self.run(block, timeout_s)
 
-    def run(self, block: Block, timeout_s: float = 2 * PATIENCE_S) -> str:
+    def run(self, block: Block, timeout_s: float = BLOCK_S) -> str:
         """Run a block as its rule says, and return its output."""
         deadline = time.monotonic() + PATIENCE_S
         while True:

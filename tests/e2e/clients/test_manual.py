@@ -1,6 +1,7 @@
-"""The commands of the README, the tutorial and the guides work as they stand. `tests/support/manual.py` says how pages mark them.
+"""The commands of the guides work as they stand. `tests/support/manual.py` says how pages mark them.
 
 A user with sudo types them on the workstation of a test world. All pages share one lab.
+`test_readme.py` has the pages of the first hour.
 """
 
 from __future__ import annotations
@@ -22,11 +23,11 @@ from tests.e2e.hosts.workstation import UID, USER, Workstation, workstation
 from tests.e2e.monitored.programs import stand_in
 from tests.e2e.raised import ROOT, STEER
 from tests.support import copies
-from tests.support.manual import PAGES, blocks
+from tests.support.manual import FIRST_HOUR, PAGES, blocks
 from tests.support.reader import Reader
 
 # Plain `./check` runs only these pages. `./check --changed` runs any page that has changed.
-SAMPLED_PAGES = ("README.md", "docs/guides/keep-data.md", "docs/guides/steer.md", "docs/start/install.md")
+SAMPLED_PAGES = ("docs/guides/keep-data.md", "docs/guides/steer.md", "docs/start/install.md")
 # The pages' lab is called `lab`, and so may be a developer's. This `steer` directs `steer lab` at the test's own lab.
 # Other commands are forked from a process that has imported everything, which saves CPU time.
 STEER_SCRIPT = """\
@@ -64,6 +65,7 @@ def reader(station: Workstation, lab_name: str) -> Iterator[Reader]:
     try:
         os.chown(station.home.parent / copies.SOCKET, UID, UID)
         script = STEER_SCRIPT.format(forked=shlex.quote(str(forked)), steer=shlex.quote(str(STEER)), lab=lab_name)
+        reader.open_terminal()
         reader.save(station.home / "bin" / "steer", script)
         yield reader
     finally:
@@ -75,11 +77,11 @@ def reader(station: Workstation, lab_name: str) -> Iterator[Reader]:
     [
         pytest.param(page, marks=[] if page in SAMPLED_PAGES else [pytest.mark.slow])
         for page in PAGES
-        if any(block.is_run for block in blocks(page))
+        if page not in FIRST_HOUR and any(block.is_run for block in blocks(page))
     ],
 )
 def test_the_commands_of_a_page_work(reader: Reader, lab_name: str, page: str) -> None:
-    if not Topology(lab_name).directory.exists():  # the tutorial deletes the lab in the end
+    if not Topology(lab_name).directory.exists():  # a page may delete the lab, and a failure does
         reader.station.lab_up(lab_name, "--control", "1", "--nodes", "2")
     try:
         reader.open_terminal()

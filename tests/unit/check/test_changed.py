@@ -17,6 +17,7 @@ FILES = {
     "tests/integration/rest/conftest.py": "from tests.integration.processes import start\n",
     "tests/integration/net/test_program.py": 'ARGV = ["-m", "tests.support.program"]\n',
     "tests/e2e/clients/test_manual.py": "",
+    "tests/e2e/clients/test_readme.py": "",
     "tests/e2e/test_samples.py": 'SAMPLES = HERE / "samples"\n',
 }
 
@@ -34,6 +35,7 @@ FILES = {
         ("tests/e2e/samples/new/a.yaml", {"e2e/test_samples.py"}),
         ("docs/guides/runs.md", {"e2e/clients/test_manual.py::test_the_commands_of_a_page_work[docs/guides/runs.md]"}),
         ("docs/guides/shows.md", set()),
+        ("README.md", {"e2e/clients/test_readme.py"}),
         ("pyproject.toml", {"unit", "sim", "integration", "e2e"}),
     ],
 )
