@@ -7,6 +7,7 @@ from steersman.errors import ApiError, Cause
 COMMAND_NOT_STARTED: Final = "CommandNotStarted"
 CREDENTIAL_REVOKED: Final = "CredentialRevoked"
 NODE_SIMULATED: Final = "NodeSimulated"  # a test cluster cannot serve this stream
+NOT_GRPC: Final = "NotGrpc"  # the response was plain HTTP, so it did not come from a member
 
 
 def has_cause(error: ApiError, reason: str) -> bool:

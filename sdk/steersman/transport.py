@@ -23,7 +23,7 @@ import grpc
 import grpc.aio
 from google.protobuf.message import Message
 
-from steersman import _proxies, _tlsfiles, _validity
+from steersman import _otherservers, _proxies, _tlsfiles, _validity
 from steersman._contexts import Login
 from steersman._tokens import LoginError
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
@@ -374,7 +374,8 @@ class GrpcTransport:
 
     def duplex(self, service: str, method: str) -> Duplex:
         def call(token: str) -> Duplex:
-            return GrpcDuplex(getattr(self._stub(self.member, service), method)(metadata=self._metadata_with(token)))
+            start = getattr(self._stub(self.member, service), method)
+            return GrpcDuplex(start(metadata=self._metadata_with(token)), self.member)
 
         async def call_with_accepted_token() -> Duplex:
             # A stream cannot be retried, so make a unary call first, which renews the token if necessary.
@@ -414,7 +415,10 @@ def _connection_error(problem: ApiError, member: str, timeout: float) -> ApiErro
             detail = "the server answered with plain HTTP or another protocol, not with TLS"
             advice = "check the address and its port."
         elif "ALPN" in detail:
-            advice = "with a kubeconfig, the members must run version 0.3.0 or later, and a load balancer must pass TLS through."
+            advice = (
+                "the server must be Steersman, not Kubernetes. With a kubeconfig, the members must run version 0.3.0 or "
+                "later, and a load balancer must pass TLS through."
+            )
         # Under TLS 1.3, a rejected client certificate looks the same as a server that exits.
         elif "Socket closed" in detail:
             advice = "check that the cluster is running, and that its CA signed the client certificate."
@@ -427,14 +431,15 @@ def _connection_error(problem: ApiError, member: str, timeout: float) -> ApiErro
             f"no connection to {member} ({detail}): {advice}",
             retry_after=problem.retry_after,
         )
-    return problem
+    return _otherservers.explained(problem, member)
 
 
 class GrpcDuplex:
     """A bidirectional call driven by explicit writes: a generator of requests would outlive a dead call."""
 
-    def __init__(self, call: Any) -> None:
+    def __init__(self, call: Any, address: str = "this address") -> None:
         self._call = call
+        self._address = address
         # If a write races with the server's refusal, gRPC replaces the call's status with "Internal error from Core".
         # So keep the first status.
         self._failures = failures = list[grpc.aio.AioRpcError]()
@@ -458,7 +463,8 @@ class GrpcDuplex:
 
     def _error(self, latest: grpc.aio.AioRpcError) -> ApiError:
         first = self._failures[0] if self._failures else latest
-        return ApiError.from_rpc(latest if first.code() is grpc.StatusCode.OK else first)
+        problem = ApiError.from_rpc(latest if first.code() is grpc.StatusCode.OK else first)
+        return _otherservers.explained(problem, self._address)
 
 
 def _status_of(finished: Any) -> grpc.aio.AioRpcError:

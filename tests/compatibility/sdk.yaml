@@ -1036,7 +1036,7 @@ steersman.transport.Duplex.send: async (frame)
 steersman.transport.Entropy: steersman.clock.Entropy
 steersman.transport.FIRST_BACKOFF_S: value
 steersman.transport.FIXED_WINDOW: value
-steersman.transport.GrpcDuplex: class (call)
+steersman.transport.GrpcDuplex: 'class (call, address=''this address'')'
 steersman.transport.GrpcDuplex.cancel: ()
 steersman.transport.GrpcDuplex.receive: async ()
 steersman.transport.GrpcDuplex.send: async (frame)

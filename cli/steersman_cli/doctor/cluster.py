@@ -18,7 +18,7 @@ from dataclasses import replace
 from typing import Final
 
 from steersman import _validity
-from steersman._causes import CREDENTIAL_REVOKED, has_cause
+from steersman._causes import CREDENTIAL_REVOKED, NOT_GRPC, has_cause
 from steersman._contexts import Trust
 from steersman.client import AsyncClient
 from steersman.clock import Clock
@@ -91,6 +91,8 @@ async def check(
         try:
             status = await client.cluster_status(timeout=STATUS_TIMEOUT_S)
         except ApiError as problem:
+            if has_cause(problem, NOT_GRPC):
+                return [*findings, error(endpoints.CHECK, problem.message, f"check the server in {config_file}")]
             if problem.reason != "Forbidden":
                 return findings + (proxies.judge_grpc(captured, connected=False) or [_failed_call(problem, config)])
             status = None

@@ -13,6 +13,7 @@ from collections.abc import (
 from contextlib import aclosing
 from typing import Final
 
+from steersman._causes import NOT_GRPC, has_cause
 from steersman._timeouts import TICK_S, SimulatedTimeoutError
 from steersman.clock import Entropy
 from steersman.errors import ApiError
@@ -40,6 +41,8 @@ class Backoff:
 
         If the watch `was_open` before, it also waits for a kind that is no longer served, whose definition may return.
         """
+        if not was_open and has_cause(error, NOT_GRPC):
+            return False
         is_undefined = was_open and error.reason == "NotFound"
         if not is_undefined and error.reason not in _TRANSIENT:
             return False

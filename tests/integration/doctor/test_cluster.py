@@ -8,6 +8,7 @@ import socket
 import subprocess
 import sys
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import grpc.aio
 import pytest
@@ -16,8 +17,10 @@ from control.api.authentication import revocation
 from control.ca import files
 from control.ca.identity import Caller
 from steersman import config as configuration
+from steersman._causes import NOT_GRPC
 from steersman.client import AsyncClient
 from steersman.clock import ManualClock, SystemClock
+from steersman.errors import ApiError, Cause
 from steersman.transport import GrpcTransport
 from steersman.v1.cluster_pb2 import RevokeUserRequest
 from steersman_cli.doctor import cluster, endpoints, proxies
@@ -232,3 +235,10 @@ async def test_a_proxy_that_captures_only_kubectl(config, monkeypatch):
     assert await fixes() == ['export no_proxy="$no_proxy,127.0.0.1"']
     environment["no_proxy"] += ",127.0.0.1"
     assert await fixes() == []
+
+
+@pytest.mark.parametrize("reason", ["Unauthorized", "Forbidden"])
+async def test_refusal_by_another_server_is_neither_a_connection_nor_a_bad_certificate(config, monkeypatch, reason):
+    refusal = ApiError(reason, "the server is not Steersman", causes=[Cause(NOT_GRPC, "")])
+    monkeypatch.setattr(AsyncClient, "cluster_status", AsyncMock(side_effect=refusal))
+    assert [(finding.status, finding.message) for finding in await check(config)] == [("error", refusal.message)]
