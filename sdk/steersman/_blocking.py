@@ -146,12 +146,16 @@ class BlockingCalls:
         the objects after it are not applied. `wait` implies `check`, and then calls `wait_for_rollout` for each Deployment,
         StatefulSet and DaemonSet. `timeout` defaults to 30 seconds for each request, and 10 minutes for each rollout.
 
-        `manifest` is YAML or JSON text, the `Path` of a file, an object, or several objects. `validation` says how to
-        treat unknown fields: "STRICT" (the default), "WARN" or "IGNORE". With `server_side`, the applied fields belong
-        to `field_manager`, and changing another manager's field is a `Conflict` unless `force` is set.
+        `manifest` is YAML or JSON text, the `Path` of a file or directory, an object, or several objects. As in
+        `steer apply -f`, a directory stands for its .yaml, .yml and .json files in name order, without subdirectories.
+        All files are parsed before anything is applied.
+
+        `validation` says how to treat unknown fields: "STRICT" (the default), "WARN" or "IGNORE". With
+        `server_side`, the applied fields belong to `field_manager`, and changing another manager's field is a `Conflict`
+        unless `force` is set.
 
         Raises:
-            ValueError: the manifest does not consist of YAML or JSON objects.
+            ValueError: the manifest does not consist of YAML or JSON objects, or the directory has none.
         """
         return self._thread.run(
             self._client.apply(

@@ -13,6 +13,7 @@ from typing import Any, Final
 import click
 
 from steersman._client.reads import Reads
+from steersman._manifestfiles import check_has_type, is_kustomization, manifest_files
 from steersman.manifests import flattened, parsed_text
 from steersman.texts import SIZE_LIMIT, decoded, read_text
 from steersman_cli.framework.kustomize import Kustomization
@@ -21,8 +22,6 @@ from steersman_cli.framework.output import print_warnings
 from steersman_cli.framework.session import Session, Target
 from steersman_common.transport import networkerrors
 
-SUFFIXES: Final = (".yaml", ".yml", ".json")
-KUSTOMIZE: Final = "kustomize.config.k8s.io/"
 URL_TIMEOUT_S: Final = 30.0  # how long the server of a manifest URL may take to answer
 INSTALL_CRDS_HINT: Final = "\nensure CRDs are installed first"
 recursive_option = click.option(
@@ -108,16 +107,12 @@ def _read_source(name: str, *, recursive: bool) -> Iterator[Manifest]:
     if name.startswith(("http://", "https://")):
         yield from parse_manifests(name, _fetched(name))
         return
-    path = Path(name)
-    if not path.exists():
+    if not Path(name).exists():
         raise click.ClickException(f'the path "{name}" does not exist')
-    paths = [path]
-    if path.is_dir():
-        paths = sorted(
-            p for p in (path.rglob("*") if recursive else path.iterdir()) if p.suffix in SUFFIXES and p.is_file()
-        )
-        if not paths:
-            raise click.ClickException(f"error reading [{name}]: recognized file extensions are [{' '.join(SUFFIXES)}]")
+    try:
+        paths = manifest_files(name, recursive=recursive)
+    except ValueError as error:
+        raise click.ClickException(str(error)) from None
     for file in paths:
         with _naming_source(str(file)):
             text = read_text(file)
@@ -163,11 +158,12 @@ def parse_manifests(source: str, text: str) -> Iterable[Manifest]:
         documents = flattened(parsed_text(text, duplicate_keys))
     print_warnings(f"{source}: {warning}" for warning in duplicate_keys)
     for document in documents:
-        if Path(source).stem == "kustomization" and str(document.get("apiVersion", KUSTOMIZE)).startswith(KUSTOMIZE):
+        if is_kustomization(source, document):
             raise click.ClickException(f"{source} is input for kustomize: use `-k {Path(source).parent}` instead of -f")
-        for field in ("kind", "apiVersion"):
-            if not isinstance(document.get(field), str):
-                raise click.ClickException(f"error validating {source}: {field} not set")
+        try:
+            check_has_type(source, document)
+        except ValueError as error:
+            raise click.ClickException(str(error)) from None
         _check_metadata(source, document)
     return [Manifest(document, source) for document in documents]
 

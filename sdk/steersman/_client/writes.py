@@ -7,6 +7,7 @@ import builtins
 import io
 import logging
 import operator
+import os
 import re
 from collections.abc import (
     Callable,
@@ -24,6 +25,7 @@ from steersman._client.conflicts import ConflictRetries
 from steersman._client.results import WriteResult, write_result
 from steersman._client.rollouts import has_rollouts
 from steersman._client.waits import UNSET_TIMEOUT, Waits, wait_timeout
+from steersman._manifestfiles import read_objects
 from steersman._objects import (
     Typed,
     decode,
@@ -159,19 +161,23 @@ class Writes(Waits, Batches):
         the objects after it are not applied. `wait` implies `check`, and then calls `wait_for_rollout` for each Deployment,
         StatefulSet and DaemonSet. `timeout` defaults to 30 seconds for each request, and 10 minutes for each rollout.
 
-        `manifest` is YAML or JSON text, the `Path` of a file, an object, or several objects. `validation` says how to
-        treat unknown fields: "STRICT" (the default), "WARN" or "IGNORE". With `server_side`, the applied fields belong
-        to `field_manager`, and changing another manager's field is a `Conflict` unless `force` is set.
+        `manifest` is YAML or JSON text, the `Path` of a file or directory, an object, or several objects. As in
+        `steer apply -f`, a directory stands for its .yaml, .yml and .json files in name order, without subdirectories.
+        All files are parsed before anything is applied.
+
+        `validation` says how to treat unknown fields: "STRICT" (the default), "WARN" or "IGNORE". With
+        `server_side`, the applied fields belong to `field_manager`, and changing another manager's field is a `Conflict`
+        unless `force` is set.
 
         Raises:
-            ValueError: the manifest does not consist of YAML or JSON objects.
+            ValueError: the manifest does not consist of YAML or JSON objects, or the directory has none.
         """
         if isinstance(manifest, io.IOBase):
             raise ValueError("the manifest is an open file: pass its Path or its text")
-        if isinstance(manifest, str) and re.fullmatch(r"[^\s#]+\.(ya?ml|json)", manifest):
-            raise ValueError(f"a string is parsed as YAML: to apply a file, pass Path({manifest!r})")
+        if isinstance(manifest, str) and _is_path(manifest):
+            raise ValueError(f"a string is parsed as YAML: to apply a file or directory, pass Path({manifest!r})")
         if isinstance(manifest, Path):
-            manifest = await asyncio.to_thread(manifest.read_bytes)
+            manifest = await asyncio.to_thread(read_objects, manifest)
         results = []
         for document in manifests(manifest):
             options = self.options(dry_run=dry_run, validation=validation)
@@ -339,6 +345,12 @@ async def scale_request(
             raise ApiError("Conflict", f"Expected replicas to be {current_replicas}, was {actual}")
         patch["metadata"] = {"resourceVersion": scale["metadata"]["resourceVersion"]}
     return client.patch_request(kind, name, patch, namespace, subresource="scale")
+
+
+def _is_path(text: str) -> bool:
+    """Whether a string names a manifest or a directory, instead of being YAML."""
+    # Unlike pathlib, os.path does not raise for a text that is too long to be a name.
+    return bool(re.fullmatch(r"[^\s#]+\.(ya?ml|json)", text)) or os.path.isdir(text)  # noqa: PTH112
 
 
 def _kind_of(obj: Typed | Document) -> Kind:
