@@ -12,7 +12,7 @@ import json
 import os
 import shutil
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import cache
@@ -79,9 +79,14 @@ def is_kubeconfig(document: object) -> bool:
     )
 
 
+def current_context(documents: Iterable[Document]) -> str:
+    """The first current-context that is set, or ""."""
+    return next(filter(None, (document.get("current-context") for document in documents)), "")
+
+
 def select(files: Mapping[Path, Document], name: str) -> Context:
     """The named context, or else the current one. Runs its exec plug-in, if it has one. Raises LoginError."""
-    name = name or next(filter(None, (document.get("current-context") for document in files.values())), "")
+    name = name or current_context(files.values())
     if not name:
         raise LoginError("current-context is not set: choose a context with --context")
     context = _entry(files, "context", name)

@@ -14,6 +14,7 @@ import yaml
 
 from steersman import config as configuration
 from steersman import kubeconfig
+from steersman._contexts import current_context
 from steersman.document import Document
 from steersman_cli.framework.session import Session
 from steersman_cli.packages.process import private_file
@@ -47,7 +48,7 @@ def with_user(files: Path, context: str, user: str) -> Path:
     """Return a list of kubeconfigs in which a context has another user, until the command ends. Raises ConfigError."""
     paths = [Path(part) for part in str(files).split(os.pathsep) if part]
     documents = [kubeconfig.read(path) for path in paths]
-    name = context or next(filter(None, (document.get("current-context") for document in documents)), "")
+    name = context or current_context(documents)
     for document in documents:
         for entry in document.get("contexts") or ():
             if entry.get("name") == name:
