@@ -136,6 +136,14 @@ SECTIONS = {
     "Information commands": ("api-resources", "api-versions", "version"),
 }
 
+# what users of minikube, Vagrant, Compose and Helm type -> our commands for it
+SUGGESTIONS = {
+    "dashboard": ("ui",),
+    "helm": ("package",),
+    "status": ("cluster status", "lab status"),
+    "up": ("lab up", "compose up"),
+}
+
 NOT_IN_LIGHT = ("rich", "zstandard")  # the client's dependencies that the light installation leaves out
 
 
@@ -150,6 +158,7 @@ class _Steer(ExtensibleGroup):
     cls=_Steer,
     modules=COMMANDS,
     sections=SECTIONS,
+    suggestions=SUGGESTIONS,
     extensions="steersman.commands",
     server_commands=("drill", "lab", "monitoring"),
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 120},
@@ -221,13 +230,25 @@ def steer(
 ) -> None:
     """Control Steersman clusters. Most commands work like kubectl's.
 
-    Run `steer COMMAND --help` for a command's options and examples.
+    \b
+    Start a cluster:
+      steer lab up             # a lab on this machine, to learn and develop
+      steer cluster init       # or install a real cluster on this server
 
     \b
-    Examples:
-      steer apply -f web.yaml
-      steer get pods -n shop
-      steer why pod/web-1
+    Run something:
+      steer create deployment web --image nginx
+      steer apply -f web.yaml  # or from a manifest, or a directory of them
+      steer get pods
+
+    \b
+    Find out what is wrong:
+      steer why                # explain each problem, and how to fix it
+      steer logs deploy/web
+      steer doctor             # check this machine and the cluster
+      steer ui                 # open the dashboard
+
+    Run `steer COMMAND --help` for a command's options and examples.
     """
     if not request_timeout:
         raise click.UsageError("--request-timeout must be a positive duration such as 5, 30s or 2m")

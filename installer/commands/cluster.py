@@ -97,11 +97,13 @@ def print_result(host: Host, result: dict[str, Any], output: str, text: str) -> 
 @format_option
 @on_interrupt(REPEAT)
 def init(output: str, **given: Any) -> None:
-    """Install a new cluster on this machine.
+    """Install a new cluster on this server.
 
     The machine becomes a control host that also runs pods. The command configures steer and kubectl for you, and
     prints the commands that join other machines. Those machines inherit the options. Repeat the command to change
     options: the ones that you leave out keep their values. It needs root and systemd.
+
+    To try Steersman without installing services, run `steer lab up` instead.
 
     \b
     Examples:

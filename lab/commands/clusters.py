@@ -70,7 +70,11 @@ def _check_nodes(name: str, nodes: int) -> None:
     help="Where the hosts run: netns (network namespaces on this machine) or vagrant (virtual machines).",
 )
 def create(name: str, num_nodes: int, control: str, provider: str) -> None:
-    """Create a cluster on this machine.
+    """Create a lab, or a cluster of Vagrant machines.
+
+    The usual way to start a lab is `steer lab up`, which has more options. With the default provider, this command
+    creates the same lab as `steer lab up --name NAME --control 1`, and all `steer lab` commands work on it. To install
+    a server, use `steer cluster init`.
 
     The new cluster becomes the current cluster of steer and kubectl.
 
@@ -95,6 +99,9 @@ def create(name: str, num_nodes: int, control: str, provider: str) -> None:
 def list_clusters(output: str) -> None:
     """List the known clusters and their status.
 
+    The list has the labs from `steer lab up` and `steer cluster create`, Vagrant clusters, and the other clusters in
+    steer's configuration.
+
     \b
     Examples:
       steer cluster list
@@ -111,7 +118,7 @@ def list_clusters(output: str) -> None:
     elif documents:
         _print_table(documents)
     else:
-        click.echo("No clusters found. Create one with `steer cluster create NAME`.", err=True)
+        click.echo("No clusters found. Start one with `steer lab up`.", err=True)
 
 
 def _print_table(clusters: list[Document]) -> None:
@@ -138,6 +145,8 @@ def _row(document: Document) -> list[str]:
 @format_option
 def describe(name: str, output: str) -> None:
     """Show the details of a cluster and its hosts.
+
+    For a lab, `steer lab status --name NAME` also shows the processes of each host.
 
     \b
     Examples:
@@ -166,10 +175,12 @@ def describe(name: str, output: str) -> None:
 @click.option("--delete-volumes", is_flag=True, help="Remove nodes even if they have volumes. Their data is lost.")
 @yes_option(former=("-q", "--quiet"))
 def resize(name: str, num_nodes: int, delete_volumes: bool, yes: bool) -> None:
-    """Change the number of nodes in a cluster.
+    """Change the number of nodes in a lab or Vagrant cluster.
 
     To shrink a cluster, its newest nodes are drained and removed. A node that has volumes is removed only with
     --delete-volumes.
+
+    To add or remove one host of a lab, use `steer lab add-host` or `steer lab remove-host`.
 
     \b
     Examples:
@@ -190,9 +201,9 @@ def resize(name: str, num_nodes: int, delete_volumes: bool, yes: bool) -> None:
 @click.argument("name")
 @format_option
 def stop(name: str, output: str) -> None:
-    """Power off a cluster's hosts and keep its data.
+    """Power off a lab or Vagrant cluster and keep its data.
 
-    `steer cluster start` resumes it.
+    `steer cluster start` resumes it. For a lab, you can also use `steer lab stop --name NAME`.
 
     \b
     Examples:
@@ -208,9 +219,10 @@ def stop(name: str, output: str) -> None:
 @click.argument("name")
 @format_option
 def start(name: str, output: str) -> None:
-    """Resume a stopped cluster.
+    """Resume a stopped lab or Vagrant cluster.
 
-    Use it after `steer cluster stop` or a reboot. Waits until the nodes are Ready.
+    Use it after `steer cluster stop` or a reboot. Waits until the nodes are Ready. For a lab, you can also use
+    `steer lab start --name NAME`.
 
     \b
     Examples:
@@ -229,9 +241,10 @@ def start(name: str, output: str) -> None:
 @click.argument("names", nargs=-1, required=True, metavar="NAME…")
 @yes_option(former=("-q", "--quiet"))
 def delete(names: tuple[str, ...], yes: bool) -> None:
-    """Delete clusters with all their data.
+    """Delete labs or Vagrant clusters with all their data.
 
-    The clusters are also removed from the configuration of steer and kubectl.
+    The clusters are also removed from the configuration of steer and kubectl. For a lab, you can also use
+    `steer lab down --name NAME`.
 
     \b
     Examples:

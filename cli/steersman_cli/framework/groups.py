@@ -31,7 +31,11 @@ def did_you_mean(typed: str, names: Iterable[str]) -> str:
     word, by_word = typed.lstrip("-").lower(), {name.lstrip("-"): name for name in names}
     longer = [other for other in by_word if word and other.startswith(word)]
     similar = dict.fromkeys([*longer, *get_close_matches(word, by_word, cutoff=0.65)])
-    lines = "".join(f"\t{by_word[other]}\n" for other in similar)
+    return _suggest(by_word[other] for other in similar)
+
+
+def _suggest(names: Iterable[str]) -> str:
+    lines = "".join(f"\t{name}\n" for name in names)
     return f"\n\nDid you mean this?\n{lines}" if lines else ""
 
 
@@ -63,7 +67,9 @@ class LazyGroup(click.Group):
         modules: command -> module below `steersman_cli.commands`. The command's function is named after the command,
             with _ for -, and with a trailing _ if Python already uses the name.
         aliases: other names of commands.
-        sections: heading -> the commands that help lists under it. The remaining commands are listed last.
+        sections: heading -> the commands that help lists under it. The remaining commands are listed last,
+            and the group's options after them.
+        suggestions: a command of other tools -> the commands of this group that its error suggests.
     """
 
     def __init__(
@@ -72,12 +78,14 @@ class LazyGroup(click.Group):
         modules: Mapping[str, str] | None = None,
         aliases: Mapping[str, str] | None = None,
         sections: Mapping[str, Collection[str]] | None = None,
+        suggestions: Mapping[str, Sequence[str]] | None = None,
         **options: Any,
     ) -> None:
         super().__init__(*arguments, **options)
         self._modules = modules or {}
         self._aliases = aliases or {}
         self.sections = sections or {}
+        self._suggestions = suggestions or {}
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return sorted({*super().list_commands(ctx), *self._modules})
@@ -93,6 +101,13 @@ class LazyGroup(click.Group):
         attribute = name.replace("-", "_")
         command: click.Command = getattr(module, attribute, None) or getattr(module, f"{attribute}_")
         return command
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        if self.sections:
+            self.format_commands(ctx, formatter)
+            click.Command.format_options(self, ctx, formatter)
+        else:
+            super().format_options(ctx, formatter)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         commands = {name: self.get_command(ctx, name) for name in self.list_commands(ctx)}
@@ -111,7 +126,8 @@ class LazyGroup(click.Group):
     def resolve_command(self, ctx: click.Context, args: list[str]) -> Any:
         if self.get_command(ctx, args[0]) is None and not ctx.resilient_parsing:  # completion ignores it
             suffix = "" if ctx.parent else f' for "{ctx.info_name}"'
-            hint = did_you_mean(args[0], self._visible_commands(ctx))
+            meant = [f"{ctx.command_path} {command}" for command in self._suggestions.get(args[0], ())]
+            hint = _suggest(meant) or did_you_mean(args[0], self._visible_commands(ctx))
             raise click.UsageError(f'unknown command "{args[0]}"{suffix}{hint}', ctx)
         return super().resolve_command(ctx, args)
 

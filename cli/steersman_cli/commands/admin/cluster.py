@@ -26,10 +26,9 @@ from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import WHOLE_SECONDS
 from steersman_cli.machine.jointokens import JoinToken
 
-# The commands of the first two sections come from the installer and the lab, and are listed only where those are installed.
+# The commands of the first and last sections come from the installer and the lab, and are listed only where those are installed.
 SECTIONS = {
     "Installation commands": ("init", "join", "upgrade", "uninstall"),
-    "Cluster lifecycle commands": ("create", "list", "describe", "resize", "stop", "start", "delete"),
     "Control plane commands": ("status", "members", "add", "promote", "remove", "transfer-leader", "defaults"),
     "Network commands": (
         "components",
@@ -38,6 +37,15 @@ SECTIONS = {
     ),
     "Backup and recovery commands": ("snapshot", "reconnect", "recover", "restore"),
     "Encryption commands": ("encryption", "rotate-encryption", "ca"),
+    "Commands for labs and Vagrant clusters (see also `steer lab`)": (
+        "create",
+        "list",
+        "describe",
+        "resize",
+        "stop",
+        "start",
+        "delete",
+    ),
 }
 
 
@@ -78,10 +86,13 @@ SECTIONS = {
     ),
 )
 def cluster() -> None:
-    """Install, create and delete clusters, and manage control plane members and snapshots.
+    """Install a cluster on servers, and manage its members and snapshots.
+
+    To install a server, run `steer cluster init`. To try Steersman on this machine, run `steer lab up`.
 
     \b
     Examples:
+      steer cluster init
       steer cluster status
       steer cluster snapshot save backup.snap
     """

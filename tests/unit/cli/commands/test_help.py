@@ -20,9 +20,12 @@ SUMMARY_LIMIT = 100  # characters
 
 def examples_of(command: click.Command) -> list[list[str]]:
     """The arguments of each call of `steer` in a command's examples."""
-    section = inspect.cleandoc(command.help or "").partition("\b\nExamples:\n")[2].replace("\\\n", " ")
+    heading = "Start a cluster" if command is steer else "Examples"
+    section = inspect.cleandoc(command.help or "").partition(f"\b\n{heading}:\n")[2].replace("\\\n", " ")
     examples = []
     for line in section.splitlines():
+        if not line.startswith(" "):  # a heading, or a sentence after the examples
+            continue
         lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
         lexer.whitespace_split = True
         words = list(lexer)
@@ -85,7 +88,34 @@ def test_an_unknown_plug_in_is_listed_last_and_a_missing_one_is_left_out() -> No
     commands = [click.Command("get", help="Display objects. More text."), click.Command("extra", help="Do more.")]
     group = LazyGroup("steer", commands=commands, sections={"Basic commands": ["get"], "Lab commands": ["lab"]})
     output = CliRunner().invoke(group, ["--help"]).output
-    assert output.endswith("Basic commands:\n  get    Display objects.\n\nOther commands:\n  extra  Do more.\n")
+    assert "Basic commands:\n  get    Display objects.\n\nOther commands:\n  extra  Do more.\n\nOptions:" in output
+
+
+def test_help_starts_with_the_first_steps_and_ends_with_the_flags() -> None:
+    output = CliRunner().invoke(steer, ["--help"]).output
+    parts = [
+        "steer lab up",
+        "steer cluster init",
+        "steer apply",
+        "steer why",
+        "Basic commands:",
+        "api-versions",
+        "--token",
+    ]
+    assert sorted(parts, key=output.index) == parts
+
+
+@pytest.mark.parametrize("name", ["create", "list", "describe", "resize", "stop", "start", "delete"])
+def test_lifecycle_commands_say_how_they_relate_to_labs(name: str) -> None:
+    assert "`steer lab " in " ".join((COMMANDS[f"steer cluster {name}"].help or "").split())
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"), [("dashboard", "ui"), ("up", "lab up"), ("status", "cluster status"), ("helm", "package")]
+)
+def test_command_of_another_tool_suggests_ours(typed: str, meant: str) -> None:
+    assert f"steer {meant}" in COMMANDS
+    assert f"Did you mean this?\n\tsteer {meant}\n" in CliRunner().invoke(steer, [typed]).output
 
 
 def test_running_a_command_imports_neither_other_commands_nor_plug_ins() -> None:
