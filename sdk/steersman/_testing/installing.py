@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import quote
 
+from steersman._manifestfiles import manifest_files
 from steersman._testing.rest import RestClient
 from steersman.clock import SystemClock
 from steersman.document import Document
@@ -21,7 +22,6 @@ from steersman.texts import read_text
 
 Source = str | Path | Document  # a file, a directory of files, or an object
 
-SUFFIXES: Final = (".yaml", ".yml", ".json")
 DEFINITION: Final = "CustomResourceDefinition"
 FIELD_MANAGER: Final = "steersman-testing"
 POLL_S: Final = 0.01
@@ -44,13 +44,9 @@ def read(sources: Source | Iterable[Source]) -> list[Document]:
 
 
 def _files(path: Path) -> list[Path]:
-    if not path.is_dir():
-        return [path]
-    files = sorted(file for file in path.iterdir() if file.suffix in SUFFIXES)
-    if any(file.stem == "kustomization" for file in files):  # its patches are no complete objects
+    files = manifest_files(path)
+    if path.is_dir() and any(file.stem == "kustomization" for file in files):  # its patches are no complete objects
         raise ValueError(f"{path} is a kustomization: name its files, or a file with the output of `kubectl kustomize`")
-    if not files:
-        raise ValueError(f"{path} has no manifests: their names must end with {', '.join(SUFFIXES)}")
     return files
 
 

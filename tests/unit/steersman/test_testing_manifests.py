@@ -26,7 +26,7 @@ def test_one_path_needs_no_list(tmp_path: Path):
 @pytest.mark.parametrize(
     ("name", "text", "problem"),
     [
-        ("README.md", "CRDs", "has no manifests"),
+        ("README.md", "CRDs", "recognized file extensions are"),
         ("kustomization.yaml", "resources: []", "is a kustomization"),
         ("values.yaml", "replicas: 1", "values.yaml: every object must have an apiVersion"),
     ],
