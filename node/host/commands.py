@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
-from collections.abc import Container
+from collections.abc import Container, Mapping
 
 from node.host.isolation import in_thread
 
@@ -18,14 +19,17 @@ async def run_in_thread(*command: str, stdin: bytes = b"") -> subprocess.Complet
     )
 
 
-def run(*command: str, success_codes: Container[int] = (0,)) -> str:
-    """Run a program without a time limit and return its output.
+def run(*command: str, success_codes: Container[int] = (0,), variables: Mapping[str, str] | None = None) -> str:
+    """Run a program without a time limit and return its output. `variables` are added to its environment.
 
     Raises:
         OSError: the program is not installed, or failed. The message includes its error output.
     """
+    environment = {**os.environ, **variables} if variables else None
     try:
-        result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+        result = subprocess.run(
+            command, stdin=subprocess.DEVNULL, capture_output=True, text=True, env=environment, check=False
+        )
     except FileNotFoundError:
         raise FileNotFoundError(f"the program {command[0]} is not installed on this host") from None
     if result.returncode not in success_codes:

@@ -30,6 +30,9 @@ AT_EMPTY_PATH, AT_RECURSIVE = 0x1000, 0x8000
 OPEN_TREE_CLONE = 1
 MOVE_MOUNT_F_EMPTY_PATH = 4
 SYS_OPEN_TREE, SYS_MOVE_MOUNT, SYS_MOUNT_SETATTR = 428, 429, 442  # the same on every architecture
+SYS_FSOPEN, SYS_FSCONFIG = 430, 431
+FSOPEN_CLOEXEC = 1
+FSCONFIG_SET_FLAG, FSCONFIG_SET_STRING, FSCONFIG_CMD_CREATE = 0, 1, 6
 CLONE_FS = 0x00000200
 CLONE_NEWNS = 0x00020000
 CLONE_NEWUTS = 0x04000000
@@ -52,6 +55,27 @@ def mount(source: str, target: str | Path, kind: str = "", flags: int = 0, data:
     encoded_target = os.fsencode(target)
     if _libc.mount(os.fsencode(source), encoded_target, kind.encode() or None, flags, data.encode() or None) != 0:
         raise _errno_error(f"mount {source} on {target}")
+
+
+def replay_journal(device: str, kind: str) -> None:
+    """Have the kernel load a device's file system read-only, which replays its journal. Raises OSError.
+
+    There is no mount point, so nothing stays mounted if this process is killed.
+    """
+    operation = f"replay the journal of {device}"
+    context = _libc.syscall(SYS_FSOPEN, kind.encode(), FSOPEN_CLOEXEC)
+    if context < 0:
+        raise _errno_error(operation)
+    try:
+        for command, key, value in (
+            (FSCONFIG_SET_STRING, b"source", os.fsencode(device)),
+            (FSCONFIG_SET_FLAG, b"ro", None),
+            (FSCONFIG_CMD_CREATE, None, None),
+        ):
+            if _libc.syscall(SYS_FSCONFIG, context, command, key, value, 0):
+                raise _errno_error(operation)
+    finally:
+        os.close(context)
 
 
 def mount_tmpfs(path: Path, *options: str, flags: int = MS_NOSUID | MS_NODEV, may_swap: bool = True) -> None:

@@ -10,7 +10,8 @@ doubles the space of a database's files, and a snapshot keeps whatever was overw
 share their block groups, so that neither runs out while the other has room. Files are overwritten in place unless a
 snapshot has them, as on ext4, which keeps a database's commits fast.
 
-Btrfs needs no check after a crash. All functions block, and raise OSError.
+Btrfs needs no check after a crash, and a mount that fails to replay its log changes nothing.
+All functions block, and raise OSError.
 """
 
 from __future__ import annotations
@@ -92,6 +93,11 @@ def has_magic(image: Path) -> bool:
 
 def file_system_size(image: Path) -> int:
     return int.from_bytes(_superblock(image)[112:120], "little")
+
+
+def has_log(image: Path) -> bool:
+    """Whether files were synced after the last transaction, so that the next mount must replay a log."""
+    return any(_superblock(image)[96:104])
 
 
 def capacity(image: Path) -> int:

@@ -4,9 +4,13 @@ A sparse image uses disk space only for its data, and frees the space of deleted
 writes fail and the image's file system may turn read-only. A reserved image is fully allocated and cannot fail that way.
 That holds only while it shares no block with a reflink copy, and not on file systems that never overwrite (Btrfs, ZFS).
 
-Images never have ext4's `fast_commit`. `e2fsck -p` replays the journal after a crash, and version 1.47.0 then corrupts
-the file system if a synced file has reused the inode of a deleted directory. Leaving the replay to the kernel would not
-help: the feature is stored in the image, so an older agent would run e2fsck on it after a rollback.
+Replaying a journal, checking and resizing all write to holes, so they wait while the disk is full. Another writer can
+still take the space meanwhile. So the kernel replays the journal: after a failed write it can start again, whereas e2fsck
+can leave the superblock corrupt. The check that follows creates nothing (`e2fsck.conf`).
+An image that needs no recovery is mounted on a full disk too.
+
+Images never have ext4's `fast_commit`. When e2fsck 1.47.0 replays such a journal, it corrupts the file system if a synced
+file has reused the inode of a deleted directory. After a rollback, an agent up to 0.8.0 would have e2fsck replay it.
 
 A mounted image grows at once only if the agent has CAP_SYS_RESOURCE. Otherwise it grows at its next mount.
 
@@ -50,6 +54,8 @@ MIN_GROUP_BLOCKS: Final = 53  # resize2fs omits a last block group unless it has
 META_BG: Final = 0x10  # ext4 feature: the group descriptors are spread over the file system, and need no reserve
 # The mount options that ext4 shows after an error, depending on the kernel version.
 FAILED_OPTIONS: Final = frozenset(("ro", "emergency_ro", "shutdown"))
+E2FSCK_CONFIG: Final = Path(__file__).with_name("e2fsck.conf")
+MANUAL: Final = "docs/operating/repair-volumes.md"
 _AGENT: Final = os.urandom(4).hex()  # tells this process from earlier ones, whose process ID may be the same
 
 
@@ -64,6 +70,7 @@ class GrowthError(OSError):
 class _Superblock(NamedTuple):
     size: int  # in bytes
     clean: bool
+    needs_replay: bool
     dense: bool  # it has an inode for each block, so that small files can fill it
     ext4: bool
     errors: int  # since the last full check
@@ -134,6 +141,7 @@ def is_btrfs(image: Path) -> bool:
 @contextmanager
 def all_subvolumes(image: Path) -> Iterator[Path]:
     """Mount the top directory of a Btrfs image during a block. Raises OSError."""
+    _require_room_for_replay(image)
     top = Path(tempfile.mkdtemp(prefix=f"{_mount_prefix(image.parent)}{_AGENT}-", dir=TEMPORARY_MOUNTS))
     try:
         with loopdevices.held_device(image) as device:
@@ -254,6 +262,22 @@ def lacks_room(image: Path) -> bool:
     return free < MINIMUM_ROOM and free < unallocated(image) + sum(extent.length for extent in shared_extents(image))
 
 
+def _require_room(image: Path) -> None:
+    if lacks_room(image):
+        raise OSError(
+            errno.ENOSPC,
+            f"the disk that holds {image.parent} is full, and the volume's file system needs space to recover from a "
+            "crash or a write error. Free space on that disk, and the recovery starts by itself",
+        )
+
+
+def _require_room_for_replay(image: Path) -> None:
+    """Raise OSError if a mount would replay a journal or a log on a full disk."""
+    has_log = btrfs.has_log(image) if is_btrfs(image) else _superblock(image).needs_replay
+    if has_log and not loopdevices.is_mounted(image):
+        _require_room(image)
+
+
 def has_failed(image: Path) -> bool:
     """Whether an error has made the mounted file system of an image read-only. Raises OSError."""
     if not (device := Path(loopdevices.device_of(image)).name):
@@ -293,6 +317,7 @@ def mount(image: Path, mount_point: Path, size: int, *, discard: bool = True) ->
     mount_point.mkdir(exist_ok=True)
     options = "errors=remount-ro,discard" if discard and unallocated(image) else "errors=remount-ro"
     if loopdevices.device_of(image):  # the device may be freed and reused at any moment; mount(8) handles that race
+        _require_room_for_replay(image)
         run("mount", "-t", "ext4", "-o", f"loop,{options}", str(image), str(mount_point))
     else:
         check_and_grow(image, size)
@@ -307,6 +332,7 @@ def mount(image: Path, mount_point: Path, size: int, *, discard: bool = True) ->
 
 def _mount_btrfs(image: Path, mount_point: Path, size: int) -> None:
     if not mount_point.is_mount():
+        _require_room_for_replay(image)
         mount_point.mkdir(exist_ok=True)
         with loopdevices.held_device(image) as device:
             btrfs.mount_data(device, mount_point)
@@ -321,11 +347,7 @@ def _unmount(mount_point: Path) -> None:
 
 def _release_failed(image: Path, mount_point: Path) -> None:
     """Remove this host's mounts of a failed file system, subPaths included. Raises InUseError if others remain."""
-    if lacks_room(image):
-        raise OSError(
-            errno.ENOSPC,
-            f"the disk that holds {image.parent} is full, and the volume is read-only until space is freed",
-        )
+    _require_room(image)
     if device := loopdevices.device_of(image):
         for point in (*kernel.mounts_of(Path(device).stat().st_rdev), *btrfs.mounts_of(device)):
             _unmount(point)
@@ -373,16 +395,37 @@ def check_and_grow(image: Path, size: int) -> None:
         raise GrowthError(
             "its file system was created too small for that size, so clone it into a larger claim instead"
         )
-    full_check = grows or superblock.errors > 0
-    if full_check or not superblock.clean:
-        run("e2fsck", "-p", *(["-f"] if full_check else []), str(image), success_codes=(0, 1))
+    if superblock.needs_replay:
+        with _recovering(image), loopdevices.new_device(image) as device:
+            kernel.replay_journal(device, "ext4")
+            if _superblock(image).needs_replay:
+                raise OSError("the kernel has not finished replaying its journal")
+    if grows or superblock.errors or not is_clean(image):
+        with _recovering(image):
+            run("e2fsck", "-p", "-f", str(image), success_codes=(0, 1), variables={"E2FSCK_CONFIG": str(E2FSCK_CONFIG)})
     if not grows:
         return
+    if shutil.disk_usage(image).free < MINIMUM_ROOM:  # the check may have taken minutes
+        raise GrowthError(f"the disk of {image.parent} is full")
     try:
         os.truncate(image, max(required_bytes, image.stat().st_size))
         run("resize2fs", str(image))
     except OSError as error:
         raise GrowthError(str(error)) from None
+
+
+@contextmanager
+def _recovering(image: Path) -> Iterator[None]:
+    """Run a step of a file system's recovery if its disk has room. If the step fails, say what to do."""
+    _require_room(image)
+    try:
+        yield
+    except OSError as error:
+        _require_room(image)
+        raise OSError(
+            f"the automatic repair of {image} has failed. If its disk has space, keep that file, and repair a copy as "
+            f"in {MANUAL} ({error})"
+        ) from None
 
 
 def _holds(disk: os.statvfs_result, size: int) -> bool:
@@ -419,7 +462,7 @@ def _superblock(image: Path) -> _Superblock:
     (errors,) = struct.unpack_from("<I", raw, 0x194)
     (reserved_blocks,) = struct.unpack_from("<H", raw, 0xCE)
     (descriptor_size,) = struct.unpack_from("<H", raw, 0xFE)
-    clean = state == CLEAN and not features & RECOVER
+    needs_replay = bool(features & RECOVER)
     size = int(low | high << 32) * BLOCK
     bytes_per_block = GROUP_BYTES * BLOCK // (descriptor_size or 32)  # what one block of descriptors covers
     descriptor_blocks = -(-size // bytes_per_block) + reserved_blocks
@@ -427,7 +470,16 @@ def _superblock(image: Path) -> _Superblock:
     slack = LARGEST_PAGE
     if blocks_per_group and size % (blocks_per_group * BLOCK) == 0:  # any growth needs another block group
         slack += inodes_per_group * inode_bytes + (descriptor_blocks + MIN_GROUP_BLOCKS) * BLOCK
-    return _Superblock(size, clean, inodes_per_group > SPARSE_INODES, magic == EXT4_MAGIC, errors, limit, slack)
+    return _Superblock(
+        size=size,
+        clean=state == CLEAN and not needs_replay,
+        needs_replay=needs_replay,
+        dense=inodes_per_group > SPARSE_INODES,
+        ext4=magic == EXT4_MAGIC,
+        errors=errors,
+        limit=limit,
+        slack=slack,
+    )
 
 
 def grow(image: Path, size: int, mount_point: Path | None) -> None:

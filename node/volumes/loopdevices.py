@@ -65,6 +65,13 @@ def device_of(image: Path) -> str:
     return next((device.name for device in _open_devices(image)), "")
 
 
+def is_mounted(image: Path) -> bool:
+    """Whether an image's file system is mounted, in any mount namespace. Raises OSError."""
+    if not (device := Path(device_of(image)).name):
+        return False
+    return Path("/proc/fs/ext4", device).exists() or any(Path("/sys/fs/btrfs").glob(f"*/devices/{device}"))
+
+
 @contextmanager
 def held_device(image: Path) -> Iterator[str]:
     """Yield an image's loop device, which is not freed during the block. An image must never get a second one."""
