@@ -6,6 +6,10 @@
 #     -e gone=true                    the host is dead and cannot be reached: only the cluster forgets it
 #   To keep the data of its volumes, first run `steer drain HOST --ignore-daemonsets` and `steer volume move --from HOST`.
 
+- name: Check that the inventory has the hosts
+  hosts: "{{ query('steersman_required_hosts', 'localhost', host if host | default('') in groups['all'] else 'control:nodes') }}"
+  gather_facts: false
+
 # An agent that is stopped or whose Node is deleted cannot answer, as when this playbook is repeated.
 - name: Search the host for volumes
   hosts: "{{ host | default('none') }}"

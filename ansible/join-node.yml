@@ -1,5 +1,9 @@
 # Join the inventory's new nodes to an existing cluster. For a single node, add --limit node-4. To add members of the
 # control plane, use site.yml.
+- name: Check that the inventory has the hosts
+  hosts: "{{ query('steersman_required_hosts', 'nodes') }}"
+  gather_facts: false
+
 - name: Prepare the hosts
   hosts: nodes
   become: true

@@ -7,6 +7,10 @@
 #     -e drain_timeout_s=600          how long an eviction, and then its replacement, may take
 #     -e reboot_timeout_s=900         how long a host, and then its member, node and pods, may take to return
 # The decisions are in cli/steersman_cli/commands/admin/reboots.
+- name: Check that the inventory has the hosts
+  hosts: "{{ query('steersman_required_hosts', 'control:nodes:monitoring:storage') }}"
+  gather_facts: false
+
 - name: Plan the reboots
   hosts: control:nodes:monitoring:storage
   gather_facts: false

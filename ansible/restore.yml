@@ -1,6 +1,10 @@
 # Restore the control plane from a backup, on all members in the inventory. Nodes keep running, and their pods converge to
 # the restored state. Each member's previous data is kept as control.before-TIME.
 #   ansible-playbook restore.yml -e backup=FOLDER
+- name: Check that the inventory has the hosts
+  hosts: "{{ query('steersman_required_hosts', 'localhost', 'control') }}"
+  gather_facts: false
+
 - name: Check the backup
   hosts: localhost
   connection: local

@@ -5,6 +5,10 @@
 #   ansible-playbook rotate-certs.yml                     members, nodes, the administrator and Prometheus
 #   ansible-playbook rotate-certs.yml --limit node-2,localhost
 #   ansible-playbook rotate-certs.yml -e revoke_old=false   keep the old certificates of the administrator and Prometheus valid
+- name: Check that the inventory has the hosts
+  hosts: "{{ query('steersman_required_hosts', 'localhost:control:nodes:monitoring') }}"
+  gather_facts: false
+
 - name: Rotate the administrator's certificate
   hosts: localhost
   connection: local

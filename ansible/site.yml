@@ -1,5 +1,9 @@
 # Install a cluster on the inventory's hosts. It is safe to run again: new hosts join, and changed settings or releases are
 # rolled out one host at a time. Hosts that are up to date are not changed.
+- name: Check that the inventory has the hosts
+  hosts: "{{ query('steersman_required_hosts', 'control:nodes:monitoring:storage') }}"
+  gather_facts: false
+
 - name: Prepare every host
   hosts: control:nodes:monitoring:storage
   become: true

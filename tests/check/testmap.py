@@ -216,6 +216,7 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     # Ways to run a cluster.
     "ansible/": (
         "integration/installer/test_inventory.py",
+        "integration/installer/test_required_hosts.py",
         "provisioning/test_site.py",
         "provisioning/test_site_refusals.py",
     ),
