@@ -149,6 +149,7 @@ def test_a_check_does_no_damage_if_the_disk_fills_meanwhile(
     fill_after_next_measurement(crashed.hog, monkeypatch)
     diskimage.check_and_grow(crashed.image, 0)
     crashed.hog.unlink()
+    assert diskimage.is_clean(crashed.image)
     run("e2fsck", "-f", "-n", str(crashed.image))
 
 
@@ -224,8 +225,11 @@ def test_a_btrfs_log_is_replayed_only_when_the_disk_has_space(disk: Disk) -> Non
 
 
 @pytest.mark.slow
-def test_the_manual_repairs_an_image_that_e2fsck_has_damaged_on_a_full_disk(disk: Disk, crashed: Crashed) -> None:
+@pytest.mark.parametrize("size", ["2Gi", "60Mi"], ids=["with a backup superblock", "without one"])
+def test_the_manual_repairs_an_image_that_e2fsck_has_damaged_on_a_full_disk(disk: Disk, size: str) -> None:
     """Versions up to 0.8.0 ran this e2fsck. When a write fails, it can leave the superblock with a wrong checksum."""
+    small_disk(disk, 64)
+    crashed = crash(disk, disk.use(size))
     fill(crashed.hog)
     subprocess.run(["e2fsck", "-p", crashed.image], capture_output=True, check=False)
     crashed.hog.unlink()
