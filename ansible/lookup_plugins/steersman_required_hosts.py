@@ -18,6 +18,7 @@ from ansible.context import CLIARGS
 from ansible.errors import AnsibleLookupError
 from ansible.inventory.manager import InventoryManager
 from ansible.plugins.lookup import LookupBase
+from ansible.utils.display import Display
 
 DEFAULT_SOURCE = "/etc/ansible/hosts"  # Ansible tries it if no inventory is named
 KNOWN_GROUPS = ("all", "control", "nodes", "monitoring", "storage")
@@ -47,7 +48,7 @@ class Sources(InventoryManager):
 
 
 def check_groups(groups: Mapping[str, Sequence[str]], sources: Sequence[str]) -> None:
-    """Require members. A cluster may have no nodes, unless another group suggests that "nodes" is misspelt."""
+    """Require members. A cluster may have no nodes, so a group that may be a misspelt "nodes" is only a warning."""
     inventory = f"The inventory {', '.join(sources)}"
     unknown = ", ".join(sorted(name for name, hosts in groups.items() if hosts and name not in KNOWN_GROUPS))
     if not groups.get("control"):
@@ -57,7 +58,7 @@ def check_groups(groups: Mapping[str, Sequence[str]], sources: Sequence[str]) ->
             f"List the control plane's hosts there, as in {EXAMPLE}, or pass another inventory with -i FILE."
         )
     if "nodes" not in groups and unknown:
-        raise AnsibleLookupError(
+        Display().warning(
             f'{inventory} has no group "nodes", but has hosts in {unknown}. List the hosts that run pods in '
             '"nodes". For a cluster without nodes, add that group and leave it empty.'
         )

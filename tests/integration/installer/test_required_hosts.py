@@ -75,7 +75,6 @@ def test_a_missing_inventory_is_named(tmp_path: Path, playbook: str) -> None:
         pytest.param({"hosts": VALID, "more": "[nodes\n"}, "more cannot be parsed", id="one of two"),
         pytest.param({"hosts": ""}, 'no host in the group "control"', id="empty"),
         pytest.param({"hosts": VALID.replace("[control]", "[masters]")}, "has hosts in masters", id="no control"),
-        pytest.param({"hosts": VALID.replace("[nodes]", "[node]")}, 'no group "nodes"', id="no nodes"),
     ],
 )
 def test_a_wrong_inventory_is_refused_with_the_reason(tmp_path: Path, sources: dict[str, str], reason: str) -> None:
@@ -124,9 +123,11 @@ def test_a_valid_limit_and_empty_optional_groups_pass(tmp_path: Path, playbook: 
 
 
 @pytest.mark.slow
-def test_a_cluster_without_nodes_passes(tmp_path: Path) -> None:
-    played = play(tmp_path, "reboot.yml", hosts="[control]\ncontrol-1\n")
+@pytest.mark.parametrize(("other_groups", "warns"), [("", False), ("[node]\nnode-1\n", True)])
+def test_a_cluster_without_nodes_passes(tmp_path: Path, other_groups: str, warns: bool) -> None:
+    played = play(tmp_path, "reboot.yml", hosts=f"[control]\ncontrol-1\n{other_groups}")
     assert played.code == 0, played.output
+    assert ('no group "nodes", but has hosts in node' in played.output) == warns
 
 
 @pytest.mark.slow
