@@ -15,13 +15,13 @@ from net.plan import (
 from net.services import external
 from net.services.endpointslicecache import EndpointSliceCache
 from net.services.healthcheck import HealthCheck, check_of
-from net.services.rules import balancer_addresses
 from net.view import NetworkView, NodeEndpoint
 from steersman.types import Node, Service
 from steersman_common.annotations import ANNOUNCED_BY, DNS_GROUP
 from steersman_common.network import externaladdresses
 from steersman_common.network.mesh import API, STRICT
 from steersman_common.network.nodebalancer import condition_of
+from steersman_common.network.serviceaddresses import balancer_addresses
 from steersman_common.newdefaults import is_on
 from steersman_common.wellknown import ZONE_LABEL
 

@@ -10,9 +10,9 @@ from collections.abc import Iterable
 from typing import Final
 
 from net.kernel.ruleset import PROTOCOLS, Element
-from net.services.rules import is_proxied
 from steersman.types import Pod, Service
 from steersman.types.core import ServicePort
+from steersman_common.network.serviceaddresses import is_proxied
 
 OWNER: Final = "the strict mesh"
 

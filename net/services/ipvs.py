@@ -21,8 +21,9 @@ from typing import Final, NamedTuple
 from net.kernel.conntrack import TCP
 from net.kernel.links import NetworkError
 from net.kernel.ruleset import PROTOCOLS, Rules
-from net.services.rules import affinity, cluster_addresses, is_proxied, proxied, reached_inside
+from net.services.rules import affinity, cluster_addresses, proxied, reached_inside
 from steersman.types import EndpointSlice, Service
+from steersman_common.network.serviceaddresses import is_proxied
 
 KERNEL: Final = Path("/proc/net/ip_vs")
 FLAGS: Final = {6: "-t", 17: "-u", 132: "--sctp-service"}

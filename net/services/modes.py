@@ -26,12 +26,13 @@ from net.services import external, iptables, ipvs
 from net.services.endpointslicecache import EndpointSliceCache
 from net.services.iptables import Iptables
 from net.services.ipvs import Ipvs
-from net.services.rules import cluster_addresses, is_proxied, rules_of, strict_ports
+from net.services.rules import cluster_addresses, rules_of, strict_ports
 from net.services.userspace import Userspace
 from net.view import HostNetwork, NodeEndpoint
 from steersman.types import Service
 from steersman_common.network.ipfamilies import IPV4
 from steersman_common.network.mesh import STRICT
+from steersman_common.network.serviceaddresses import is_proxied
 
 log = logging.getLogger(__name__)
 

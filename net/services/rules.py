@@ -41,12 +41,8 @@ from steersman.types.apps import EndpointHints
 from steersman.types.core import ContainerPort, ServicePort
 from steersman_common.network.holders import held_ports
 from steersman_common.network.ipfamilies import IPV4, IPV6, Family, canonical, family_of, parse_network
+from steersman_common.network.serviceaddresses import balancer_addresses, is_proxied
 from steersman_common.wellknown import HEADLESS_LABEL, SOURCE_RANGES
-
-IGNORED_SERVICE_LABELS = (
-    "service.kubernetes.io/service-proxy-name",
-    HEADLESS_LABEL,
-)  # labels of Services that this proxy leaves alone
 
 NO_HINTS = EndpointHints()
 
@@ -149,12 +145,6 @@ def strict_ports(slices: Iterable[EndpointSlice], pod_addresses: Mapping[str, st
     }
 
 
-def is_proxied(service: Service) -> bool:
-    """Whether a Service has addresses for this proxy to serve."""
-    addressed = service.spec.type != "ExternalName" and not service.headless
-    return addressed and not any(label in service.metadata.labels for label in IGNORED_SERVICE_LABELS)
-
-
 def proxied(slices: Iterable[EndpointSlice], family: Family = IPV4) -> list[EndpointSlice]:
     """Return a family's slices that are not headless."""
     return [
@@ -177,25 +167,6 @@ def reached_inside(
     if service.spec.internal_traffic_policy == "Local":
         return targets_of(port, slices, node_name, here=True)
     return nearest(targets_of(port, slices, node_name), node_name, zone)
-
-
-def balancer_addresses(service: Service) -> list[str]:
-    """Return a Service's load balancer IPs, except those with ipMode Proxy, whose traffic must reach that proxy.
-
-    A lab's proxy listens on its machine's loopback, which pods cannot reach. So nodes serve those addresses too.
-    """
-    if service.spec.type != "LoadBalancer":
-        return []
-    ingress = service.status.load_balancer.ingress
-    return [
-        address
-        for entry in ingress
-        if (entry.ip_mode != "Proxy" or _is_of_lab(entry.ip)) and (address := canonical(entry.ip))
-    ]
-
-
-def _is_of_lab(address: str) -> bool:
-    return address.startswith("127.") and not address.startswith("127.0.0.")
 
 
 def source_ranges(service: Service, family: Family = IPV4) -> tuple[str, ...] | None:

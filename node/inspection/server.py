@@ -26,6 +26,7 @@ from node.state.assignments import Assignments
 from steersman.types import Pod
 from steersman_common.kubelet.state import PodLocal
 from steersman_common.network.ipfamilies import families_of
+from steersman_common.network.serviceaddresses import is_proxied
 from steersman_common.nodes.inspections import (
     TOO_OLD,
     Connect,
@@ -120,7 +121,7 @@ class InspectionServer:
 
     def _count_backends(self, key: str) -> dict[str, int]:
         service = self._assignments.services.get(key)
-        if service is None or not rules.is_proxied(service):
+        if service is None or not is_proxied(service):
             raise InspectionError("the nodes' Service proxy does not serve this Service")
         slices = rules.proxied(
             (entry for entry in self._assignments.objects["EndpointSlice"].values() if service_of(entry) == key),
