@@ -35,22 +35,24 @@ from control.ingress.nginx.values import SETTINGS_KEY
 from control.ingress.ownership import Ownership, reservations
 from control.ingress.reach import Network, Reach
 from control.ingress.statuswriter import IngressAddresses, StatusWrite, StatusWriter
+from control.ingress.takenports import PortUsers, TakenPort
 from control.ingress.translations import TranslatedIngresses, Translations
-from control.sessions.documents import NetworkPolicyDocument, NodeDocument, PodDocument
+from control.sessions.documents import NetworkPolicyDocument, NodeDocument, PodDocument, RawObject
 from control.sessions.earliest_timer import EarliestTimer
 from control.sessions.feed import Feeds
 from control.sessions.follower import Sleep
 from control.sessions.published import ProxyHostDocument, ProxyPortsDocument, document
 from control.sessions.shared import Mark
 from control.views.expiredwarnings import on_warning_expired
+from control.views.ingresses import IngressWithPorts
 from control.views.kinds import EventAge
 from control.watchdog import WATCHDOG
 from control.watchdog.cache import GuardedCache
 from steersman import ApiError, AsyncClient, Cache
 from steersman._reconciliation.events import EventRecorder, reference
 from steersman.clock import Clock, rfc3339
-from steersman.types import ConfigMap, ObjectMeta
-from steersman.types.ingress import Ingress, IngressClass
+from steersman.types import ConfigMap, ObjectMeta, Service
+from steersman.types.ingress import IngressClass
 from steersman.types.networking import PodPeer
 from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts, Route
 from steersman_common import foreign
@@ -97,7 +99,7 @@ class IngressController:
         self._events = EventRecorder(client, ACTOR, clock)
         self._changed = asyncio.Event()
         self._nodes_changed = EarliestTimer(self._changed.set)
-        self._ingresses: Cache[Ingress] = GuardedCache(client, Ingress)
+        self._ingresses: Cache[IngressWithPorts] = GuardedCache(client, IngressWithPorts)
         self._classes: Cache[IngressClass] = GuardedCache(client, IngressClass)
         self._warnings: Cache[EventAge] = GuardedCache(client, EventAge, fields="type=Warning")
         self._gateways = GatewayObjects(client, self._changed.set, sleep)
@@ -111,6 +113,7 @@ class IngressController:
         self._outcome = Outcome()
         self._service = proxyservice.ProxyService(client.acting_as(ACTOR))
         self._gateway_services = GatewayServices(self._client, self._lookup)
+        self._port_users = PortUsers()
         self._status_writer = StatusWriter(self._client)
         self._ingress_addresses = IngressAddresses(self._client, self._ingresses, clock)
         self._retry = EarliestTimer(self._changed.set)
@@ -127,6 +130,7 @@ class IngressController:
             cache.subscribe(lambda _old, _new: self._changed.set())
         feeds.on_document_change("Node", self._node_changed)
         feeds.on_document_change("Pod", self._pod_changed)
+        feeds.on_document_change("Service", self._service_changed)
         feeds.on_change(self._dependency_changed)
         on_warning_expired(self._warnings, ACTOR, self._warn_again)
         if self._issuer is not None:
@@ -154,6 +158,12 @@ class IngressController:
         if pod is not None and pod.namespace in self._watched_namespaces and (old and old.peer) != (new and new.peer):
             self._changed.set()
 
+    def _service_changed(self, old: RawObject | None, new: RawObject | None) -> None:
+        """Trigger an update if a Service has taken or released a port of the proxies."""
+        service = new or old
+        if service is not None and self._port_users.update(service.key, Service.decode(new.raw) if new else None):
+            self._changed.set()
+
     def _dependency_changed(self, kind: str, key: str | None) -> None:
         """Trigger an update if a changed Service, Secret, ConfigMap, Namespace or NetworkPolicy may affect routing."""
         if key is None or kind in ("Namespace", "NetworkPolicy") or (kind, key) in self._lookup.looked_up:
@@ -171,6 +181,8 @@ class IngressController:
             await self._warnings.synced()
             await self._gateways.synced.wait()
             await self._feeds.synced()
+            for service in self._feeds.documents("Service"):  # the feeds can be older than this controller
+                self._service_changed(None, service)
             self._ledger = self._ledger or await self._ledger_store.load()
             try:
                 while True:
@@ -184,6 +196,7 @@ class IngressController:
     async def _update(self) -> None:
         """Decide what is served, send it to the nodes, and report it on the objects."""
         self._lookup.begin_round()
+        self._port_users.begin_round(node.addresses for node in self._feeds.nodes.list())
         addresses, previous_ledger = self._addresses(), self._ledger
         settings = globalsettings.parse(self._config_map_data(SETTINGS_KEY) or {}, self._config_map_data)
         rule = self._class_rule()
@@ -225,9 +238,11 @@ class IngressController:
         self._certificate_metrics.update(ports)
         # Record events, save the decisions for the next leader, and write the Services and statuses.
         backend_warnings = (reports.Report(obj, reports.UNSUPPORTED, problem) for obj, problem in backends.problems)
+        taken = list(filter(None, (self._port_users.taken("TCP", port, addresses) for port in ingresses.PORTS)))
         self._record(
             [
                 *reports.warnings(translated, gateways, ownership, reach),
+                *reports.taken_ports((ingress for ingress, _ in translated), taken, gateways),
                 *backend_warnings,
                 *self._settings_warnings(settings),
                 *self._status_writer.reports,
@@ -249,7 +264,8 @@ class IngressController:
             )
         await self._keep_services(gateways)
         writes = await self._ingress_addresses.withdrawals(filter(rule.is_switched_off, self._ingresses.list()))
-        await self._write([*writes, *self._address_writes(translated, addresses), *map(self._status_write, statuses)])
+        writes += self._address_writes(translated, addresses, taken)
+        await self._write([*writes, *map(self._status_write, statuses)])
 
     def _cluster_settings(self) -> Mapping[str, str]:
         system = self._feeds.get("Namespace", "kube-system")
@@ -343,7 +359,8 @@ class IngressController:
         labels = {namespace.key: namespace.metadata.labels for namespace in self._feeds.documents("Namespace")}
         nodes = {entry.address for node in self._feeds.nodes.list() for entry in node.addresses}
         proxy_ports = self._ledger.proxy_ports if self._ledger is not None else {}
-        addressing = Addressing(addresses, nodes, self._has_pool, proxy_ports, self._gateway_services.problems)
+        problems = self._gateway_services.problems
+        addressing = Addressing(addresses, nodes, self._has_pool, proxy_ports, problems, self._port_users)
         held = self._ledger.listeners if self._ledger is not None else None
         schemas = self._gateways.status_schemas()
         inputs = GatewayInputs(
@@ -386,7 +403,9 @@ class IngressController:
             reported.add((obj.uid, message))
         self._reported = reported
 
-    def _address_writes(self, translated: TranslatedIngresses, addresses: Sequence[str]) -> Iterator[StatusWrite]:
+    def _address_writes(
+        self, translated: TranslatedIngresses, addresses: Sequence[str], taken: Sequence[TakenPort]
+    ) -> Iterator[StatusWrite]:
         """Yield patches for the Ingresses' status addresses. An Ingress whose claims were all refused gets no address."""
         switch = switches.read(switches.INGRESS, self._cluster_settings())
         for ingress, _ in translated:
@@ -394,7 +413,7 @@ class IngressController:
                 continue  # the add-on detector needs to see it, and then gives the Ingress up
             refusal = self._refusals.get((ingress.KIND, ingress.key))
             desired = () if refusal is not None and refusal.whole else addresses
-            if write := self._ingress_addresses.write_for(ingress, desired):
+            if write := self._ingress_addresses.write_for(ingress, desired, taken):
                 yield write
 
     def _status_write(self, status: Status) -> StatusWrite:

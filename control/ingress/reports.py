@@ -14,8 +14,10 @@ from control.ingress.gateway.translation import Outcome, Refusal
 from control.ingress.ingresses import TranslatedIngress
 from control.ingress.ownership import Ownership
 from control.ingress.reach import Reach
+from control.ingress.takenports import PORT_TAKEN, TakenPort, ports_used_by
 from control.registry.tables import list_text
 from steersman.types import KubeObject
+from steersman.types.ingress import Ingress
 
 HOST_CONFLICT, PORT_CONFLICT, BACKEND_REFUSED, NOT_SERVED = (
     "HostConflict",
@@ -51,6 +53,18 @@ def warnings(translated: Translated, gateways: Outcome, ownership: Ownership, re
         *(Report(obj, BACKEND_REFUSED, problem) for obj, problem in reach.problems),
     ]
     return list({(report.obj.uid, report.message): report for report in reports}.values())
+
+
+def taken_ports(ingresses: Iterable[Ingress], taken: Sequence[TakenPort], gateways: Outcome) -> Iterator[Report]:
+    """Warn the Ingresses and Gateways whose visitors go to a Service. `taken` are the Ingresses' ports."""
+    for ingress in ingresses:
+        for port in taken:
+            if port.number in ports_used_by(ingress):
+                yield Report(ingress, PORT_TAKEN, port.event_message(ingress.namespace))
+    of_listeners = {(entry.owner.uid, entry.port_name): entry for entry in gateways.listeners if entry.taken}
+    for entry in of_listeners.values():
+        assert entry.taken is not None
+        yield Report(entry.owner, PORT_TAKEN, entry.taken.event_message(entry.owner.namespace))
 
 
 def refusals(claims: Iterable[Claim], ownership: Ownership) -> dict[tuple[str, str], Refusal]:

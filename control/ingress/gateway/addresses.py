@@ -17,6 +17,7 @@ from typing import Final
 from control.ingress.claims import digest
 from control.ingress.gateway.references import Lookup
 from control.ingress.gateway.views import Gateway
+from control.ingress.takenports import PortUsers
 from steersman.types import Service
 from steersman.types.proxy import Chain, Port
 from steersman_common.wellknown import MANAGED_BY_LABEL
@@ -38,6 +39,7 @@ class Addressing:
         has_pool: whether LoadBalancer Services get addresses of their own.
         proxy_ports: the ports that the previous translation assigned, by `OwnAddress.port_key`.
         problems: why a Gateway's Service could not be written, by the Gateway's key.
+        services: the Services that may have taken a listener's port.
     """
 
     shared: tuple[str, ...] = ()
@@ -45,6 +47,7 @@ class Addressing:
     has_pool: bool = False
     proxy_ports: Mapping[str, int] = field(default_factory=dict)
     problems: Mapping[str, str] = field(default_factory=dict)
+    services: PortUsers = field(default_factory=PortUsers)
 
 
 @dataclass(slots=True)

@@ -11,6 +11,7 @@ from control.ingress.gateway.conditions import condition
 from control.ingress.gateway.listeners import ListenerState
 from control.ingress.gateway.references import Problem, References, resolved
 from control.ingress.gateway.views import Condition, Gateway
+from control.ingress.takenports import TakenPort
 
 ROUTES_SHARED: Final = "RoutesShared"  # the reason of a condition and of an event
 MAX_ADDRESSES: Final = 16  # in a Gateway's status
@@ -88,6 +89,19 @@ def _resolved_refs_condition(gateway: Gateway, entries: Iterable[ListenerState],
 
 
 # --- addresses ------------------------------------------------------------------------------------------------------
+
+
+def taken_port(entry: ListenerState, addressing: Addressing, references: References) -> TakenPort | None:
+    """Return a listener's port if a Service has it at the Gateway's addresses."""
+    if not entry.serves:
+        return None
+    gateway = entry.gateway
+    if entry.own is None:
+        assigned, _ = _shared_addresses(gateway, addressing)
+        return addressing.services.taken(entry.transport, entry.listener.port, assigned)
+    assigned, _ = _own_addresses(gateway, addressing, references)
+    own_service = f"{gateway.namespace}/{addresses.service_name(gateway)}"
+    return addressing.services.taken(entry.transport, entry.listener.port, assigned, own_service)
 
 
 def _shared_addresses(gateway: Gateway, addressing: Addressing) -> tuple[Sequence[str], Problem | None]:

@@ -17,6 +17,7 @@ from control.ingress.gateway.definitions import GROUP
 from control.ingress.gateway.references import Problem, References, resolved
 from control.ingress.gateway.views import Gateway, Listener, ListenerSet, RouteNamespaces
 from control.ingress.rules import ALL, covering
+from control.ingress.takenports import PORT_TAKEN, TakenPort
 from steersman.selectors import from_label_selector
 from steersman.types.proxy import Chain, ClientValidation, Port
 from steersman_common.network.holders import holders_first
@@ -50,6 +51,7 @@ class ListenerState:
         unresolved: the first reference that is invalid or not permitted.
         routes: the attached routes, as "KIND/namespace/name".
         overlaps: another listener terminates TLS on this port for some of the same hosts.
+        taken: its port, if a Service gets the visitors. The proxies still listen there.
     """
 
     owner: Gateway | ListenerSet
@@ -64,6 +66,7 @@ class ListenerState:
     unresolved: Problem | None = None
     routes: set[str] = field(default_factory=set)
     overlaps: bool = False
+    taken: TakenPort | None = None
 
     @property
     def transport(self) -> str:
@@ -149,7 +152,9 @@ class ListenerState:
             if refused is not None
             else condition("Accepted", True, "Accepted")
         )
-        if self.serves:
+        if self.taken is not None:
+            programmed = condition("Programmed", False, PORT_TAKEN, self.taken.status_message())
+        elif self.serves:
             programmed = condition("Programmed", True, "Programmed")
         elif self.conflict is not None:
             programmed = condition("Programmed", False, self.conflict.reason, self.conflict.message)

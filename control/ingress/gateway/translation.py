@@ -185,6 +185,7 @@ class Translator:
                 statuses.append((route, _route_status(route, attached, rules, inputs)))
         for entry in listeners:
             _open_http(entry, inputs, outcome)
+            entry.taken = gatewaystatus.taken_port(entry, inputs.addressing, references)
         statuses += _gateway_statuses(gateways, owners, inputs, references, outcome)
         statuses += [
             (listener_set, gatewaystatus.set_status(owners.get(("ListenerSet", listener_set.key)), problem))

@@ -15,6 +15,7 @@ from control.ingress.gateway.translation import GatewayInputs, Translator
 from control.ingress.gateway.views import KINDS, GatewayObject
 from control.ingress.ownership import Ownership
 from control.ingress.ports import merged
+from control.ingress.takenports import PortUsers
 from steersman.types import ConfigMap, Secret, Service
 from steersman.types.proxy import Route
 from tests.unit.control.ingress.asking import choose
@@ -65,6 +66,7 @@ class Translated:
         pool: bool = False,
         proxy_ports: dict | None = None,
         after: Translated | None = None,
+        port_users: PortUsers | None = None,
     ) -> None:
         self.objects: dict[type, list[Any]] = {}
         documents = [one for text in (BASE, *manifests) for one in yaml.safe_load_all(text) if one]
@@ -82,7 +84,9 @@ class Translated:
         held = {(kind.KIND, one.key): one for kind, objects in self.objects.items() for one in objects}
         labels = {"default": {"team": "a"}, "elsewhere": {"team": "b"}}
         gateway = {kind: objects for kind, objects in self.objects.items() if issubclass(kind, GatewayObject)}
-        addressing = Addressing(addresses, has_pool=pool, proxy_ports=proxy_ports or {})
+        addressing = Addressing(
+            addresses, has_pool=pool, proxy_ports=proxy_ports or {}, services=port_users or PortUsers()
+        )
         world = GatewayInputs(
             gateway,
             lambda kind, key: held.get((kind, key)),
