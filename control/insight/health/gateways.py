@@ -29,6 +29,7 @@ class Listener(NamedTuple):
 
     name: str
     message: str
+    reason: str
 
 
 def of_resource(resource: Resource, document: Document, cluster: Cluster) -> Health:
@@ -111,7 +112,7 @@ def invalid_listeners(gateway: Document, name: str = "") -> Iterator[Listener]:
             # Conflicted is a failure when it is True. Other conditions are failures when they are not True.
             has_failed = (entry["status"] == "True") == (entry["type"] == "Conflicted")
             if has_failed and entry.get("message") and entry["type"] != "OverlappingTLSConfig":
-                yield Listener(listener["name"], entry["message"])
+                yield Listener(listener["name"], entry["message"], entry.get("reason", ""))
                 break
 
 

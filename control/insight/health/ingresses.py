@@ -9,14 +9,15 @@ from typing import Final
 from control.ingress import traefik
 from control.ingress.nginx.values import PREFIX
 from control.ingress.reports import HOST_CONFLICT
+from control.ingress.takenports import STATUS_ERROR, ports_used_by
 from control.insight.health import certificates, foreignsettings, policies
 from control.insight.health.cluster import Cluster
 from control.insight.health.result import HEALTHY, Health, Reason, unknown, waiting, worst, wrong
 from control.insight.health.services import of_backend, port_of
 from control.insight.ref import Ref
+from control.views.ingresses import IngressWithPorts
 from steersman.types import Event, Secret, Service
 from steersman.types.ingress import Ingress, IngressClass, IngressServiceBackend
-from steersman.types.meta import Condition
 from steersman_common.components.ingressclass import Rule, class_of
 from steersman_common.network import nodebalancer
 
@@ -51,8 +52,9 @@ def _parts(ingress: Ingress, cluster: Cluster) -> Iterator[Health]:
         return
     if name := unusable_password_secret(ingress, cluster):
         yield wrong(Reason.NOT_SERVED, f"Secret {name} does not exist, or has no key auth")
-    if conflict := port_conflict(cluster):
-        yield wrong(Reason.NOT_SERVED, conflict.message, PROXIES)
+    for port in taken_ports(ingress, cluster):
+        if port in ports_used_by(ingress):
+            yield wrong(Reason.NOT_SERVED, f"a Service has taken port {port}, and gets the requests")
     if event := whole_refusal(ingress, cluster):
         yield wrong(Reason.NOT_SERVED, event.message)
     elif not ingress.status.load_balancer.ingress:
@@ -153,8 +155,14 @@ def unusable_password_secret(ingress: Ingress, cluster: Cluster) -> str:
     return "" if is_map or "auth" in secret.data else name
 
 
-def port_conflict(cluster: Cluster) -> Condition | None:
-    """Return the condition which says that another Service has taken a port of the built-in proxies."""
-    proxies = cluster.objects.get(Service, PROXIES.namespace, PROXIES.name)
-    on_nodes = nodebalancer.condition_of(proxies) if proxies is not None else None
-    return on_nodes if on_nodes is not None and on_nodes.reason == nodebalancer.PORT_CONFLICT else None
+def taken_ports(ingress: Ingress, cluster: Cluster) -> dict[int, list[str]]:
+    """Return the ports whose visitors go to a Service, each with the Ingress's addresses at which they do."""
+    with_ports = cluster.objects.get(IngressWithPorts, ingress.namespace, ingress.name)
+    if with_ports is None:
+        return {}
+    taken: dict[int, list[str]] = {}
+    for entry in with_ports.status.load_balancer.ingress:
+        for port in entry.ports:
+            if port.error == STATUS_ERROR:
+                taken.setdefault(port.port, []).append(entry.ip)
+    return taken

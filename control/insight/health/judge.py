@@ -11,6 +11,7 @@ Besides the obvious failures, an object is `wrong` in these cases:
   address.
 - Ingress, route, Gateway: its class, Gateway, backend or port does not exist, a backend or listener is `wrong`, or a
   TLS Secret is missing or has expired.
+- Ingress, Gateway: a Service has taken a port that it needs, at one of its addresses.
 - Ingress: other namespaces have the hosts of all its rules. Only `steer why` finds a conflict of some rules.
 - Custom resource: a workload, pod or claim that it controls is `wrong`. While it is not `fine`, those that its status
   lists count too.

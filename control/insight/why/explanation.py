@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from enum import IntEnum
 from typing import Final, NamedTuple
@@ -197,7 +197,11 @@ def finding_of(event: Event) -> Finding:
     return Finding(text=f"{event.reason}: {message}{times}", time=event.last_timestamp or event.first_timestamp or "")
 
 
-def warnings(view: View, obj: KubeObject, limit: int = 3) -> tuple[Finding, ...]:
-    """Return an object's latest Warning events, newest first."""
-    events = [event for event in view.events(obj.uid, obj.namespace) if event.type == "Warning"]
+def warnings(view: View, obj: KubeObject, limit: int = 3, ignored: Collection[str] = ()) -> tuple[Finding, ...]:
+    """Return an object's latest Warning events, newest first, except those with an `ignored` reason."""
+    events = [
+        event
+        for event in view.events(obj.uid, obj.namespace)
+        if event.type == "Warning" and event.reason not in ignored
+    ]
     return tuple(finding_of(event) for event in reversed(events[-limit:]))

@@ -97,7 +97,8 @@ def answer_url(view: View, url: Url, namespace: str) -> Answer:
     first = steps[0]
     key = graph.Key(resource, metadata["namespace"], metadata["name"])
     if document:
-        if first.grade < Grade.FINE and first.pod is None:
+        is_about_rule = first.pod is None and first.cause.code != "load-balancer-port-conflict"
+        if first.grade < Grade.FINE and is_about_rule:
             fields = mentions.quoted_in(view, key, " ".join(first.cause.terms()))
             fields = fields or [Field("spec.rules", key.kind, key.name)]
             if first.is_symptom or first.undecided:

@@ -79,6 +79,22 @@ class StateSource:
         prefix = resource.namespace_prefix(namespace)
         return self._history.range(prefix, self.revision, limit=PAGE, after=after).kvs
 
+    def search_page(self, resource: Resource, markers: Sequence[bytes], after: str) -> tuple[str, Sequence[KeyValue]]:
+        """Search one page of all namespaces for objects that contain a marker, and that the caller may get or list.
+
+        Return the next value for `after` ("" at the end), and the matches.
+        """
+        page = self._history.range(resource.prefix, self.revision, limit=PAGE, after=after).kvs
+        matches = [kv for kv in page if any(marker in kv.value for marker in markers) and self._may_read(resource, kv)]
+        return (page[-1].key if len(page) == PAGE else ""), matches
+
+    def _may_read(self, resource: Resource, kv: KeyValue) -> bool:
+        namespace, _, name = kv.key.removeprefix(resource.prefix).rpartition("/")
+        requests = (("get", resource, namespace, name), ("list", resource, namespace, ""))
+        return any(
+            self._is_allowed(*request) and self.revision >= self._first_visible(*request) for request in requests
+        )
+
     def writes(self, resource: Resource, namespace: str, name: str) -> Sequence[PastWrite]:
         """Return an object's retained writes up to this revision, newest first."""
         self._require("get", resource, namespace, name)
@@ -126,6 +142,9 @@ class LoopSource:
 
     def page(self, resource: Resource, namespace: str, after: str) -> Sequence[KeyValue]:
         return self._call_in_loop(self._source.page, resource, namespace, after)
+
+    def search_page(self, resource: Resource, markers: Sequence[bytes], after: str) -> tuple[str, Sequence[KeyValue]]:
+        return self._call_in_loop(self._source.search_page, resource, markers, after)
 
     def writes(self, resource: Resource, namespace: str, name: str) -> Sequence[PastWrite]:
         return self._call_in_loop(self._source.writes, resource, namespace, name)

@@ -152,6 +152,18 @@ class View:
             if any(marker in kv.value for marker in markers):
                 yield msgspec.json.decode(kv.value)
 
+    def search_readable(self, kind: type[K], markers: Sequence[bytes]) -> Iterator[K]:
+        """Yield the objects whose JSON contains a marker, from every namespace in which the caller may read them."""
+        resource = self.resource(kind)
+        if resource is None:
+            return
+        after = ""
+        while True:
+            after, matches = self._source.search_page(resource, markers, after)
+            yield from (kind.decode(kv.value) for kv in matches)
+            if not after:
+                return
+
     def marked(self, kind: type[K], namespace: str) -> Sequence[K]:
         """Return the objects with a rare sign that health looks for, without decoding the others."""
         resource = self.resource(kind)

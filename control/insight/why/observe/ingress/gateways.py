@@ -8,6 +8,7 @@ from typing import Final
 from control.ingress.gateway.addresses import SHARED_ADDRESS
 from control.ingress.gateway.definitions import CONTROLLER, GROUP
 from control.ingress.gateway.gatewaystatus import ROUTES_SHARED
+from control.ingress.takenports import PORT_TAKEN
 from control.insight.health import certificates as tls
 from control.insight.health import gateways as rules
 from control.insight.health.conventions.conditions import conditions_of
@@ -19,7 +20,7 @@ from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Grade, finding_of, note, waiting, wrong
 from control.insight.why.fixes import Fix
 from control.insight.why.observe.custom import anything
-from control.insight.why.observe.ingress import certificates, requests
+from control.insight.why.observe.ingress import certificates, requests, takenports
 from control.insight.why.observe.network import services
 from control.registry import Resource
 from steersman.answers import Finding
@@ -54,7 +55,7 @@ def examine(view: View, resource: Resource, document: Document) -> Iterator[Expl
         yield from of_secrets
         if any(explanation.grade is Grade.WAITING for explanation in of_secrets):
             return  # its listener is invalid until the certificate exists
-        yield from _invalid_listeners(document, rules.invalid_listeners(document))
+        yield from _invalid_listeners(view, document, rules.invalid_listeners(document))
     if resource.kind == "Gateway":
         yield from _examine_gateway(view, document)
     yield from anything.examine(view, resource, document)
@@ -123,7 +124,7 @@ def route_faults(view: View, route: Document) -> Iterator[Explanation]:
         if gateway is not None:
             faults = (
                 *_missing_address(gateway),
-                *_invalid_listeners(gateway, rules.closed_listeners(reference, gateway)),
+                *_invalid_listeners(view, gateway, rules.closed_listeners(reference, gateway)),
             )
             yield from (fault.behind("is not served") for fault in faults)
         elif view.is_missing(GATEWAY, gateway_namespace, reference["name"]):
@@ -149,7 +150,7 @@ def listener_faults(view: View, route: Document, url: Url) -> Iterator[Explanati
         entry for entry in listeners if (entry[1]["protocol"].lower(), entry[1]["port"]) == (url.scheme, url.port)
     ]
     for gateway, listener in matching:
-        yield from _invalid_listeners(gateway, rules.invalid_listeners(gateway, listener["name"]))
+        yield from _invalid_listeners(view, gateway, rules.invalid_listeners(gateway, listener["name"]))
     if not matching:
         offered = ", ".join(f"{listener['protocol']} on {listener['port']}" for _, listener in listeners) or "none"
         cause = Cause(
@@ -160,6 +161,40 @@ def listener_faults(view: View, route: Document, url: Url) -> Iterator[Explanati
             offered=offered,
         )
         yield wrong("is not served", cause, "add a listener, or change the URL")
+
+
+def taken_port_faults(view: View, route: Document, url: Url) -> Iterator[Explanation]:
+    """Explain that a Service has a URL's port at the addresses of a route's Gateway."""
+    for reference in route["spec"].get("parentRefs") or ():
+        kind = reference.get("kind", "Gateway")
+        if kind not in rules.LISTENING_KINDS:
+            continue
+        namespace = reference.get("namespace") or route["metadata"]["namespace"]
+        parent = view.get(f"{GROUP}/v1/{kind}", namespace, reference["name"])
+        if parent is None:
+            continue
+        for listener in _taken_listeners(parent):
+            is_attached = reference.get("sectionName") in (None, listener["name"])
+            if is_attached and listener["port"] == url.port and listener["protocol"] != "UDP":
+                yield _taken_port(view, parent, listener)
+                return
+
+
+def _taken_listeners(owner: Document) -> list[Document]:
+    """Return the listeners of a Gateway or ListenerSet whose port a Service has."""
+    names = {listener.name for listener in rules.invalid_listeners(owner) if listener.reason == PORT_TAKEN}
+    return [listener for listener in owner["spec"]["listeners"] if listener["name"] in names]
+
+
+def _taken_port(view: View, owner: Document, listener: Document) -> Explanation:
+    """Explain the taken port of a Gateway's or ListenerSet's listener."""
+    namespace = owner["metadata"]["namespace"]
+    gateway: Document | None = owner
+    if parent := owner["spec"].get("parentRef"):
+        gateway = view.get(GATEWAY, parent.get("namespace") or namespace, parent["name"])
+    addresses = [entry["value"] for entry in (gateway or {}).get("status", {}).get("addresses", ())]
+    protocol = "UDP" if listener["protocol"] == "UDP" else "TCP"
+    return takenports.explain(view, namespace, listener["port"], addresses, protocol)
 
 
 def _key(gateway: Document) -> str:
@@ -179,11 +214,15 @@ def _missing_address(gateway: Document) -> Iterator[Explanation]:
         yield wrong("has no usable address", cause, remedy)
 
 
-def _invalid_listeners(gateway: Document, listeners: Iterable[Listener]) -> Iterator[Explanation]:
+def _invalid_listeners(view: View, gateway: Document, listeners: Iterable[Listener]) -> Iterator[Explanation]:
     metadata = gateway["metadata"]
     text = "change the listener's port, protocol, hostname or certificateRefs"
     fix = Fix(text, f"{gateway['kind'].lower()}/{metadata['name']}", namespace=metadata["namespace"])
+    taken = {spec["name"]: spec for spec in _taken_listeners(gateway)}
     for listener in listeners:
+        if spec := taken.get(listener.name):
+            yield _taken_port(view, gateway, spec).behind(f"is unreachable on port {spec['port']}")
+            continue
         cause = Cause(
             "listener-invalid",
             "listener {listener} of Gateway {gateway} reports: {message}",
@@ -222,7 +261,10 @@ def _urls(view: View, route: Document) -> Iterator[tuple[Url, str]]:
         for reference, gateway in rules.gateways_of(route, cluster_of(view)):
             if gateway is None:
                 continue
+            taken = _taken_listeners(gateway)
             for listener in _http_listeners(gateway):
+                if listener in taken:
+                    continue  # the proxy would respond, but visitors do not reach it
                 host = (route["spec"].get("hostnames") or [listener.get("hostname", "")])[0]
                 url = requests.sample_url(listener["protocol"].lower(), host, listener["port"], path)
                 if url is not None and reference.get("sectionName") in (None, listener["name"]):

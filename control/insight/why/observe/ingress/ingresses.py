@@ -10,6 +10,7 @@ from typing import Final
 import msgspec
 
 from control.ingress.reports import HOST_CONFLICT, NOT_SERVED, PORT_CONFLICT
+from control.ingress.takenports import PORT_TAKEN
 from control.insight.health import ingresses
 from control.insight.health.ingresses import Server
 from control.insight.ref import Ref
@@ -18,7 +19,7 @@ from control.insight.why.clues import graph, spelling
 from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Grade, label, listed, note, warnings, wrong
 from control.insight.why.fixes import Fix, Remedy, advise
-from control.insight.why.observe.ingress import certificates, requests
+from control.insight.why.observe.ingress import certificates, requests, takenports
 from control.insight.why.observe.network import connections, services
 from control.insight.why.observe.objects import addons, foreignsettings, missing
 from control.registry.kinds.networking import ingress_backends
@@ -47,6 +48,7 @@ def examine(view: View, obj: Ingress) -> Iterator[Explanation]:
     name = metadata["name"]
     faults = list(class_faults(view, ingress))
     is_builtin = not faults
+    faults += takenports.of_ingress(view, obj) if is_builtin else ()
     routes = []
     for host, path, backend in ingress_backends(spec):
         service = backend.get("service") or {}
@@ -69,9 +71,6 @@ def examine(view: View, obj: Ingress) -> Iterator[Explanation]:
     yield from _beside_traefik(view, obj) if is_builtin else ()
     of_secrets = ingresses.tls_faults(obj, cluster_of(view))
     yield from (certificates.explain(view, namespace, fault) for fault in of_secrets)
-    if is_builtin and (on_nodes := ingresses.port_conflict(cluster_of(view))):
-        remedy = "give that Service another port, or the type ClusterIP"
-        yield wrong("may be unreachable", quoted("load-balancer-port-conflict", on_nodes.message), remedy)
     hosts = [rule["host"] for rule in spec.get("rules") or () if rule.get("host")]
     hint = Finding(text=f"it serves only requests for {listed(hosts)}; other hosts return 404") if hosts else None
     addresses = [address.ip or address.hostname for address in obj.status.load_balancer.ingress]
@@ -94,7 +93,7 @@ def examine(view: View, obj: Ingress) -> Iterator[Explanation]:
     findings = (
         Finding(text="; ".join(routes) or f"Ingress {name} has no rules"),
         *([hint] if hint else []),
-        *warnings(view, obj),
+        *warnings(view, obj, ignored=[PORT_TAKEN]),  # the event outlives the conflict
     )
     yield requests.summary(tried, f"is served at {listed(map(str, addresses))}", findings)
 

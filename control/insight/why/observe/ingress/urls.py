@@ -19,7 +19,7 @@ from control.insight.why.cause import Cause, quoted
 from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Grade, label, listed, symptom, warnings, wrong
 from control.insight.why.fixes import Fix
-from control.insight.why.observe.ingress import certificates, gateways, ingresses
+from control.insight.why.observe.ingress import certificates, gateways, ingresses, takenports
 from control.insight.why.observe.ingress.requests import UNREACHABLE, Request
 from control.insight.why.observe.network import connections, services
 from control.insight.why.ranking import by_severity
@@ -55,7 +55,8 @@ def follow(view: View, url: Url, namespace: str) -> tuple[Document | None, list[
         text=f"rule: path {path.value} ({path.kind}) of {_title(owner)} in namespace {metadata['namespace']}",
         object=label(owner["kind"], metadata["name"]),
     )
-    faults = list(request.proxy_faults(metadata["namespace"]))
+    taken = _taken_port(view, owner, url)
+    faults = [*taken, *request.proxy_faults(metadata["namespace"])]
     if owner["kind"] == "Ingress" and url.scheme == "https":
         orders = [
             certificates.explain(view, metadata["namespace"], fault)
@@ -67,7 +68,7 @@ def follow(view: View, url: Url, namespace: str) -> tuple[Document | None, list[
         secure = changed(url, scheme="https", port=route.redirect.port or DEFAULT_PORTS["https"])
         target, (first, *others) = follow(view, secure, namespace)
         return target, [first.behind(f"redirects to {secure}, which {first.state}"), *others]
-    faults += _backend_faults(view, request, route, owner)
+    faults += _backend_faults(view, request, route, owner, send=not taken)
     first, *others = by_severity(faults) or [_success(request, route, owner)]
     return owner, [replace(first, findings=tuple(dict.fromkeys((rule, *request.steps, *first.findings)))), *others]
 
@@ -82,6 +83,21 @@ def _title(document: Document) -> str:
     return f"{document['kind']} {document['metadata']['name']}"
 
 
+def _taken_port(view: View, owner: Document, url: Url) -> list[Explanation]:
+    """Explain that the visitors of a URL reach a Service, and not the proxy that has the rule of `owner`."""
+    namespace = owner["metadata"]["namespace"]
+    faults = list(takenports.of_address(view, namespace, url))
+    if owner["kind"] == "Ingress":
+        faults += takenports.of_ingress_url(view, Ingress.from_dict(owner), url)
+    elif owner["kind"] == "Service":  # a rule for TLS passthrough has only the name of its backend
+        for document in view.list(INGRESS, namespace):
+            if any(_covers(host, url.host) for host in _hosts(document)):
+                faults += takenports.of_ingress_url(view, Ingress.from_dict(document), url)
+    else:
+        faults += gateways.taken_port_faults(view, owner, url)
+    return faults[:1]
+
+
 def _upgrades(url: Url, route: Route) -> bool:
     """Whether a route only redirects from HTTP to HTTPS."""
     redirect = route.redirect
@@ -90,7 +106,9 @@ def _upgrades(url: Url, route: Route) -> bool:
     return redirect.host in ("", url.host) and not (redirect.path or redirect.location) and redirect.prefix is None
 
 
-def _backend_faults(view: View, request: Request, route: Route, owner: Document) -> Iterator[Explanation]:
+def _backend_faults(
+    view: View, request: Request, route: Route, owner: Document, *, send: bool
+) -> Iterator[Explanation]:
     """Yield the faults of a route's backends, and then of its responses, which explain a failure less well."""
     if route.redirect is not None or 0 < route.status < 400:
         return
@@ -104,7 +122,7 @@ def _backend_faults(view: View, request: Request, route: Route, owner: Document)
             fix = Fix("point the rule at a Service that exists", label(owner["kind"], owner["metadata"]["name"]))
             yield symptom("", cause, fix).behind(state, *warnings(view, PartialObject.from_dict(owner)))
         return
-    responses = list(request.response_faults())
+    responses = list(request.response_faults()) if send else []
     state = "fails for some requests" if request.status or len(backends) > 1 else UNREACHABLE
     for backend in backends:
         namespace, _, name = backend.service.partition("/")
@@ -187,6 +205,8 @@ def _object_faults(view: View, document: Document, url: Url) -> Iterator[Explana
         faults = [*gateways.route_faults(view, document), *gateways.listener_faults(view, document, url)]
     else:
         faults = list(ingresses.class_faults(view, document))
+        if not faults:
+            yield from _taken_port(view, document, url)
         if url.port != DEFAULT_PORTS[url.scheme]:
             cause = Cause("not-checked", "Ingresses use the ports 80 and 443, not {port}", port=url.port)
             remedy = "if a load balancer forwards that port, ask again without it"

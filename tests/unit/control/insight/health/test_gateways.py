@@ -3,6 +3,7 @@
 import pytest
 
 from control.ingress.gateway.definitions import CONTROLLER, GROUP, definitions
+from control.ingress.takenports import PORT_TAKEN
 from tests.unit.control.api.customresources.conftest import cluster  # noqa: F401 - a fixture
 
 LISTENER = {"name": "http", "protocol": "HTTP", "port": 80}
@@ -50,3 +51,33 @@ async def test_why_explains_the_health_of_routes(cluster, kind):  # noqa: F811
         await client.patch(plural, name, {"status": {"parents": [parent]}}, "default", subresource="status")
         answer = await client.why(plural, name, "default")
         assert (answer.state, answer.reason, answer.code) == expected
+
+
+async def test_why_names_the_service_that_has_a_listeners_port(cluster):  # noqa: F811
+    for definition in definitions():
+        if definition["spec"]["names"]["kind"] in ("Gateway", "HTTPRoute"):
+            await cluster.define(definition)
+    client = cluster.client
+
+    async def create(api_version, kind, name, spec, status):
+        metadata = {"name": name, "namespace": "default"}
+        await client.create({"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec})
+        await client.patch(kind, name, {"status": status}, "default", subresource="status")
+
+    await create("v1", "Service", "nginx", {"ports": [{"port": 80}], "externalIPs": ["192.0.2.1"]}, {})
+    taken = {**condition("Programmed", "False"), "reason": PORT_TAKEN}
+    listener = {"name": "http", "attachedRoutes": 1, "supportedKinds": [], "conditions": [taken]}
+    status = {"addresses": [{"value": "192.0.2.1"}], "listeners": [listener]}
+    await create(f"{GROUP}/v1", "Gateway", "edge", {"gatewayClassName": "steersman", "listeners": [LISTENER]}, status)
+    parent = {
+        "parentRef": {"name": "edge"},
+        "controllerName": CONTROLLER,
+        "conditions": [condition("Accepted", "True")],
+    }
+    await create(f"{GROUP}/v1", "HTTPRoute", "shop", {"parentRefs": [{"name": "edge"}]}, {"parents": [parent]})
+    for plural, name in (("gateways", "edge"), ("httproutes", "shop")):
+        answer = await client.why(plural, name, "default")
+        assert (answer.state, answer.cause) == (
+            "wrong",
+            "Service nginx has port 80 at 192.0.2.1, and gets the requests",
+        )

@@ -35,6 +35,7 @@ class Scene:
     def __init__(self) -> None:
         self.now = START
         self.forbidden: set[str] = set()  # resources that the caller may not see
+        self.forbidden_namespaces: set[str] = set()  # "" stands for all namespaces at once, and for the cluster scope
         self.agents = Agents()
         self.usage: dict[str, Document] = {}  # by claim name: its metrics
         self.logs: dict[Any, list[str]] = {}  # by pod name, or by pod, container and `previous`
@@ -123,8 +124,8 @@ class Scene:
         return msgspec.json.decode(kv.value) if kv is not None else None
 
     def _source(self, kind: type[StateSource]) -> StateSource:
-        def may(_verb: str, resource: Resource, _namespace: str, _name: str) -> bool:
-            return resource.plural not in self.forbidden
+        def may(_verb: str, resource: Resource, namespace: str, _name: str) -> bool:
+            return resource.plural not in self.forbidden and namespace not in self.forbidden_namespaces
 
         return kind(History(self._state), self._index, may, self._state.revision, lambda: self._state.revision)
 
