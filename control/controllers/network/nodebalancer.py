@@ -83,6 +83,13 @@ class Host(NamedTuple):
         ]
 
 
+class PortUse(NamedTuple):
+    """How the Service with this key uses a port on the nodes. `wording` has the placeholder `{service}`."""
+
+    key: str
+    wording: str
+
+
 @dataclass(frozen=True, slots=True)
 class View:
     """All Services that want an address, and the nodes.
@@ -90,7 +97,7 @@ class View:
     Attributes:
         enabled: the cluster has nodes but no pool, and its administrator allows the nodes' addresses.
         serving: for each Service with externalTrafficPolicy Local, the nodes with endpoints.
-        taken: the ports that Services have on the nodes by other means, each with a description of its user.
+        taken: the ports that Services have on the nodes by other means.
         k3s: whether ServiceLB's labels apply.
         prefers_public: whether a status with public addresses leaves out the private ones.
     """
@@ -99,7 +106,7 @@ class View:
     hosts: tuple[Host, ...]
     enabled: bool = True
     serving: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    taken: Mapping[str, str] = field(default_factory=dict)
+    taken: Mapping[str, PortUse] = field(default_factory=dict)
     k3s: bool = False
     prefers_public: bool = False
     conflicts: Conflicts = field(default_factory=Conflicts)
@@ -178,13 +185,19 @@ def _port_problem(service: Service, port: ServicePort, view: View, owners: Mappi
     name = _name(port)
     if port.port in RESERVED_PORTS:
         return f"port {name} is reserved for SSH and the cluster's own servers"
-    if name in view.taken:
-        return f"port {name} is {view.taken[name]}"
+    if use := view.taken.get(name):
+        return f"port {name} is {use.wording.format(service=_title(use.key, service))}"
     if owners[name] == service.key:
         return ""
     if owners[name] == PROXY_SERVICE:
         return f"port {name} is used by the proxies of Ingresses and Gateways, or reserved for their hosts"
-    return f"port {name} is used by Service {owners[name]}"
+    return f"port {name} is used by {_title(owners[name], service)}"
+
+
+def _title(key: str, reader: Service) -> str:
+    """Name a Service in the status and events of another. One team must not learn the names of another's Services."""
+    is_visible = key.startswith(f"{reader.namespace}/") or reader.key == PROXY_SERVICE
+    return f"Service {key}" if is_visible else "a Service in another namespace"
 
 
 def _candidates(service: Service, view: View) -> list[Host]:
@@ -304,16 +317,17 @@ def _patch(
     return Patch.of(service, {"status": status}, subresource="status", done=event, if_unchanged=True)
 
 
-def taken_ports(services: Iterable[Service], nodes: Iterable[Node]) -> dict[str, str]:
-    """Map each port that is used on the nodes, as a NodePort or through `externalIPs`, to a description of its use."""
+def taken_ports(services: Iterable[Service], nodes: Iterable[Node]) -> dict[str, PortUse]:
+    """Return the ports that are used on the nodes, as a NodePort or through `externalIPs`."""
     addresses = {address.address for node in nodes for address in node.status.addresses}
     taken = {}
     for service in services:
-        taken[port_name(service.spec.health_check_node_port, "TCP")] = f"a node port of Service {service.key}"
+        as_node_port = PortUse(service.key, "a node port of {service}")
+        taken[port_name(service.spec.health_check_node_port, "TCP")] = as_node_port
         for port in service.spec.ports:
-            taken[port_name(port.node_port, port.protocol)] = f"a node port of Service {service.key}"
+            taken[port_name(port.node_port, port.protocol)] = as_node_port
             if addresses.intersection(map(canonical, service.spec.external_ips)):
-                taken[_name(port)] = f"used by Service {service.key}, whose externalIPs name a node"
+                taken[_name(port)] = PortUse(service.key, "used by {service}, whose externalIPs name a node")
     return taken
 
 

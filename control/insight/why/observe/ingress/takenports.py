@@ -15,19 +15,18 @@ from control.ingress.takenports import ports_used_by
 from control.insight.health.ingresses import taken_ports
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
-from control.insight.why.cluster.view import View, cluster_of, per_view
+from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, listed, wrong
 from control.insight.why.fixes import fix_spec
+from control.insight.why.observe.network.portusers import exposed_services
 from steersman.types import Node, Service
 from steersman.types.ingress import Ingress
 from steersman_common.network.ipfamilies import canonical, family_of
-from steersman_common.network.nodebalancer import PROXY_SERVICE
 from steersman_common.network.serviceaddresses import Destination, external_destinations, node_aliases, with_aliases
 from steersman_common.nodes.inspections import Url
 
 UNREACHABLE: Final = "is unreachable"
 PARTLY_UNREACHABLE: Final = "is unreachable at some addresses"
-EXPOSED_MARKERS: Final = (b'"LoadBalancer"', b'"NodePort"', b'"externalIPs"')  # other Services need not be decoded
 
 
 def of_ingress(view: View, ingress: Ingress) -> Iterator[Explanation]:
@@ -55,7 +54,7 @@ def of_address(view: View, namespace: str, url: Url) -> Iterator[Explanation]:
     """Explain a URL whose host is the address of a Service that does not lead to the proxies."""
     if not canonical(url.host):
         return
-    for service in _exposed_services(view):
+    for service in exposed_services(view):
         if not _is_of_gateway(service) and _addresses_of(service, "TCP", url.port, [url.host], {}):
             yield _blame(service, namespace, url.port, [url.host])
             return
@@ -66,7 +65,7 @@ def explain(view: View, namespace: str, port: int, addresses: Sequence[str], pro
     aliases = {address: {family_of(address).unspecified} for address in addresses}  # if the nodes are hidden
     if view.may_list(Node, ""):
         aliases = node_aliases(node.status.addresses for node in view.list(Node))
-    for service in _exposed_services(view):
+    for service in sorted(exposed_services(view), key=_is_of_gateway):  # a Gateway's own Service is the last suspect
         if held := _addresses_of(service, protocol, port, addresses, aliases):
             return _blame(service, namespace, port, held)
     cause = Cause("load-balancer-port-conflict", "another Service has port {port}, and gets the requests", port=port)
@@ -75,13 +74,6 @@ def explain(view: View, namespace: str, port: int, addresses: Sequence[str], pro
 
 def _state(ingress: Ingress, addresses: Sequence[str]) -> str:
     return PARTLY_UNREACHABLE if len(addresses) < len(ingress.status.load_balancer.ingress) else UNREACHABLE
-
-
-@per_view
-def _exposed_services(view: View) -> list[Service]:
-    """Return the readable Services that may have a port outside. A Gateway's own Service is the last suspect."""
-    services = [service for service in view.search_readable(Service, EXPOSED_MARKERS) if service.key != PROXY_SERVICE]
-    return sorted(services, key=_is_of_gateway)
 
 
 def _is_of_gateway(service: Service) -> bool:

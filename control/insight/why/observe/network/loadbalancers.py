@@ -10,11 +10,13 @@ from control.insight.why.cause import Cause, quoted
 from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, as_clause, listed, note, symptom, wrong
 from control.insight.why.fixes import Remedy, fix_spec
+from control.insight.why.observe.network.portusers import foreign_users_on_nodes
 from control.insight.why.observe.objects import addons
 from steersman.types import Service
 from steersman_common.components import conflicts, services
 from steersman_common.components.conflicts import Conflict
 from steersman_common.foreign.values import requested_addresses
+from steersman_common.network.nodebalancer import condition_of
 
 CHECK_OTHER_CONTROLLER: Final = (
     "check the address pools and the log of the other load balancer. To leave all Services to it, run "
@@ -25,7 +27,7 @@ CHECK_OTHER_CONTROLLER: Final = (
 def examine(view: View, service: Service) -> Iterator[Explanation]:
     if fault := fault_of(service, cluster_of(view)):
         state = "is only partly served" if service.status.load_balancer.ingress else "has no external IP yet"
-        explanation = _because_of_add_on(view, service, fault) or _explain(service, fault)
+        explanation = _because_of_add_on(view, service, fault) or _explain(view, service, fault)
         yield explanation.behind(state).explaining(fault.health)
     elif conflict := _kept(view, service):
         yield note("is not left to your load balancer", quoted("add-on-conflict", conflict.problem), conflict.remedy)
@@ -65,12 +67,15 @@ def _foreign_failure(view: View, service: Service) -> str:
     return ""
 
 
-def _explain(service: Service, fault: Fault) -> Explanation:
+def _explain(view: View, service: Service, fault: Fault) -> Explanation:
     message = fault.health.message
     match fault.case:
         case Case.PORT_CONFLICT:
             fix = fix_spec("free the port, choose another one, or request another address", service)
-            return wrong("", quoted("load-balancer-port-conflict", message), fix)
+            cause = quoted("load-balancer-port-conflict", message)
+            if condition_of(service) is not None and (users := foreign_users_on_nodes(view, service)):
+                cause = cause.wrapped("{cause} ({services})", services=listed(users))
+            return wrong("", cause, fix)
         case Case.NOT_SERVED:
             return wrong("", quoted("load-balancer-not-served", message), "check the nodes that should serve it")
         case Case.FOREIGN_CLASS:

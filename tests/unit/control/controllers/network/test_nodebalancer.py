@@ -157,3 +157,14 @@ def test_a_status_does_not_mix_public_and_private_addresses(spec, hosts, serving
 def test_an_older_cluster_keeps_serving_at_private_addresses():
     (web,) = settled(service("web", 80), hosts=(HOME, VPS))
     assert list(served(web)) == [HOME.address, VPS.address]
+
+
+def test_a_conflict_does_not_name_the_service_of_another_namespace():
+    node = Node.from_dict({"status": {"addresses": [{"type": "InternalIP", "address": A.address}]}})
+    external = service("theirs/ext", 8080, type="ClusterIP", externalIPs=[A.address])
+    (holder,) = settled(service("theirs/nginx", 80))
+    web, _ = settled(service("web", 80, 8080), holder, taken=taken_ports([external], [node]))
+    assert condition_of(web).message == (
+        "port 80/TCP is used by a Service in another namespace; "
+        "port 8080/TCP is used by a Service in another namespace, whose externalIPs name a node"
+    )
