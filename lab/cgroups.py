@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import os
 import signal
+from contextlib import suppress
 from pathlib import Path
 
 from lab.topology import LabError
@@ -90,6 +91,13 @@ def freeze(group: str, *, frozen: bool) -> None:
         (path / "cgroup.freeze").write_text("1" if frozen else "0")
 
 
+def thaw_all(group: str) -> None:
+    """Thaw the group, and the descendants that were frozen on their own, such as a lab's paused hosts."""
+    for directory, _, _ in os.walk(_base() / group):
+        with suppress(OSError):  # the cgroup was removed meanwhile
+            freeze(str(Path(directory).relative_to(_base())), frozen=False)
+
+
 def is_frozen(group: str) -> bool:
     path = _base() / group
     try:
@@ -101,14 +109,14 @@ def is_frozen(group: str) -> bool:
 
 
 def signal_all(group: str, number: int = signal.SIGKILL) -> int:
-    """Send a signal to every process of the group, thaw the group, and return the number of processes."""
+    """Send a signal to every process of the group, thaw them all, and return their number."""
     pids = processes(group)
     for pid in pids:
         try:
             os.kill(pid, number)
         except ProcessLookupError:
             continue
-    freeze(group, frozen=False)
+    thaw_all(group)  # with cgroup v1, a frozen process does not even die
     return len(pids)
 
 

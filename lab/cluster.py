@@ -192,12 +192,20 @@ def down(name: str, progress: Progress) -> bool:
     release(name)  # a command that is still starting the lab notices, and gives up its lock
     with lab_lock(name, progress):
         release(name)
+        _delete_data(topology.directory)
+        with machine_lock():
+            contexts.remove(name, invoker.current(), progress)
         if topology.directory.exists():
             shutil.rmtree(topology.directory)
         (STATE_ROOT / f".{name}.lock").unlink(missing_ok=True)
-    with machine_lock():
-        contexts.remove(name, invoker.current(), progress)
     return existed
+
+
+def _delete_data(directory: Path) -> None:
+    """Delete the disks of a lab's hosts. If this is interrupted, the lab keeps its name, but cannot be resumed."""
+    (directory / "secrets.json").unlink(missing_ok=True)
+    if (directory / "hosts").exists():
+        shutil.rmtree(directory / "hosts")
 
 
 def _unmount_below(directory: Path) -> None:

@@ -10,16 +10,14 @@ import json
 import os
 import resource
 import shutil
-import signal
 import subprocess
 import sys
 import time
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import steersman_servers
-from lab import cgroups, etcd, gluster, host_init, imagedisk, monitoring, network, restrictions
+from lab import cgroups, etcd, frozendisks, gluster, host_init, imagedisk, monitoring, network, restrictions
 from lab.topology import (
     GRPC_PORT,
     PROFILES,
@@ -35,12 +33,12 @@ from lab.topology import (
 from lab.uplink import nodes
 from net.dns.resolvconf import DEFAULT_PATH, ResolvConf
 from node.checks import ports
-from node.volumes import freezer
 from steersman._files import write_atomically
 from steersman_cli.machine.invoker import PROXY_VARIABLES
 from steersman_common.volumes.room import BOOT_ID, LAB_MACHINE_BOOT_ID
 
 OPEN_FILES = 65536
+TRIES_PER_THAW = 50  # about once a second, because a thaw reads the mounts of every process
 PKI = "/etc/steersman/pki"
 JOIN_TOKEN = "/etc/steersman/join-token"  # noqa: S105 - a path, not a secret
 # Nodes share the user's disk, so their thresholds are small and absolute. These are environment variables so that
@@ -406,28 +404,14 @@ def kill(topology: Topology, host: Host) -> None:
     network.unplug(topology, host)
 
 
-def _thaw_volumes(group: str) -> None:
-    """Thaw the volumes that a backup has frozen.
-
-    The kernel outlives a lab's host, and a process that is blocked on a frozen file system cannot be killed.
-    """
-    for pid in cgroups.processes(group):
-        with suppress(OSError):
-            command_line = Path(f"/proc/{pid}/cmdline")
-            if os.fsencode(freezer.__file__) in command_line.read_bytes().split(b"\0"):
-                os.kill(pid, signal.SIGTERM)
-                for _ in range(250):
-                    if not command_line.read_bytes():  # it has exited
-                        break
-                    time.sleep(0.02)
-
-
 def wait_empty(group: str, *, tries: int = 3000) -> None:
     """Kill the processes of a cgroup, and wait until they have exited. Raises LabError after a minute."""
-    _thaw_volumes(group)
-    for _ in range(tries):
-        if not cgroups.processes(group):
+    for attempt in range(tries):
+        pids = cgroups.processes(group)
+        if not pids:
             return
+        if attempt % TRIES_PER_THAW == 0:  # a backup can freeze a volume until it is killed
+            frozendisks.thaw(pids)
         cgroups.signal_all(group)
         time.sleep(0.02)
     raise LabError(f"some processes in {group} did not exit: {cgroups.processes(group)}")

@@ -34,7 +34,7 @@ def stop(topology: Topology, progress: Progress, *, grace: float = GRACE_S) -> b
             group = f"{topology.cgroup}/{host.name}"
             if agent := hosts.services(topology, host).get("node"):
                 _send(agent, signal.SIGSTOP)  # a killed agent would be restarted
-            cgroups.freeze(group, frozen=False)
+            cgroups.thaw_all(group)
             containers += _main_processes(set(cgroups.processes(group)) - set(cgroups.processes(f"{group}/host")))
         try:
             _terminate(containers, grace, progress)

@@ -27,3 +27,17 @@ def test_processes_of_other_pid_namespaces_are_not_listed(tmp_path: Path, monkey
     (membership,) = cgroups.create("lab")
     membership.write_text("0\n7\n")
     assert cgroups.processes("lab") == [7]
+
+
+def test_a_signal_reaches_the_processes_of_frozen_descendants(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """With cgroup v1, a frozen process does not even die, and thawing its parent leaves it frozen."""
+    monkeypatch.setattr(cgroups, "ROOT", tmp_path)
+    (tmp_path / "freezer").mkdir()
+    frozen = ("lab/node-1", "lab/node-2/pods/web", "other/node-1")
+    for group in frozen:
+        cgroups.create(group)
+        cgroups.freeze(group, frozen=True)
+
+    cgroups.signal_all("lab")
+
+    assert [group for group in frozen if cgroups.is_frozen(group)] == ["other/node-1"]
