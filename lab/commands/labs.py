@@ -155,6 +155,8 @@ def up(
         if "offline" in settings:
             raise LabError("use either --offline or --online, not both")
         settings["offline"] = False
+    if _gives_monitoring_flags(context) and _has_monitoring_host(name):
+        settings["monitoring"] = True
     if "prometheus_port" in settings and "monitoring" not in settings:
         click.echo("warning: --prometheus-port has no effect without --monitoring", err=True)
         del settings["prometheus_port"]
@@ -162,6 +164,17 @@ def up(
     if "monitoring" not in settings:
         _refuse_monitoring_options(context, monitoring_options)
     _bring_up(name, settings, timeout, output, restore, monitoring_options if "monitoring" in settings else None)
+
+
+def _gives_monitoring_flags(context: click.Context) -> bool:
+    sources = map(context.get_parameter_source, (*MONITORING_OPTIONS, "prometheus_port"))
+    return ParameterSource.COMMANDLINE in sources
+
+
+def _has_monitoring_host(name: str) -> bool:
+    from lab import cluster  # noqa: PLC0415
+
+    return cluster.is_complete(name) and cluster.load(name).monitoring is not None
 
 
 def _refuse_monitoring_options(context: click.Context, options: dict[str, Any]) -> None:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import json
 from contextlib import nullcontext
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from click.testing import CliRunner
@@ -15,9 +18,11 @@ from lab.topology import Topology
 from steersman_cli.framework import confirmation
 from steersman_cli.framework.session import Session
 
+HOOK = "https://hooks.test/alerts"
+
 
 @pytest.fixture
-def calls(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
+def calls(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[dict[str, Any]]:
     calls = []
 
     async def up(name: str, settings: dict[str, Any], *_: Any, timeout: float | None, restore: None) -> Topology:
@@ -27,6 +32,7 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
     async def install(*_: Any) -> None:
         return None
 
+    monkeypatch.setattr(cluster, "STATE_ROOT", tmp_path)
     monkeypatch.setattr(startup, "up", up)
     monkeypatch.setattr(monitoring_setup, "install", install)
     monkeypatch.delenv("SUDO_UID", raising=False)
@@ -69,6 +75,46 @@ def test_notification_options_that_cannot_work_start_no_lab(calls, flags, variab
     assert (result.exit_code, calls) == (1, [])
     assert message in result.output
     assert "T0KEN" not in result.output
+
+
+def save_lab(root: Path, topology: Topology) -> None:
+    (root / topology.name).mkdir()
+    (root / topology.name / "lab.json").write_text(json.dumps(topology.to_dict()))
+    (root / topology.name / "secrets.json").touch()
+
+
+@pytest.mark.parametrize(
+    ("flags", "variables", "expected"),
+    [
+        (("--notify", HOOK), {}, [monitoring_setup.Request({}, notify=(HOOK,))]),
+        (("--heartbeat-url", HOOK), {}, [monitoring_setup.Request({}, heartbeat_url=HOOK)]),
+        (("--grafana-image", "grafana:1"), {}, [monitoring_setup.Request({"grafana_image": "grafana:1"})]),
+        ((), {"STEER_NOTIFY": HOOK}, []),
+    ],
+)
+def test_monitoring_flags_find_an_existing_monitoring_host(calls, monkeypatch, tmp_path, flags, variables, expected):
+    save_lab(tmp_path, Topology(prometheus_port=9090))
+    install = AsyncMock(return_value=None)
+    monkeypatch.setattr(monitoring_setup, "install", install)
+    monkeypatch.setattr(monitoring_setup, "check", lambda _: None)
+
+    result = CliRunner().invoke(lab, ["up", *flags], env=variables)
+
+    assert result.exit_code == 0, result.output
+    assert [call.args[1] for call in install.await_args_list] == expected
+
+
+def test_the_port_of_an_existing_monitoring_host_can_change(calls, tmp_path) -> None:
+    save_lab(tmp_path, Topology(prometheus_port=9090))
+    CliRunner().invoke(lab, ["up", "--prometheus-port", "9091"])
+    assert calls[0]["settings"]["prometheus_port"] == 9091
+
+
+def test_notify_is_refused_for_an_existing_lab_without_a_monitoring_host(calls, tmp_path) -> None:
+    save_lab(tmp_path, Topology())
+    result = CliRunner().invoke(lab, ["up", "--notify", HOOK])
+    assert (result.exit_code, calls) == (1, [])
+    assert "steer monitoring install" in result.output
 
 
 def test_offline_and_online_exclude_each_other(calls) -> None:
