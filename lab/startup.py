@@ -39,10 +39,12 @@ from lab.uplink import httpproxy as proxy
 from lab.uplink import nodes, router
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
+from steersman.errors import ApiError
 from steersman_cli.machine.invoker import Invoker
 from steersman_cli.machine.progress import Progress
 from steersman_common.components import switches
 from steersman_common.process.cancellation import cancel_all
+from steersman_common.volumes import standardclass
 
 Settings = Mapping[str, Any]  # the fields of a Topology that the user has given
 
@@ -56,6 +58,7 @@ FIXED_OPTIONS: Final = {
     "prometheus_port": "--monitoring",
 }
 PROXY_SECRET: Final = "lab-proxy"  # noqa: S105 - the Secret's name
+NEEDS_STANDARD_CLASS: Final = "needs-standard-class"  # a file in a new lab's directory, until the class is created
 TRUE, FALSE = ("1", "true", "yes", "on"), ("0", "false", "no", "off")
 
 
@@ -143,6 +146,8 @@ def _create(name: str, settings: Settings, progress: Progress, restore: Path | N
         cluster.save(topology)
     if restore:
         restoring.restore_members(topology, restore)
+    else:
+        (topology.directory / NEEDS_STANDARD_CLASS).touch()
     pki.create(topology, restore / restoring.PKI if restore else None)
     return topology
 
@@ -263,6 +268,7 @@ async def _wait_ready(topology: Topology, client: AsyncClient, progress: Progres
     if resumed:
         await readiness.agents_connected(topology)
     await readiness.nodes_ready([host.name for host in topology.workers], client, progress)
+    await create_standard_class(topology.directory, client)
     if not topology.offline:
         while not router.is_up(topology):
             await asyncio.sleep(readiness.POLL_S)
@@ -273,6 +279,19 @@ async def _wait_ready(topology: Topology, client: AsyncClient, progress: Progres
     if topology.storage:
         await sharedstorage.ready(topology, client)
         progress("shared storage is available as the StorageClass shared")
+
+
+async def create_standard_class(directory: Path, client: AsyncClient) -> None:
+    """Give a new lab the StorageClass `standard`, also if its first start was interrupted. Raises LabError."""
+    marker = directory / NEEDS_STANDARD_CLASS
+    if not marker.exists():
+        return
+    try:
+        await client.create(standardclass.placeholder())
+    except ApiError as error:
+        if error.reason != "AlreadyExists":
+            raise LabError(f"cannot create the StorageClass standard: {error}. Repeat the command") from error
+    marker.unlink()
 
 
 async def _publish_proxy(topology: Topology, client: AsyncClient, progress: Progress) -> None:

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from control.ingress.gateway.definitions import gateway_class
+from control.member import bootstrap
 from control.member.member import Member
 from control.member.substitutes import Substitutes
 from control.testcluster import setup, states, streams
@@ -20,6 +21,7 @@ from control.testcluster.overrides import Forward, Overrides, controller_name
 from steersman._testing.protocol import Settings
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.errors import ApiError
+from steersman_common.volumes import standardclass
 
 POLL_S: Final = 0.002
 RESTART_TIMEOUT_S: Final = 60.0
@@ -71,6 +73,7 @@ class Cluster:
         await self._member.start(self._socket)
         while not await self._member.is_ready():
             await asyncio.sleep(POLL_S)
+        await self._member.client.acting_as(bootstrap.ACTOR).create(standardclass.placeholder())
         await self._nodes.start()
         await _wait_until(self._is_complete)
         await self.save()

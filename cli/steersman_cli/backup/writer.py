@@ -23,6 +23,7 @@ from steersman_cli.volumes import recovery
 from steersman_common.backups import savedobjects as objects
 from steersman_common.backups.savedobjects import RESTORE_MANAGER
 from steersman_common.notfound import ignoring, or_none
+from steersman_common.volumes import standardclass
 
 ACCOUNT_FIELDS: Final = ("imagePullSecrets", "secrets", "automountServiceAccountToken")
 UNFINISHED: Final = "steersman.io/unfinished"  # annotation: a restore or migration has not finished the object yet
@@ -60,9 +61,14 @@ class ObjectWriter:
         self._unfinished_uids: set[str] = set()
 
     async def current(self, saved: Document) -> Document | None:
-        """Return the cluster's object with the same kind and name as a saved object, or None."""
+        """Return the cluster's object with the same kind and name as a saved object, or None if it can be created."""
         metadata = saved["metadata"]
-        return await or_none(self._client.get(_type(saved), metadata["name"], metadata.get("namespace", "")))
+        current: Document | None = await or_none(
+            self._client.get(_type(saved), metadata["name"], metadata.get("namespace", ""))
+        )
+        if current is not None and standardclass.replaces(saved, current):
+            return None
+        return current
 
     async def _patch(self, current: Document, patch: Document, subresource: str = "") -> Document:
         metadata = current["metadata"]

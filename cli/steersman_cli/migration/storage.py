@@ -17,7 +17,7 @@ from steersman_cli.migration.inventory import CLAIM, labels_of, name, namespace,
 from steersman_cli.migration.plan import DATA_NODE, MIGRATED_FROM, Copy, Level, Plan
 from steersman_common.backups.savedobjects import controller_of, field_values
 from steersman_common.volumes import builder as volumebuilder
-from steersman_common.volumes import classes, failover, local
+from steersman_common.volumes import classes, failover, local, standardclass
 from steersman_common.volumes.builder import Settings
 from steersman_common.volumes.data import is_provisioned
 from steersman_common.volumes.trash import PERIOD
@@ -76,7 +76,8 @@ def _translate_class(plan: Plan, storage_class: Document) -> None:
     for annotation in [key for key in annotations_of(storage_class) if key.endswith("/is-default-class")]:
         del storage_class["metadata"]["annotations"][annotation]
     existing = plan.target.find("StorageClass", name(storage_class))
-    if existing and MIGRATED_FROM not in annotations_of(existing):
+    is_kept = MIGRATED_FROM not in annotations_of(existing) and not standardclass.replaces(storage_class, existing)
+    if existing and is_kept:
         plan.drop(Level.LEFT_OUT, storage_class, "this cluster's class of the same name is used")
     elif provisioner not in (NO_PROVISIONER, local.PROVISIONER) and not plan.target.find("CSIDriver", provisioner):
         for field in ("parameters", "mountOptions", "allowedTopologies"):
@@ -152,8 +153,10 @@ def _keep_volume(plan: Plan, claim: Document, volume: Document) -> None:
 def _settings(plan: Plan, claim: Document, volume: Document) -> Settings:
     """Return the settings of the PersistentVolume that receives a claim's data in the target cluster."""
     spec, class_name = volume["spec"], classes.class_name(claim)
-    planned = (document for document in plan.of_kind("StorageClass") if name(document) == class_name)
-    storage_class = plan.target.find("StorageClass", class_name) or next(planned, {})
+    planned = next((document for document in plan.of_kind("StorageClass") if name(document) == class_name), {})
+    storage_class = plan.target.find("StorageClass", class_name)
+    if not storage_class or standardclass.replaces(planned, storage_class):
+        storage_class = planned
     provisioner = storage_class.get("provisioner", NO_PROVISIONER)
     if provisioner not in (NO_PROVISIONER, local.PROVISIONER):
         plan.note(Level.WARNING, claim, f"its data is copied to a local volume, and not to a volume of {provisioner}")

@@ -25,6 +25,7 @@ from control.api.handlers import Handlers
 from control.api.reads.objects import ENCODED, JOINED, Listing
 from control.api.requestinfo import Target
 from control.api.rest import responses, summaries
+from control.api.rest.helmsessions import is_helm
 from control.api.rest.negotiation import JSON_TYPE, METADATA, TABLE, WHOLE, Representation
 from control.api.rest.query import EXACT, ListOptions, Query, list_options
 from control.api.rest.request import Request
@@ -33,10 +34,12 @@ from control.api.rest.serialized import SerializedObjects
 from control.api.selection import Selection
 from control.config import sizing
 from control.registry import Resource
+from control.registry.kinds.storage import STORAGE_CLASSES
 from control.registry.scale import scale_warnings
 from control.registry.serialization import TYPE_META
 from control.store.interface import StoreError
-from steersman.errors import bad_request
+from steersman.errors import bad_request, not_found
+from steersman_common.volumes import standardclass
 
 
 class _Object(msgspec.Struct, gc=False):
@@ -44,6 +47,12 @@ class _Object(msgspec.Struct, gc=False):
 
 
 _metadata = msgspec.json.Decoder(_Object)
+
+
+def _is_hidden_class(request: Request, value: bytes) -> bool:
+    """Helm installs a chart's own class `standard` only if it finds none."""
+    user_agent = request.headers.get("User-Agent", "")
+    return is_helm(user_agent) and standardclass.is_placeholder(registry.decode_stored(value))
 
 
 class ReadHandlers:
@@ -72,6 +81,8 @@ class ReadHandlers:
                 resource, target.namespace, target.name, target.caller, subresource=subresource, stale_ok=stale_ok
             )
             value = kv.value
+            if resource is STORAGE_CLASSES and _is_hidden_class(request, value):
+                raise not_found(resource.plural, target.name, group=resource.group)
         if representation.kind is WHOLE:
             value = self.serialized.whole(resource, value, cache=True)
         else:

@@ -16,7 +16,7 @@ from control.api.writes import apply_hints, builtin_definitions
 from control.api.writes.allocation import Allocator
 from control.api.writes.engine import Keys, Plan
 from control.api.writes.parameters import UNNAMED, named_in
-from control.api.writes.plans import Change, answering_scale, require_stored
+from control.api.writes.plans import Change, answering_scale, replaces_placeholder, require_stored
 from control.ca.identity import Caller
 from control.registry import Resource, codec, managedfields
 from control.registry.custom.kinds import CustomKind
@@ -85,6 +85,9 @@ class Applying(Change):
             return await self.changed(resource, current, live, document, [], subresource, live_entries)
 
         config = self._read(resource, body, namespace, name)
+        if replaces_placeholder(resource, config.document, current):
+            self._context.require(self._caller, "create", resource, namespace, name)
+            return await self._apply_to_nothing(resource, config)
         force = force or builtin_definitions.is_built_in(resource, live)
         with apply_hints.added_to_errors(resource, config.document):
             document, entries = await self._merge(resource, live, config, subresource, force=force)

@@ -33,12 +33,14 @@ from control.ca.identity import Caller
 from control.registry import Resource, managedfields, unsupported
 from control.registry.custom.definitions import DEFINITIONS
 from control.registry.kinds.core import NAMESPACES
+from control.registry.kinds.storage import STORAGE_CLASSES
 from control.registry.managedfields import Entry, same_but_time
 from control.registry.metadata import is_same_but_owners
 from control.store.interface import Check, Committed, Delete, KeyValue, Put
 from steersman.document import Document
 from steersman.errors import ApiError, already_exists, not_found
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.volumes import standardclass
 
 CREATED, CHANGED, UNCHANGED, DELETED = (
     pb.WriteResponse.CREATED,
@@ -132,6 +134,10 @@ class Change(Write):
         name = document["metadata"]["name"]
         key = resource.key(namespace, name)
         existing = await context.store.get(key)
+        replaced_revision = 0
+        if existing is not None and replaces_placeholder(resource, document, existing):
+            replaced_revision = existing.mod_revision
+            existing = None
         allocation = NOTHING
         if allocates and existing is None:
             allocation = await self._allocator.on_create(resource, document, self._search_starts, dry_run=self._dry_run)
@@ -158,7 +164,7 @@ class Change(Write):
         except BaseException:  # also a cancellation while a webhook is called
             self._allocator.release(allocation)
             raise
-        put = Put(key, encoded.value, encoded.splice, expect=0)
+        put = Put(key, encoded.value, encoded.splice, expect=replaced_revision)
         return self._plan(
             resource,
             (put, *checks, *allocation.ops, *quota_ops),
@@ -397,6 +403,11 @@ def require_stored(resource: Resource) -> None:
             "MethodNotAllowed",
             f"{resource.qualified} are not stored, so they cannot be created in a batch: send a separate request",
         )
+
+
+def replaces_placeholder(resource: Resource, document: Document, existing: KeyValue) -> bool:
+    """Return whether a document is created as if the stored object of its name did not exist."""
+    return resource is STORAGE_CLASSES and standardclass.replaces(document, registry.decode_stored(existing.value))
 
 
 def _already_exists_error(resource: Resource, name: str, existing: KeyValue) -> ApiError:

@@ -15,6 +15,7 @@ from control.registry.kinds.pods.warnings import NODE_LABELS
 from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import created
 from steersman.document import Document
+from steersman_common.volumes import standardclass
 from steersman_common.wellknown import ATTRIBUTES_FINALIZER, BETA_DEFAULT_CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATION
 
 PARAMETERS_MAX: Final = 512  # per class
@@ -63,6 +64,11 @@ def _validate_class(document: Document, errors: ErrorList) -> None:
     _validate_topologies(document.get("allowedTopologies", ()), errors)
 
 
+def _validate_class_update(document: Document, old: Document, errors: ErrorList) -> None:
+    if not standardclass.replaces(document, old):
+        immutable("parameters", "provisioner", "reclaimPolicy", "volumeBindingMode")(document, old, errors)
+
+
 def _validate_topologies(terms: Any, errors: ErrorList) -> None:
     seen = set()
     for index, term in enumerate(terms):
@@ -105,7 +111,7 @@ STORAGE_CLASSES = Resource(
     namespaced=False,
     default=_default_class,
     validate=_validate_class,
-    validate_update=immutable("parameters", "provisioner", "reclaimPolicy", "volumeBindingMode"),
+    validate_update=_validate_class_update,
     warn=_class_warnings,
     columns=(
         NAME,

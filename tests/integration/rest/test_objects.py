@@ -10,6 +10,8 @@ import aiohttp
 import pytest
 import yaml
 
+from steersman_common.volumes import standardclass
+
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
 METADATA = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io,application/json"
 METADATA_LIST = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io,application/json"
@@ -319,3 +321,17 @@ async def test_pretty_is_for_people(rest: Any, place: str) -> None:
 async def test_a_field_selector_that_kubernetes_misreads_gives_a_warning(rest, place, method, options) -> None:
     answer = await rest.ask(method, f"{place}/configmaps?fieldSelector=metadata.name%3D%20a{options}")
     assert "Kubernetes refuses or misreads this field selector" in answer.headers["Warning"]
+
+
+async def test_helm_finds_only_a_users_own_class_standard(rest: Any) -> None:
+    """Helm refuses to install a chart's class over an existing one."""
+    classes = "/apis/storage.k8s.io/v1/storageclasses"
+    path = f"{classes}/standard"
+    await rest.made(classes, standardclass.placeholder())
+    try:
+        assert (await rest.ask("GET", path)).status == 200
+        assert (await rest.ask("GET", path, User_Agent="Helm/4.0.0")).status == 404
+        await rest.made(classes, {"metadata": {"name": "standard"}, "provisioner": "example.com/disks"})
+        assert (await rest.ask("GET", path, User_Agent="Helm/4.0.0")).status == 200
+    finally:
+        await rest.ask("DELETE", path)

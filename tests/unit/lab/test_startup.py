@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
-from lab.startup import updated
+from lab.startup import NEEDS_STANDARD_CLASS, create_standard_class, updated
 from lab.topology import LabError, Topology
+from tests.support.clusters import new_cluster
+from tests.support.testclusters import named
 
 RESIZED, _ = Topology(control=1, nodes=1, offline=False).with_another("node")
 
@@ -55,3 +58,24 @@ def test_the_address_ranges_cannot_change() -> None:
 def test_a_lab_from_before_the_uplink_stays_offline() -> None:
     stored = {key: value for key, value in RESIZED.to_dict().items() if key not in ("offline", "images")}
     assert Topology.from_dict(stored) == replace(RESIZED, offline=True)
+
+
+async def test_a_new_lab_gets_the_class_standard_once(tmp_path: Path) -> None:
+    _, client = new_cluster()
+    (tmp_path / NEEDS_STANDARD_CLASS).touch()
+    await create_standard_class(tmp_path, client)
+    await client.delete("storageclasses", "standard")
+
+    await create_standard_class(tmp_path, client)
+
+    assert not (await client.list("storageclasses")).items
+
+
+async def test_an_interrupted_first_start_keeps_the_users_class_standard(tmp_path: Path) -> None:
+    _, client = new_cluster()
+    (tmp_path / NEEDS_STANDARD_CLASS).touch()
+    own = await client.create(named("StorageClass", "standard", "storage.k8s.io/v1", provisioner="example.com/disks"))
+
+    await create_standard_class(tmp_path, client)
+
+    assert await client.get("storageclasses", "standard") == own

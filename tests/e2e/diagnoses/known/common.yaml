@@ -93,8 +93,8 @@ volume-permission: # github.com/kubernetes/kubernetes/issues/2630
     mount: {/data: {persistentVolumeClaim: {claimName: data}}}
     shared: true
 unbound-claim:
-  cause: StorageClass standard, which does not exist
-  pvc/data: {storageClassName: standard}
+  cause: StorageClass premium, which does not exist
+  pvc/data: {storageClassName: premium}
   deploy/web: {mount: {/data: {persistentVolumeClaim: {claimName: data}}}}
 
 # --- scheduling and admission ---

@@ -5,6 +5,8 @@ from contextlib import nullcontext
 import pytest
 
 from steersman_cli.backup.writer import ObjectWriter, with_warnings
+from steersman_common.volumes import standardclass
+from tests.support.clusters import new_cluster
 from tests.unit.control.sessions.plane import running_plane
 
 
@@ -39,3 +41,13 @@ async def test_the_servers_warnings_about_a_restored_object_are_reported():
         client = with_warnings(plane.client, lambda document, text: warnings.append((document["kind"], text)))
         await ObjectWriter(client, pytest.fail).write_all([saved], {}, lambda _document: nullcontext())
     assert warnings == [("Service", "spec.SessionAffinity is ignored for headless services")]
+
+
+async def test_a_saved_class_standard_replaces_the_placeholder():
+    _, client = new_cluster()
+    await client.create(standardclass.placeholder())
+    saved = standardclass.placeholder() | {"metadata": {"name": "standard", "uid": "own"}, "reclaimPolicy": "Retain"}
+
+    await ObjectWriter(client, pytest.fail).write_all([saved], {}, lambda _document: nullcontext())
+
+    assert (await client.get("storageclasses", "standard"))["reclaimPolicy"] == "Retain"

@@ -17,7 +17,7 @@ from steersman_cli.migration.inventory import Inventory, title
 from steersman_cli.migration.plan import COMPLETED, DATA_NODE, EXCLUDED, MIGRATED_FROM, Level, Options, Plan
 from steersman_cli.migration.source import MigrationError
 from steersman_common import foreign
-from steersman_common.volumes import failover, local
+from steersman_common.volumes import failover, local, standardclass
 from steersman_common.volumes.builder import Settings
 from steersman_common.volumes.local import FINGERPRINT
 
@@ -173,6 +173,18 @@ def test_the_plan_names_the_defaults_of_k3s_that_an_object_relies_on(text, affec
     )
     for documents, levels in ((affected, [Level.WARNING]), (unaffected, [])):
         assert [finding.level for finding in plan_for(*k3s, *documents).findings if text in finding.message] == levels
+
+
+def test_the_sources_class_standard_replaces_the_placeholder() -> None:
+    own = make("StorageClass/standard", provisioner="k8s.io/minikube-hostpath", reclaimPolicy="Retain")
+    claim = bound(claim={"spec": {"storageClassName": "standard"}})
+    source = Inventory([make("Namespace/kube-system"), make("Namespace/shop"), *NODES, own, *claim])
+    placeholder = merge_patch(standardclass.placeholder(), {"metadata": {"uid": "placeholder"}})
+
+    plan = planner.draft(Options(("shop",)), source, Inventory([*TARGET.objects, placeholder]), set())
+
+    assert [storage_class["reclaimPolicy"] for storage_class in plan.of_kind("StorageClass")] == ["Retain"]
+    assert plan.copies[0].settings.reclaim_policy == "Retain"
 
 
 def test_a_cluster_is_not_migrated_into_itself() -> None:
