@@ -5,7 +5,7 @@ theirs replaces it:
 
 - A create request or a server-side apply overwrites it as if it did not exist.
 - A client-side apply finds a last-applied configuration, and so removes every field that its manifest lacks. That
-  includes the annotation PLACEHOLDER, and such an update may change immutable fields.
+  includes the annotation PLACEHOLDER, and such an update may change immutable fields. So may its undo.
 - Helm refuses to install over an object that is not of its release, so it does not find the placeholder.
 - A restore or a migration brings its own class.
 

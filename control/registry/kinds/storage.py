@@ -65,8 +65,9 @@ def _validate_class(document: Document, errors: ErrorList) -> None:
 
 
 def _validate_class_update(document: Document, old: Document, errors: ErrorList) -> None:
-    if not standardclass.replaces(document, old):
-        immutable("parameters", "provisioner", "reclaimPolicy", "volumeBindingMode")(document, old, errors)
+    if standardclass.replaces(document, old) or standardclass.replaces(old, document):  # the second is an undo
+        return
+    immutable("parameters", "provisioner", "reclaimPolicy", "volumeBindingMode")(document, old, errors)
 
 
 def _validate_topologies(terms: Any, errors: ErrorList) -> None:

@@ -1,5 +1,6 @@
 """A test cluster serves the StorageClass `standard` of kind and minikube, until a test brings its own."""
 
+import pytest
 
 from steersman.testing import Cluster
 from steersman_common.volumes.standardclass import is_placeholder
@@ -34,4 +35,11 @@ def test_the_class_is_not_the_default(cluster: Cluster):
 def test_a_reset_brings_the_placeholder_back(cluster: Cluster):
     cluster.client.create(OWN)
     cluster.reset()
+    assert is_placeholder(cluster.client.get("storageclasses", "standard"))
+
+
+@pytest.mark.slow
+def test_an_undo_brings_the_placeholder_back(cluster: Cluster):
+    created = cluster.client.create(OWN)
+    assert cluster.client.undo(int(created["metadata"]["resourceVersion"])).done
     assert is_placeholder(cluster.client.get("storageclasses", "standard"))
