@@ -64,7 +64,7 @@ def _locked(path: Path, progress: Progress) -> Iterator[None]:
         try:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            progress("waiting for another command that is starting or stopping this lab")
+            progress("waiting for another command that is starting or stopping this lab; if it is suspended, end it")
             fcntl.flock(file, fcntl.LOCK_EX)
         yield
 
