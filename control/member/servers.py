@@ -27,6 +27,7 @@ from control.api.rest.pages import Pages
 from control.api.rest.router import Router
 from control.api.rest.server import version_document
 from control.api.rest.streams.service import Streams
+from control.api.rest.ui import PageRoutes
 from control.controllers.network.addresspool import parse_pool
 from control.insight.state.collector import CONTENT_TYPE as STATE_TYPE
 from control.insight.targets import CONTENT_TYPE as TARGETS_TYPE
@@ -147,6 +148,7 @@ def _router(parts: Parts) -> Router:
         },
         aggregation=parts.aggregation,
         custom_metrics=custom_metrics,
+        dashboard=PageRoutes(parts.handlers, parts.link, parts.membership, parts.prometheus),
     )
     return Router(
         parts.chain,

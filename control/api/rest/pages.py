@@ -50,6 +50,7 @@ class Pages:
         documents: Mapping[str, Page],
         aggregation: Aggregation,
         custom_metrics: CustomMetrics,
+        dashboard: ui.PageRoutes,
     ) -> None:
         kinds = handlers.context.registry
         self._context = handlers.context
@@ -61,7 +62,7 @@ class Pages:
         self._documents = documents
         self._aggregation = aggregation
         self._custom_metrics = custom_metrics
-        self._dashboard = ui.PageRoutes(handlers)
+        self._dashboard = dashboard
         self._discovery = Discovery(kinds, aggregation, custom_metrics.catalog.kinds)
         self._openapi = OpenApi(kinds, str(version["gitVersion"]))
 

@@ -4,6 +4,8 @@
     /ui/api/me       who the caller is
     /ui/api/moment   which revision was the newest at a point in time: `at`
     /ui/api/health   the health of all objects: `namespace`, `at`
+    /ui/api/members  the control plane's members, as `steer cluster members` gets them
+    /ui/api/traffic  an Ingress' requests per second, for who may get it: `namespace`, `name`, `end` in seconds since 1970
     /ui/api/history  an object's change history: `apiVersion`, `kind`, `namespace`, `name`, `limit`
     /ui/api/versions the time, spec and status of each of those changes, with the same parameters
     /ui/api/deleted-pods  the deleted pods of a pod's name or of a workload whose logs are kept: `kind`, `namespace`, `name`
@@ -27,14 +29,23 @@ from google.protobuf.json_format import MessageToDict
 from multidict import CIMultiDict
 
 from control.api import audit
+from control.api.authorization import Access, require
+from control.api.cluster.membership import MembershipHandlers
+from control.api.grpc.forwarding import LeaderClient
 from control.api.handlers import Handlers
+from control.api.methods import GROUP
+from control.api.metrics import traffic
 from control.api.requestinfo import unknown_path
 from control.api.rest import query, responses
 from control.api.rest.query import Query
 from control.api.rest.request import Request
 from control.api.rest.responses import Response
+from control.autoscale.prometheus.source import Prometheus
+from control.autoscale.steps import StepError
 from control.ca.identity import Caller
-from steersman.errors import ApiError
+from steersman.clock import parse_time
+from steersman.errors import ApiError, not_found, unavailable
+from steersman.v1 import cluster_pb2
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.pods.keptlogs import Owner, search_for
 
@@ -42,6 +53,7 @@ ROOT: Final = "/ui"
 CALLS: Final = f"{ROOT}/api/"
 FOLDER: Final = Path(__file__).parents[2] / "ui"
 START: Final = "index.html"
+MEMBERS_TIMEOUT_S: Final = 5.0  # longer than an election
 TYPES: Final = {
     "html": "text/html; charset=utf-8",
     "css": "text/css; charset=utf-8",
@@ -74,12 +86,19 @@ def is_file_path(path: str) -> bool:
 class PageRoutes:
     """Serves the paths under /ui."""
 
-    def __init__(self, handlers: Handlers) -> None:
+    def __init__(
+        self, handlers: Handlers, link: LeaderClient, membership: MembershipHandlers, prometheus: Prometheus
+    ) -> None:
         self._handlers = handlers
+        self._link = link
+        self._membership = membership
+        self._prometheus = prometheus
         self._calls: Mapping[str, Callable[[Query, Caller], Awaitable[Any]]] = {
             "me": self._me,
             "moment": self._point_in_time,
             "health": self._health,
+            "members": self._members,
+            "traffic": self._traffic,
             "history": self._history,
             "versions": self._versions,
             "deleted-pods": self._deleted_pods,
@@ -105,6 +124,31 @@ class PageRoutes:
 
     async def _health(self, parameters: Query, caller: Caller) -> Any:
         return await self._handlers.health(parameters.get("namespace", ""), parameters.get("at", ""), caller)
+
+    async def _members(self, _parameters: Query, caller: Caller) -> Any:
+        require(self._handlers.context.authorizer, caller, Access("list", GROUP, "members"))
+        request = cluster_pb2.MembersRequest()
+        members = await self._link.call(
+            "Cluster", "Members", request, caller, self._membership.members, MEMBERS_TIMEOUT_S
+        )
+        return MessageToDict(members)
+
+    async def _traffic(self, parameters: Query, caller: Caller) -> Any:
+        context = self._handlers.context
+        namespace = parameters.get("namespace", "")
+        name = parameters.get("name", "")
+        require(context.authorizer, caller, Access("get", "networking.k8s.io", "ingresses", namespace, name))
+        ingress = context.find("Ingress", namespace, name)
+        if ingress is None:
+            raise not_found("ingresses.networking.k8s.io", name)
+        if not self._prometheus.is_connected():
+            raise ApiError("NotFound", "no Prometheus is connected. Install one with `steer monitoring install`")
+        created = int(parse_time(ingress["metadata"]["creationTimestamp"]).timestamp())
+        end = query.number(parameters, "end") or int(context.clock.now().timestamp())
+        try:
+            return await traffic.request_rates(self._prometheus, namespace, name, created, end)
+        except StepError as error:
+            raise unavailable(str(error), retry_after=0) from None
 
     async def _history(self, parameters: Query, caller: Caller) -> Any:
         history = await self._read_history(parameters, caller)

@@ -14,6 +14,7 @@ from control.autoscale.steps import Step, StepError
 from steersman_common.prometheusconnection import Connection
 
 QUERY_ROUTE: Final = "/api/v1/query"
+RANGE_ROUTE: Final = "/api/v1/query_range"
 METADATA_ROUTE: Final = "/api/v1/targets/metadata"
 MAX_VALUE: Final = 2**63 / 1000  # a quantity has at most this many thousandths
 
@@ -63,6 +64,11 @@ class Server:
         """Return all series of an instant query, which Prometheus abandons after `timeout_s`."""
         return await self._ask(QUERY_ROUTE, {"query": query, "timeout": f"{timeout_s}s"}, _series)
 
+    async def values_over_time(self, query: str, start: int, end: int, step_s: int) -> dict[int, float]:
+        """Return the finite values of a query for one series, by their time in seconds since 1970."""
+        parameters = {"query": query, "start": str(start), "end": str(end), "step": str(step_s)}
+        return await self._ask(RANGE_ROUTE, parameters, _values_by_time)
+
     async def declarations(self, namespace: str, name: str) -> list[Declaration]:
         """Return what the targets in a namespace declare for a metric. Servers such as Thanos do not tell."""
         parameters = {"match_target": promql.series_in(namespace), "metric": name}
@@ -94,6 +100,15 @@ class Server:
 
 def _declarations(entries: list[Mapping[str, Any]]) -> list[Declaration]:
     return [Declaration(entry["target"], entry["type"]) for entry in entries]
+
+
+def _values_by_time(data: Mapping[str, Any]) -> dict[int, float]:
+    values = {}
+    for row in data["result"]:
+        for at, text in row["values"]:
+            if abs(float(text)) < MAX_VALUE:
+                values[round(at)] = float(text)
+    return values
 
 
 def _series(data: Mapping[str, Any]) -> list[Series]:

@@ -107,6 +107,10 @@ class Prometheus:
         by_pod = await OwnQuery(self._server(), namespace, query).by_pod(pods)
         return {pod: _sum([series]) for pod, series in by_pod.items()}
 
+    async def values_over_time(self, query: str, start: int, end: int, step_s: int) -> dict[int, float]:
+        """Return the values of one of the member's own queries by time. The query is not confined to a namespace."""
+        return await self._server().values_over_time(query, start, end, step_s)
+
     async def available(self, namespaces: Collection[str] | None, label: str) -> set[str]:
         """Return the metrics that need no rule, of the series that have a label. None stands for all namespaces."""
         within = ".+" if namespaces is None else promql.any_of(namespaces)

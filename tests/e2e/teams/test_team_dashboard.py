@@ -139,6 +139,11 @@ def test_only_the_owner_acts_through_the_dashboard(lab: Lab, owner: Team, other:
         assert "Forbidden" in others.send("/ui/local/list", {"what": "user"})["message"]
         graph = f"/apis/metrics.k8s.io/v1beta1/namespaces/{owner.namespace}/pods/uid:{target['uid']}"
         assert (others.send(graph)["code"], owners.send(graph)["series"]) == (403, {})
+        traffic = f"/ui/api/traffic?namespace={owner.namespace}&name=absent"
+        assert (others.send(traffic)["code"], owners.send(traffic)["code"]) == (403, 404)
+        claims = f"/apis/metrics.k8s.io/v1beta1/namespaces/{owner.namespace}/persistentvolumeclaims"
+        assert (others.send(claims)["code"], owners.send(claims)["items"]) == (403, [])
+        assert owners.send("/ui/api/members")["code"] == 403
         assert stored()["spec"] == before
 
         assert not owners.send("/ui/local/perform", target | {"action": "rollback"})["error"]
