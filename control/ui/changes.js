@@ -22,10 +22,10 @@ export function Changes() {
           (change) => html`<li key=${change.revision}>
             <${Age} since=${Date.parse(change.time)} />
             ${change.object
-              ? html`<a class="name" href=${hrefOfText(change.object, store.namespace || 'default')} title=${change.text}>
+              ? html`<a class="name" href=${hrefOfText(change.object, store.namespace || 'default')}>
                   ${change.text}
                 </a>`
-              : html`<span class="name" title=${change.text}>${change.text}</span>`}
+              : html`<span class="name">${change.text}</span>`}
             ${change.findings?.length > 0 && html`<p class="others">and ${change.findings.length} more</p>`}
           </li>`,
         )}

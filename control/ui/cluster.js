@@ -2,6 +2,7 @@
 
 import { discovery } from './discovery.js'
 import { worst } from './health.js'
+import { compareText } from './sorting.js'
 import { store } from './store.js'
 
 const grouped = (items, keyOf) => {
@@ -15,7 +16,7 @@ const grouped = (items, keyOf) => {
   return groups
 }
 
-const byName = (a, b) => a.namespace.localeCompare(b.namespace) || a.name.localeCompare(b.name, undefined, { numeric: true })
+export const byName = (a, b) => compareText(a.namespace, b.namespace) || compareText(a.name, b.name)
 
 export const keyOf = ({ kind, namespace, name }) => `${kind}/${namespace}/${name}`
 
@@ -29,8 +30,10 @@ export const podsByNode = (view) =>
     return groups
   })
 
+export const sortedPods = (view) => view.derive('sortedPods', ['pods'], () => view.list('pods').sort(byName))
+
 export const podsByWorkload = (view) =>
-  view.derive('podsByWorkload', ['pods'], () => grouped(view.list('pods').sort(byName), (pod) => pod.workload))
+  view.derive('podsByWorkload', ['pods'], () => grouped(sortedPods(view), (pod) => pod.workload))
 
 const sum = (pods, resource) => pods.reduce((total, pod) => total + (pod.ended ? 0 : pod.asked[resource]), 0)
 

@@ -78,6 +78,7 @@ export function node(object) {
       .filter(Boolean)
       .join(', '),
     ready: isReady,
+    isSilent: ready?.status === 'Unknown',
     room: { cpu: quantity(room.cpu), memory: quantity(room.memory), pods: quantity(room.pods) },
     address: (status.addresses || []).find((entry) => entry.type === 'InternalIP')?.address || '',
     version: status.nodeInfo?.kubeletVersion || '',

@@ -46,16 +46,16 @@ export function apiPath([group, version, plural, namespace, name]) {
   return [root, ...[version, ...inside, plural, name].filter(Boolean).map(encodeURIComponent)].join('/')
 }
 
-// List a kind in the selected namespace or in all. A user who may not list all namespaces gets their own.
-export async function listKind({ group, version, plural, namespaced }, query = '', accept = undefined) {
+// List a kind in a namespace, by default the selected one, or in all. A user who may not list all namespaces gets their own.
+export async function listKind({ group, version, plural, namespaced }, query = '', accept = undefined, within = store.namespace) {
   const list = async (namespace) => {
     const path = apiPath([group, version, plural, namespace])
     return { path, ...(await get(path + query, { accept })) }
   }
   try {
-    return await list(namespaced ? store.namespace : '')
+    return await list(namespaced ? within : '')
   } catch (error) {
-    if (error.code !== 403 || !namespaced || store.namespace) throw error
+    if (error.code !== 403 || !namespaced || within) throw error
     return list(scope())
   }
 }

@@ -3,9 +3,8 @@
 import { html, useEffect, useRef, useState } from './vendor/htm-preact.js'
 import { search } from './cluster.js'
 import { discovery, loadNames } from './discovery.js'
-import { Mark, Name, Note } from './parts.js'
+import { List, NAME } from './list.js'
 import { href, hrefOf } from './route.js'
-import { Rows } from './rows.js'
 
 const MAX_SUGGESTIONS = 10
 const NO_RESULTS = 'No matching kind, name, label or address.'
@@ -98,31 +97,16 @@ export function Finder({ view }) {
 }
 
 const COLUMNS = [
-  { label: 'Kind', sort: (object) => object.kind },
-  { label: 'Name', sort: (object) => object.name },
-  { label: 'Status', sort: (object) => object.word || '' },
-  { label: 'Address', sort: (object) => object.address || '' },
-]
-
-const cells = (object) => [
-  object.kind,
-  html`${object.level && html`<${Mark} level=${object.level} />`}<${Name} object=${object} />`,
-  object.word || '',
-  html`<code>${object.address || ''}</code>`,
+  NAME,
+  { label: 'Kind', value: (object) => object.kind },
+  { label: 'Status', value: (object) => object.word },
+  { label: 'Address', value: (object) => object.address, cell: ({ address }) => address && html`<code>${address}</code>` },
 ]
 
 export function Found({ view, text }) {
   useEffect(() => void loadNames(), [text])
-  const all = search(view, text)
-  return html`<div class="fill">
-    <div class="title"><h1>“${text}” <small>${all.length}</small></h1></div>
-    ${
-      all.length
-        ? html`<${Rows}
-          kind="found" label="Search results" rows=${all} columns=${COLUMNS} cells=${cells}
-          keyOf=${(object) => object.kind + object.uid}
-        />`
-        : html`<${Note}>${discovery.searching ? 'Searching…' : NO_RESULTS}<//>`
-    }
-  </div>`
+  return html`<${List}
+    title=${`“${text}”`} label=${`Search results for ${text}`} rows=${search(view, text)} columns=${COLUMNS}
+    keyOf=${(object) => object.kind + object.uid} empty=${discovery.searching ? 'Searching…' : NO_RESULTS}
+  />`
 }

@@ -14,11 +14,12 @@ const SUFFIXES = {
   Gi: 2 ** 30,
   Ti: 2 ** 40,
   Pi: 2 ** 50,
+  Ei: 2 ** 60,
 }
 
 // A quantity as Kubernetes writes it: "250m" is 0.25.
 export function quantity(text) {
-  const match = /^([\d.eE+-]+?)([numkMGTP]|[KMGTP]i)?$/.exec(String(text ?? 0))
+  const match = /^([\d.eE+-]+?)([numkMGTP]|[KMGTPE]i)?$/.exec(String(text ?? 0))
   return match ? Number(match[1]) * (SUFFIXES[match[2]] ?? 1) : 0
 }
 

@@ -8,6 +8,7 @@ const PATHS = {
   events: 'M1 8h3l2-5 4 10 2-5h3',
   workloads: 'M8 2l6 3-6 3-6-3zM2 8l6 3 6-3M2 11l6 3 6-3',
   pods: 'M8 1.5l6 3v7l-6 3-6-3v-7zM2 4.5l6 3 6-3M8 7.5v7',
+  autoscalers: 'M9.5 2H14v4.5M14 2L9 7M6.5 14H2V9.5M2 14l5-5',
   releases: 'M2 2h6l6 6-6 6-6-6zM5 5h.5',
   compose: 'M5.5 2h5v5h-5zM2 9h5v5H2zM9 9h5v5H9z',
   images: 'M2 4h12v8H2zM5 6.5v3M8 6.5v3M11 6.5v3',

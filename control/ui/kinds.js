@@ -2,36 +2,41 @@
 
 import { html, useEffect, useState } from './vendor/htm-preact.js'
 import { socket } from './api.js'
+import { useUsedColumn } from './claims.js'
+import { byName } from './cluster.js'
 import { discover, discovery, listKind } from './discovery.js'
-import { Filter, Mark, Note, matches } from './parts.js'
+import { List, NAME, ageColumn, marked, qualifiedName } from './list.js'
+import { Filter, Name, Note, matches, useRemembered } from './parts.js'
 import { href } from './route.js'
-import { MAX_WHOLE, Rows } from './rows.js'
 import { revisionQuery, store } from './store.js'
 
 const TABLE = 'application/json;as=Table;v=v1;g=meta.k8s.io'
 const DEBOUNCE_MS = 300 // changes within it are fetched together
 const RECONNECT_MS = 5000
-
+const UNSET = '<unset>'
+const PLACEHOLDERS = [UNSET, '<none>'] // the server's words for an empty cell
 
 export function Kinds({ parts }) {
   useEffect(() => void discover(), [])
+  const [filter, setFilter] = useRemembered('filter of kinds', '')
   const { kinds, message } = discovery
   if (parts.length) {
     const kind = kinds.find(({ group, plural }) => group === parts[0] && plural === parts[2])
-    if (kind) return html`<${KindTable} key=${parts.join()} kind=${{ ...kind, version: parts[1] }} title=${kind.kind} />`
+    if (kind) return html`<${tableOf(kind)} key=${parts.join()} kind=${{ ...kind, version: parts[1] }} title=${kind.kind} />`
     return html`<div class="fill">
       <${Note}>${message || (kinds.length ? `The cluster does not serve ${parts[2]}.` : 'Loading…')}<//>
     </div>`
   }
+  const shown = kinds.filter(({ kind, plural, group }) => matches(filter, kind, plural, group))
   return html`<div class="scroll">
-    <div class="title"><h1>All kinds <small>${kinds.length || ''}</small></h1></div>
+    <div class="title"><h1>All kinds <small>${shown.length || ''}</small></h1><${Filter} value=${filter} onChange=${setFilter} /></div>
     ${message && html`<${Note}>${message}<//>`}
     <div class="kinds">
-      ${[...new Set(kinds.map((kind) => kind.group))].map(
+      ${[...new Set(shown.map((kind) => kind.group))].map(
         (group) => html`<section key=${group}>
           <h2>${group}</h2>
           <ul>
-            ${kinds
+            ${shown
               .filter((kind) => kind.group === group)
               .map((kind) => html`<li><a href=${href(['kinds', group, kind.version, kind.plural])}>${kind.kind}</a></li>`)}
           </ul>
@@ -49,17 +54,11 @@ export const kindTabs = (view, title, members) =>
       .filter(Boolean)
     const selected = kinds.find((kind) => kind.plural === parts[0]) || kinds[0]
     if (!selected) return html`<div class="fill"><${Note}>${discovery.message || 'Loading…'}<//></div>`
-    return html`<${KindTable} key=${selected.plural} kind=${selected} title=${title}>
-      <nav class="tabs" aria-label="Kinds">
-        ${
-          kinds.length > 1 &&
-          kinds.map(
-            (kind) =>
-              html`<a href=${href([view, kind.plural])} aria-current=${kind === selected ? 'page' : null}>${kind.kind}</a>`,
-          )
-        }
-      </nav>
-    <//>`
+    const links = kinds.map(
+      (kind) => html`<a href=${href([view, kind.plural])} aria-current=${kind === selected ? 'page' : null}>${kind.kind}</a>`,
+    )
+    const tabs = kinds.length > 1 && html`<nav class="tabs" aria-label="Kinds">${links}</nav>`
+    return html`<${tableOf(selected)} key=${selected.plural} kind=${selected} title=${title} tabs=${tabs} />`
   }
 
 function useTable(kind) {
@@ -96,40 +95,41 @@ function useTable(kind) {
   return state
 }
 
-function KindTable({ kind, title, children }) {
-  const { table, message } = useTable(kind)
-  const [filter, setFilter] = useState('')
-  const rows = (table?.rows || []).filter((row) => matches(filter, row.object.metadata.namespace, ...row.cells))
-  const visibleColumns = (table?.columnDefinitions || [])
-    .map((column, index) => ({ ...column, index }))
-    .filter((column) => !column.priority)
-  const columns = visibleColumns.map(({ name, index }) => ({ label: name, sort: (row) => row.cells[index] ?? '' }))
-  const cells = (row) => {
-    const { namespace, name } = row.object.metadata
-    const [, ...others] = visibleColumns.map((column) => {
-      const text = String(row.cells[column.index] ?? '')
-      return html`<span title=${text}>${text}</span>`
-    })
-    const apiVersion = kind.group === 'core' ? kind.version : `${kind.group}/${kind.version}`
-    const { level } = store.view.health.of({ apiVersion, kind: kind.kind, namespace, name })
-    const target = href(['object', kind.group, kind.version, kind.plural, namespace || '-', name])
-    return [
-      html`${level && html`<${Mark} level=${level} />`}<a class="name" href=${target} title=${name}>${namespace && html`<span class="faint">${namespace}/</span>`}${name}</a>`,
-      ...others,
-    ]
-  }
-  return html`<div class="fill">
-    <div class="title">
-      <h1>${title} <small>${table ? rows.length : ''}</small></h1>
-      ${children}<${Filter} value=${filter} onChange=${setFilter} />
-    </div>
-    ${
-      rows.length
-        ? html`<${Rows}
-          kind="any" whole=${rows.length <= MAX_WHOLE} label=${kind.plural} rows=${rows} columns=${columns} cells=${cells}
-          keyOf=${(row) => row.object.metadata.uid || row.object.metadata.name}
-        />`
-        : html`<${Note}>${message || (table ? `No ${kind.plural} found.` : 'Loading…')}<//>`
-    }
-  </div>`
+const textOf = (cell) => (PLACEHOLDERS.includes(cell) ? '' : cell)
+
+// The columns that `steer get` prints, without those that no row has set.
+function columnsOf({ columnDefinitions = [], rows }) {
+  const columns = []
+  columnDefinitions.forEach(({ name, priority, type }, index) => {
+    if (index === 0 || priority || rows.every(({ cells }) => cells[index] === UNSET)) return
+    const value = ({ cells }) => textOf(cells[index])
+    if (name === 'Age') columns.push(ageColumn(name, (row) => row.created)) // the server's text would not advance
+    else columns.push({ label: name, number: type === 'integer' || type === 'number', value, cell: (row) => String(value(row) ?? '') || null })
+  })
+  return columns
 }
+
+// `extra` is a column of the dashboard's own, which follows the first of the server's.
+function KindTable({ kind, title, tabs, extra }) {
+  const { table, message } = useTable(kind)
+  const apiVersion = kind.group === 'core' ? kind.version : `${kind.group}/${kind.version}`
+  const rowOf = ({ cells, object: { metadata } }) => {
+    const object = { apiVersion, kind: kind.kind, namespace: metadata.namespace || '', name: metadata.name }
+    return { ...object, ...store.view.health.of(object), cells, created: Date.parse(metadata.creationTimestamp) }
+  }
+  const nameCell = (row) => {
+    const target = href(['object', kind.group, kind.version, kind.plural, row.namespace || '-', row.name])
+    return marked(row.level, html`<${Name} object=${row} target=${target} />`)
+  }
+  const rows = table && (table.rows || []).map(rowOf).sort(byName)
+  const columns = [{ ...NAME, cell: nameCell }, ...(table ? columnsOf({ ...table, rows }) : [])]
+  if (extra) columns.splice(2, 0, extra)
+  return html`<${List}
+    title=${title} label=${`${kind.plural}.${kind.group}`} tools=${tabs} rows=${rows} columns=${columns} keyOf=${qualifiedName}
+    keywords=${(row) => row.cells} message=${message} empty=${`No ${kind.plural} found.`}
+  />`
+}
+
+const ClaimTable = (properties) => html`<${KindTable} ...${properties} extra=${useUsedColumn()} />`
+
+const tableOf = ({ group, plural }) => (group === 'core' && plural === 'persistentvolumeclaims' ? ClaimTable : KindTable)

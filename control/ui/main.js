@@ -9,6 +9,7 @@ import { Finder, Found } from './finder.js'
 import { Icon } from './icons.js'
 import { Menu, VIEWS } from './menu.js'
 import { ObjectPage } from './object.js'
+import { withCode } from './parts.js'
 import { href, route } from './route.js'
 import { begin as beginStore, lookAt, store, subscribe, travel } from './store.js'
 import { TimeBar } from './timebar.js'
@@ -85,7 +86,7 @@ function Page({ user }) {
       ${
         canAct()
           ? html`<a class="button" href=${href(['apply'])}>Apply YAML</a>`
-          : html`<span class="faint" title="Changes need \`steer ui\` without --read-only, and the present time.">Read-only</span>`
+          : html`<span class="faint" title="Changes need steer ui without --read-only, and the present time.">Read-only</span>`
       }
       <span class="user faint" title=${user.groups.join(', ')}>${user.user}</span>
     </header>
@@ -131,7 +132,7 @@ function SignIn({ message }) {
       <label>Or enter a token <input name="token" type="password" autocomplete="off" required /></label>
       <button>Sign in</button>
     </form>
-    ${refused && html`<p class="bad" role="alert">${refused}</p>`}
+    ${refused && html`<p class="bad" role="alert">${withCode(refused)}</p>`}
   </main>`
 }
 

@@ -3,10 +3,12 @@
 import { html } from './vendor/htm-preact.js'
 import { Events } from './events.js'
 import { Icon } from './icons.js'
-import { Backups, Images, NodeList, PodList, Projects, Releases, Trash, Users } from './inventory.js'
+import { Backups, Images, Projects, Releases, Trash, Users } from './inventory.js'
 import { Kinds, kindTabs } from './kinds.js'
 import { Monitoring, MonitoringMenu } from './monitoring.js'
+import { NodeList } from './nodes.js'
 import { Overview } from './overview.js'
+import { PodList } from './pods.js'
 import { ProblemHistory } from './problems.js'
 import { href } from './route.js'
 import { Services } from './services.js'
@@ -21,6 +23,7 @@ const SECTIONS = {
   Applications: {
     workloads: ['Workloads', Workloads],
     pods: ['Pods', PodList],
+    ...tabbed('autoscalers', 'Autoscalers', inGroup('autoscaling', 'horizontalpodautoscalers')),
     releases: ['Helm releases', Releases],
     compose: ['Compose projects', Projects],
     images: ['Images', Images],
@@ -45,7 +48,6 @@ const SECTIONS = {
       'configuration',
       'Configuration',
       inGroup('core', 'configmaps', 'secrets', 'resourcequotas', 'limitranges'),
-      inGroup('autoscaling', 'horizontalpodautoscalers'),
       inGroup('policy', 'poddisruptionbudgets'),
     ),
   },

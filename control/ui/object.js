@@ -12,16 +12,16 @@ import { AutoscalerGraphs } from './details/autoscaler.js'
 import { Description, Related } from './details/describe.js'
 import { Facts, code, link, reference } from './details/facts.js'
 import { UsageGraphs } from './details/graphs.js'
+import { TrafficGraph } from './details/traffic.js'
 import { apiPath } from './discovery.js'
 import { History } from './history.js'
 import { Log } from './log.js'
 import { Age, Mark, Name, Note, Section } from './parts.js'
+import { Pods } from './pods.js'
 import { href, hrefOf } from './route.js'
-import { HEIGHT as ROW_HEIGHT } from './rows.js'
 import { Way } from './services.js'
 import { revisionQuery, store } from './store.js'
 import { Why } from './why.js'
-import { Pods } from './workloads.js'
 
 const RETRY_MS = 5000
 const MAX_EVENTS = 40 // in the summary
@@ -143,6 +143,7 @@ function Summary({ view, parts, object, objectRef, about, pods }) {
   const names = new Set(pods.map((pod) => pod.name))
   const isNode = objectRef.kind === 'Node'
   const isAutoscaler = objectRef.kind === 'HorizontalPodAutoscaler' && objectRef.apiVersion.startsWith('autoscaling/')
+  const isIngress = objectRef.kind === 'Ingress' && objectRef.apiVersion === 'networking.k8s.io/v1'
   const hasUsage = objectRef.kind !== 'Service' && (isNode || objectRef.namespace) && (about || pods.length > 0)
   const ownEvents = events(view).filter(
     ({ about: other, namespace }) =>
@@ -153,13 +154,14 @@ function Summary({ view, parts, object, objectRef, about, pods }) {
     <div>
       <${Why} parts=${parts} object=${object} about=${about} pods=${pods} />
       ${isAutoscaler && html`<${AutoscalerGraphs} object=${object} />`}
+      ${isIngress && html`<${TrafficGraph} object=${object} />`}
       ${hasUsage && html`<${UsageGraphs} view=${view} object=${object} pods=${pods} node=${isNode && about} />`}
       ${objectRef.kind === 'Service' && about && html`<${Section} title="Endpoints"><${Way} service=${about} /><//>`}
       ${
         objectRef.kind !== 'Pod' &&
         pods.length > 0 &&
         html`<${Section} title="Pods" note=${pods.length}>
-        <div class="table" style=${{ height: Math.min(pods.length + 1, 14) * ROW_HEIGHT + 2 }}><${Pods} pods=${pods} /></div>
+        <div class="table"><${Pods} pods=${pods} /></div>
       <//>`
       }
       <${Description} object=${object} />
@@ -212,11 +214,11 @@ function Metadata({ object, about }) {
       <dl class="facts">
         ${conditions.map(
           (condition) => html`<div key=${condition.type}>
-            <dt title=${condition.type}>${condition.type}</dt>
+            <dt>${condition.type}</dt>
             <dd>
               <span title=${condition.message}>${condition.status}</span> <${Age} since=${Date.parse(condition.lastTransitionTime)} />
-              <p class="faint">${condition.reason}</p>
             </dd>
+            ${condition.reason && html`<dd class="reason faint">${condition.reason}</dd>`}
           </div>`,
         )}
       </dl>

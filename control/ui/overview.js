@@ -6,10 +6,11 @@ import { events, nodes, workloads } from './cluster.js'
 import { bytes, cores, plural } from './format.js'
 import { RANK, levelOf } from './health.js'
 import { Icon } from './icons.js'
-import { Age, Bar, Mark, Name, Note, Section, Squares, Tip, refusal, useWidth } from './parts.js'
+import { Members } from './members.js'
+import { Age, Bar, Mark, Name, Note, Section, Squares, Tip, Unknown, refusal, useWidth } from './parts.js'
 import { href, hrefOf } from './route.js'
 import { store } from './store.js'
-import { total, usage } from './usage.js'
+import { nodeUsage, total } from './usage.js'
 import { Hidden, ProblemRow } from './why.js'
 import { WorkloadRows } from './workloads.js'
 
@@ -30,7 +31,7 @@ export function Overview({ view, inside, diagnosis }) {
   const shownWorkloads = visibleWorkloads.toSorted((a, b) => RANK[a.level] - RANK[b.level]).slice(0, MAX_WORKLOADS)
   return html`<div class="scroll overview">
     <${Health} answer=${answer} problems=${problems} message=${view.of.pods.state === 'lost' ? view.of.pods.message : message} />
-    <${Totals} all=${all} pods=${view.list('pods').filter((pod) => inside(pod) && !pod.ended)} />
+    <${Totals} all=${all} arePodsKnown=${view.of.pods.state !== 'refused'} pods=${view.list('pods').filter((pod) => inside(pod) && !pod.ended)} />
     <div class="columns">
       <div>
         <${Problems} title="Problems" items=${problems} />
@@ -44,7 +45,7 @@ export function Overview({ view, inside, diagnosis }) {
         <${Section} title="Workloads" tools=${visibleWorkloads.length > MAX_WORKLOADS && html`<a class="more" href=${href(['workloads'])}>Show all</a>`}>
           ${
             shownWorkloads.length
-              ? html`<div class="table"><${WorkloadRows} items=${shownWorkloads} whole /></div>`
+              ? html`<div class="table"><${WorkloadRows} items=${shownWorkloads} /></div>`
               : refusal(view, 'pods') ||
                 html`<${Note}>No workloads yet. To create one, run: <code>steer create deployment web --image IMAGE</code><//>`
           }
@@ -77,7 +78,7 @@ function Health({ answer, problems, message }) {
   </div>`
 }
 
-function Totals({ all, pods }) {
+function Totals({ all, pods, arePodsKnown }) {
   const tile = (view, label, part, whole, format, level) => html`<li><a class="card" href=${href([view])}>
     <span><span class="faint">${label}</span><strong>${part === undefined ? '–' : format(part)} <small>${whole > 0 && `of ${format(whole)}${format === cores ? ' cores' : ''}`}</small></strong></span>
     ${
@@ -89,7 +90,7 @@ function Totals({ all, pods }) {
   </a></li>`
   const ready = (view, label, items, isReady) =>
     tile(view, label, items.filter(isReady).length, items.length, String, items.every(isReady) ? 'ok' : 'warn')
-  const measured = all.map((node) => [usage(`Node//${node.name}`), node.room]).filter(([used]) => used)
+  const measured = all.map((node) => [nodeUsage(node), node.room]).filter(([used]) => used)
   const load = (label, resource, format) => {
     const [onNodes, capacity] = [0, 1].map((column) => measured.reduce((sum, pair) => sum + pair[column][resource], 0))
     const used = store.namespace || !measured.length ? total(pods)?.[resource] : onNodes
@@ -97,7 +98,8 @@ function Totals({ all, pods }) {
   }
   return html`<ul class="totals">
     ${all.length > 0 && ready('nodes', 'Nodes ready', all, (node) => node.ready)}
-    ${ready('pods', 'Pods ready', pods, (pod) => pod.ready)} ${load('CPU used', 'cpu', cores)} ${load('Memory used', 'memory', bytes)}
+    ${arePodsKnown ? ready('pods', 'Pods ready', pods, (pod) => pod.ready) : tile('pods', 'Pods ready')}
+    ${load('CPU used', 'cpu', cores)} ${load('Memory used', 'memory', bytes)}
   </ul>`
 }
 
@@ -125,7 +127,7 @@ function Nodes({ view, all, inside }) {
         (node) => html`<${Node}
           key=${node.name} node=${node} inside=${inside} width=${width}
           lit=${node.pods.some((pod) => pod.workload === lit) ? lit : ''}
-          onPoint=${point} used=${usage(`Node//${node.name}`)}
+          onPoint=${point} used=${nodeUsage(node)}
         />`,
       )}
       ${
@@ -151,14 +153,15 @@ const Node = ({ node, inside, width, lit, onPoint, used }) =>
       }`
       return html`<div class="gauge" role="img" aria-label=${label} title=${label}>
         <${Bar} used=${used?.[resource]} asked=${asked[resource]} room=${room[resource]} />
-        <strong>${used && room[resource] ? `${Math.round((100 * used[resource]) / room[resource])}%` : '–'}</strong>
+        <strong>${used && room[resource] ? `${Math.round((100 * used[resource]) / room[resource])}%` : html`<${Unknown} />`}</strong>
       </div>`
     }
     return html`<article class="node">
       <header>
-        <${Mark} level=${node.level} /> <a class="name" href=${hrefOf(node)}>${node.name}</a> ${
-          node.word !== 'Ready' && html`<span class=${`word ${node.level}`}>${node.word}</span>`
-        }
+        <${Mark} level=${node.level} />
+        <span>
+          <a class="name" href=${hrefOf(node)}>${node.name}</a> ${node.word !== 'Ready' && html`<span class=${`word ${node.level}`}>${node.word}</span>`}
+        </span>
       </header>
       ${gauge('CPU', 'cpu', cores)} ${gauge('Memory', 'memory', bytes)}
       <${Squares} pods=${pods} width=${width} lit=${lit} onPoint=${onPoint} />
@@ -172,6 +175,7 @@ function Latest({ view, inside }) {
     .filter(({ about }) => !seen.has(about.uid) && seen.add(about.uid))
     .slice(0, MAX_EVENTS)
   return html`<aside>
+    <${Members} />
     <${Changes} />
     <${Section} title="Recent events">
       ${refusal(view, 'events')}

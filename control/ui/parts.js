@@ -6,14 +6,16 @@ import { hrefOf } from './route.js'
 import { store } from './store.js'
 
 const COPIED_MS = 1500
+const STALE_POLLS = 3 // a measurement is unknown after so many polls without an answer
 const LEVEL_LABELS = { ok: 'healthy', new: 'in progress', warn: 'not ready', bad: 'failing', done: 'finished or stopped' }
 
 // A status indicator, with a label for screen readers.
 export const Mark = ({ level }) => html`<i class="mark ${level}" role="img" aria-label=${LEVEL_LABELS[level]}></i>`
 
-export const Name = ({ object, plain }) =>
-  html`<a class="name" href=${hrefOf(object)} title=${object.name}>
-    ${!plain && object.namespace && html`<span class="faint">${object.namespace}/</span>`}${object.name}
+// A link to an object, or to `target`. A `plain` name has no namespace.
+export const Name = ({ object, plain, target = hrefOf(object) }) =>
+  html`<a class="name" href=${target}>
+    ${!plain && object.namespace && html`<span class="faint">${object.namespace}/</span>`}<span>${object.name}</span>
   </a>`
 
 export const Age = ({ since, ago }) =>
@@ -25,6 +27,25 @@ export function Bar({ used, asked, room }) {
   return html`<span class="bar ${asked > room * 0.9 || used > room * 0.9 ? 'full' : ''}" aria-hidden="true">
     <i style=${width(asked)}></i><b style=${width(used || 0)}></b>
   </span>`
+}
+
+// A percentage with its bar, after the amount that it stands for.
+export const Meter = ({ percent, detail }) =>
+  html`<span class="meter"><span class="faint">${detail}</span><${Bar} used=${percent} asked=${0} room=${100} /><span>${percent}%</span></span>`
+
+// In place of a value that was not measured.
+export const Unknown = () => html`<span class="faint">unknown</span>`
+
+const remembered = new Map()
+
+// Like `useState`, but the value stays while the page is open, also when another view is shown.
+export function useRemembered(name, initial) {
+  const [, redraw] = useState(0)
+  const set = (value) => {
+    remembered.set(name, value)
+    redraw((count) => count + 1)
+  }
+  return [remembered.get(name) ?? initial, set]
 }
 
 // The result of a request, made again after `delay` ms when `inputs` change: { value }, { message }, or {} meanwhile.
@@ -84,6 +105,16 @@ export function usePolled(load, inputs, every, apart = 500) {
     }
   }, [...inputs, store.actions])
   return result
+}
+
+// Like `usePolled`, for data without a history. The result has no `value` in the past, or if it is stale. `last` always has it.
+export function useCurrent(load, inputs, every) {
+  const { value: answer, message } = usePolled(async () => ({ last: await load(), time: Date.now() }), inputs, every)
+  if (!answer) return { message }
+  const { last, time } = answer
+  if (store.past) return { last, message: 'the cluster keeps no history of it.' }
+  if (Date.now() - time > STALE_POLLS * every) return { last, message: 'the last answer is out of date.' }
+  return { last, value: last }
 }
 
 export function CopyButton({ text }) {
@@ -175,8 +206,11 @@ export const Section = ({ title, note, tools, children }) =>
     ${children}
   </section>`
 
+// A message, with its parts in backticks set as code.
+export const withCode = (text) => text.split(/`([^`]+)`/).map((part, index) => (index % 2 ? html`<code>${part}</code>` : part))
+
 // A message in place of a table that is empty or forbidden.
-export const Note = ({ children }) => html`<p class="note">${children}</p>`
+export const Note = ({ children }) => html`<p class="note">${typeof children === 'string' ? withCode(children) : children}</p>`
 
 // A note that explains why one of the kinds cannot be listed, or undefined if all can.
 export function refusal(view, ...kinds) {

@@ -4,8 +4,9 @@ import { html, useState } from './vendor/htm-preact.js'
 import { get } from './api.js'
 import { fullTime, span } from './format.js'
 import { Icon } from './icons.js'
-import { Age, CommandLine, Mark, Note, Section, usePolled } from './parts.js'
+import { Age, Choice, CommandLine, Filter, Mark, Note, Section, matches, usePolled, useRemembered } from './parts.js'
 import { hrefOf } from './route.js'
+import { sorted } from './sorting.js'
 import { store } from './store.js'
 
 const POLL_MS = 30000
@@ -14,24 +15,41 @@ const PERIODS = { '12h': 'Last 12 hours', '1d': 'Last day', '7d': 'Last 7 days',
 
 const label = ({ kind, name }) => `${kind} ${name}`
 const affectedIn = ({ namespace, affected = ['objects'] }) => `${affected.join(', ')} in namespace ${namespace}`
+const lastedMs = ({ start, end }) => (end ? Date.parse(end) : store.now()) - Date.parse(start)
+const textOf = ({ object, namespace, reasons = [] }) => [label(object), namespace, ...reasons].join(' ')
+
+// label: (records) => them in that order. The server sends the newest first.
+const ORDERS = {
+  Newest: (records) => records,
+  Longest: (records) => sorted(records, lastedMs, true),
+  'Most frequent': (records) => sorted(records, (record) => record.count, true),
+  Name: (records) => sorted(records, (record) => record.object.name, false),
+}
 
 export function ProblemHistory() {
+  const [filter, setFilter] = useRemembered('filter of problems', '')
+  const [order, setOrder] = useRemembered('order of problems', 'Newest')
   const [since, setSince] = useState('7d')
   const query = String(new URLSearchParams({ namespace: store.namespace, since }))
   const { value, message } = usePolled(() => get(`/problems?${query}`), [query], POLL_MS)
   const records = (value?.records || []).filter(({ firstStart }) => !store.past || Date.parse(firstStart) <= store.past.time)
+  const shown = ORDERS[order](records.filter((record) => matches(filter, textOf(record))))
   const full = (value?.full || []).map((name) => (name ? `namespace ${name}` : 'cluster-scoped objects'))
   const period = html`<select aria-label="Period" onChange=${({ target }) => setSince(target.value)}>
     ${Object.entries(PERIODS).map(([age, text]) => html`<option value=${age} selected=${age === since}>${text}</option>`)}
   </select>`
   return html`<div class="scroll overview">
-    <div class="title"><h1>Problem history</h1></div>
-    <${Section} title="Recorded problems" note=${value && String(records.length)} tools=${period}>
+    <div class="title">
+      <h1>Problem history</h1>
+      <${Filter} value=${filter} onChange=${setFilter} />
+      <${Choice} label="Sort by" options=${Object.keys(ORDERS)} value=${order} onChange=${setOrder} />
+    </div>
+    <${Section} title="Recorded problems" note=${value && (filter ? `${shown.length} of ${records.length}` : String(records.length))} tools=${period}>
       ${message && html`<p class="bad" role="alert">${message}</p>`}
       ${full.length > 0 && html`<${Note}>Problems may be missing, because the records are at their limit for ${full.join(', ')}.<//>`}
       ${value && !records.length && html`<${Note}>No problem that you may see was recorded in this period.<//>`}
-      ${records.length > MAX_SHOWN && html`<${Note}>These are the latest ${MAX_SHOWN}. Choose a namespace to see others.<//>`}
-      ${records.slice(0, MAX_SHOWN).map((record) => html`<${RecordRow} key=${keyOf(record)} record=${record} />`)}
+      ${shown.length > MAX_SHOWN && html`<${Note}>These are the first ${MAX_SHOWN}. Use the filter to see others.<//>`}
+      ${shown.slice(0, MAX_SHOWN).map((record) => html`<${RecordRow} key=${keyOf(record)} record=${record} />`)}
     <//>
   </div>`
 }

@@ -1,103 +1,82 @@
-// A virtualized table: only the visible rows are rendered, so it stays fast with ten thousand rows.
+// A table that can be sorted. Its columns are as wide as their content, and text wraps if the window is too narrow.
+//
+// A column is { label, value, cell, number }. `value(row)` is what it is sorted by, and null if that is unknown. `cell(row)`
+// is what it shows, by default the value. A `number` is aligned to the right, and sorted in descending order first.
 
-import { html, useEffect, useRef, useState } from './vendor/htm-preact.js'
+import { html } from './vendor/htm-preact.js'
+import { useRemembered } from './parts.js'
+import { sorted } from './sorting.js'
+import { useViewport } from './viewport.js'
 
-export const HEIGHT = 36 // px of a row, as page.css has it
-export const MAX_WHOLE = 200 // rows that can be rendered at once, which lets a phone show each as a card
-const OVERSCAN = 12 // rows above and below those in sight
-const STEP = 6 * HEIGHT // px of scrolling between renders
+const PAGE_ROWS = 15 // that Page Up and Page Down move by
 
-// columns: [{ label, hint?, number?, sort? }]. cells(row) returns one cell per column. `kind` selects the column widths
-// in page.css. `whole` renders all rows, for short tables.
-export function Rows({ rows, columns, cells, kind, label, keyOf, nested, whole }) {
-  const box = useRef()
-  const [top, setTop] = useState(0)
-  const [viewportHeight, setViewportHeight] = useState(1000)
-  const [sorted, setSorted] = useState(null)
-  useEffect(() => {
-    const observer = new ResizeObserver(() => setViewportHeight(box.current.clientHeight))
-    observer.observe(box.current)
-    return () => observer.disconnect()
-  }, [])
+// Clicks cycle through the column's first direction, the reverse, and unsorted.
+function nextOrder(order, { label, number = false }) {
+  if (order?.label !== label) return { label, isDescending: number }
+  return order.isDescending === number ? { label, isDescending: !number } : null
+}
 
-  let ordered = rows
-  if (sorted && !nested) {
-    const { by, down } = sorted
-    ordered = [...rows].sort((a, b) => {
-      const [x, y] = [columns[by].sort(a), columns[by].sort(b)]
-      return (typeof x === 'string' ? x.localeCompare(y, undefined, { numeric: true }) : x - y) * (down ? -1 : 1)
-    })
+function longestText(rows, { value }) {
+  let longest = ''
+  for (const row of rows) {
+    const text = value?.(row)
+    if (typeof text === 'string' && text.length > longest.length) longest = text
   }
-  // Clicks cycle through the default direction (descending for numbers), the reverse, and unsorted.
-  const sortBy = (by) => {
-    const first = rows.length > 0 && typeof columns[by].sort(rows[0]) === 'number'
-    setSorted(sorted?.by !== by ? { by, down: first } : sorted.down === first ? { by, down: !first } : null)
-  }
+  return longest
+}
 
-  const first = whole ? 0 : Math.max(0, Math.min(Math.floor(top / HEIGHT), ordered.length) - OVERSCAN)
-  const last = whole ? ordered.length : Math.min(ordered.length, Math.ceil((top + STEP + viewportHeight) / HEIGHT) + OVERSCAN)
+// `longest` gives the column the width of a text that may not be rendered, so that it does not change during scrolling.
+function Heading({ column, order, setOrder, longest }) {
+  const direction = order?.label === column.label ? (order.isDescending ? 'descending' : 'ascending') : null
+  const arrow = { ascending: ' ↑', descending: ' ↓' }[direction]
+  return html`<span role="columnheader" class=${column.number ? 'number' : ''} aria-sort=${direction}>
+    ${column.value ? html`<button type="button" onClick=${() => setOrder(nextOrder(order, column))}>${column.label}${arrow}</button>` : column.label}
+    ${longest && html`<span class="longest" aria-hidden="true" data-text=${longest}></span>`}
+  </span>`
+}
 
-  const focus = (index) => {
-    const element = box.current
-    const above = index * HEIGHT
-    if (above < element.scrollTop) element.scrollTop = above
-    else if (above + 2 * HEIGHT > element.scrollTop + element.clientHeight)
-      element.scrollTop = above + 2 * HEIGHT - element.clientHeight
-    setTop(Math.floor(element.scrollTop / STEP) * STEP)
-    setTimeout(() => element.querySelector(`[data-index="${index}"] :is(a, button:not(.open))`)?.focus({ preventScroll: !whole }), 30)
-  }
+function Cell({ column: { label, value, cell = value, number }, row }) {
+  return html`<span role="cell" data-label=${label} class=${number ? 'number' : ''}>${cell(row)}</span>`
+}
+
+// `label` also names the table's order, which stays while the page is open. `innerRows(row)` are shown below a row.
+export function Rows({ label, rows, columns, keyOf = (_, index) => index, innerRows }) {
+  const [order, setOrder] = useRemembered(`order of ${label}`, null)
+  const sortedBy = columns.find((column) => column.value && column.label === order?.label)
+  const outer = sortedBy ? sorted(rows, sortedBy.value, order.isDescending) : rows
+  const ordered = innerRows ? outer.flatMap((row) => [row, ...innerRows(row)]) : outer
+  const keys = ordered.map(keyOf)
+  const { box, onScroll, isPartial, first, last, above, below, focus } = useViewport(keys)
+
   const onKeyDown = (event) => {
     const row = event.target.closest?.('[data-index]')
     if (!row || event.altKey || event.ctrlKey || event.metaKey) return
-    const page = Math.max(1, Math.floor(viewportHeight / HEIGHT) - 2)
-    const step = { ArrowDown: 1, ArrowUp: -1, PageDown: page, PageUp: -page, Home: -ordered.length, End: ordered.length }[event.key]
+    const step = { ArrowDown: 1, ArrowUp: -1, PageDown: PAGE_ROWS, PageUp: -PAGE_ROWS, Home: -Infinity, End: Infinity }[event.key]
     if (!step) return
     event.preventDefault()
     focus(Math.max(0, Math.min(ordered.length - 1, Number(row.dataset.index) + step)))
   }
 
   return html`<div
-    class="rows ${kind} ${whole ? 'whole' : ''}"
-    ref=${box}
-    role="table"
-    aria-label=${label}
-    aria-rowcount=${ordered.length + 1}
-    onScroll=${(event) => setTop(Math.floor(event.target.scrollTop / STEP) * STEP)}
-    onKeyDown=${onKeyDown}
+    class="rows" style=${`--columns: ${columns.length}`} ref=${box} role="table" aria-label=${label}
+    aria-rowcount=${ordered.length + 1} onScroll=${onScroll} onKeyDown=${onKeyDown}
   >
     <div class="head row" role="row">
       ${columns.map(
-        (
-          { label: name, number, sort },
-          by,
-        ) => html`<span
-          role="columnheader"
-          data-label=${name}
-          class=${number ? 'number' : ''}
-          aria-sort=${sorted?.by === by ? (sorted.down ? 'descending' : 'ascending') : null}
-        >
-          ${sort && !nested
-            ? html`<button type="button" onClick=${() => sortBy(by)}>
-                ${name}${sorted?.by === by && (sorted.down ? ' ↓' : ' ↑')}
-              </button>`
-            : name}
-        </span>`,
+        (column) => html`<${Heading} column=${column} order=${order} setOrder=${setOrder} longest=${isPartial && longestText(rows, column)} />`,
       )}
     </div>
-    <div role="rowgroup" style=${{ height: ordered.length * HEIGHT, paddingTop: first * HEIGHT }}>
+    <div role="rowgroup">
+      <div style=${{ height: above }}></div>
       ${ordered.slice(first, last).map(
         (row, offset) => html`<div
-          class="row ${row.inner ? 'inner' : ''}"
-          role="row"
-          key=${keyOf(row)}
-          data-index=${first + offset}
-          aria-rowindex=${first + offset + 2}
+          class="row ${row.inner ? 'inner' : ''}" role="row" key=${keys[first + offset]}
+          data-index=${first + offset} aria-rowindex=${first + offset + 2}
         >
-          ${cells(row).map(
-            (cell, index) => html`<span role="cell" data-label=${columns[index].label} class=${columns[index].number ? 'number' : ''}>${cell}</span>`
-          )}
+          ${columns.map((column) => html`<${Cell} column=${column} row=${row} />`)}
         </div>`,
       )}
+      <div style=${{ height: below }}></div>
     </div>
   </div>`
 }

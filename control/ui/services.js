@@ -3,10 +3,12 @@
 import { html } from './vendor/htm-preact.js'
 import { services } from './cluster.js'
 import { plural } from './format.js'
-import { Mark, Name, Note, Squares, refusal } from './parts.js'
-import { hrefOf } from './route.js'
+import { List, NAME, listed, marked } from './list.js'
+import { Name, Squares } from './parts.js'
 
 const MAX_DRAWN_ENDPOINTS = 24 // pods that get a line of their own
+const MAX_SQUARES = 240 // in the list
+const SQUARES_PX = 180
 
 // A Service's addresses, external ones first, as [address, type].
 export function entries({ name, namespace, type, address, outside, externalName, ports, routes }) {
@@ -27,39 +29,32 @@ export function entries({ name, namespace, type, address, outside, externalName,
 const target = ({ ports, targets }) =>
   (targets.length ? targets : ports.map((port) => port.target)).map((port) => `:${port}`).join(' ')
 
-export function Services({ view, inside }) {
-  const all = services(view).filter(inside)
-  return html`<div class="scroll">
-    <div class="title"><h1>Services <small>${all.length}</small></h1></div>
-    ${refusal(view, 'services')}
-    ${!all.length && view.of.services.state !== 'refused' && html`<${Note}>No Services found.<//>`}
-    <ul class="services card">
-      ${all.map(
-        (service) => html`<li key=${service.uid}>
-          <div class="who"><${Mark} level=${service.level} /><${Name} object=${service} /></div>
-          <ul class="entries">
-            ${entries(service).map(([address, type]) => html`<li><code>${address}</code> <span class="faint">${type}</span></li>`)}
-          </ul>
-          <span class="way">${target(service)}</span>
-          <div class="ends">
-            ${
-              service.message
-                ? html`<span class=${service.level}>${service.message}</span>`
-                : !service.endpoints.length
-                  ? html`<span class="faint">${service.type === 'ExternalName' ? '' : 'no selector, no endpoints'}</span>`
-                  : html`<${Squares} pods=${service.endpoints.slice(0, 240).map(asPod)} width=${240} />
-                      <span class="faint">
-                        ${service.ready === service.endpoints.length
-                          ? plural(service.ready, service.endpoints[0].pod ? 'pod' : 'address')
-                          : `${service.ready} of ${service.endpoints.length} ready`}
-                      </span>`
-            }
-          </div>
-        </li>`,
-      )}
-    </ul>
-  </div>`
+const addressList = (service) =>
+  html`<ul>
+    ${entries(service).map(([address, type]) => html`<li><span><code>${address}</code> <span class="kind">${type}</span></span></li>`)}
+  </ul>`
+
+function endpointSummary({ message, level, type, endpoints, ready }) {
+  if (message) return html`<span class=${level}>${message}</span>`
+  if (!endpoints.length) return type !== 'ExternalName' && html`<span class="faint">no selector, no endpoints</span>`
+  const count = ready === endpoints.length ? plural(ready, endpoints[0].pod ? 'pod' : 'address') : `${ready} of ${endpoints.length} ready`
+  return html`<span class="ends">
+    <${Squares} pods=${endpoints.slice(0, MAX_SQUARES).map(asPod)} width=${SQUARES_PX} /><span class="faint">${count}</span>
+  </span>`
 }
+
+const COLUMNS = [
+  NAME,
+  { label: 'Addresses', value: (service) => entries(service)[0]?.[0], cell: addressList },
+  { label: 'Target', value: target },
+  { label: 'Endpoints', value: (service) => service.ready, cell: endpointSummary },
+]
+
+export const Services = ({ view, inside }) =>
+  html`<${List}
+    title="Services" ...${listed(view.of.services, services(view).filter(inside))} columns=${COLUMNS} keyOf=${(service) => service.uid}
+    keywords=${(service) => [...entries(service).flat(), service.message]} empty="No Services found."
+  />`
 
 const asPod = (endpoint) => ({
   kind: 'Pod',
@@ -69,43 +64,33 @@ const asPod = (endpoint) => ({
   ...endpoint.object,
 })
 
+// Curves from the middle of one edge to equally high rows at the other. `levels` has one entry for each row.
+function Fan({ levels, opensLeft }) {
+  const curve = (level, index) => {
+    const row = (100 * (index + 0.5)) / levels.length
+    const [from, to] = opensLeft ? [row, 50] : [50, row]
+    return html`<path class=${level} d=${`M0 ${from}C50 ${from} 50 ${to} 100 ${to}`} />`
+  }
+  return html`<svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">${levels.map(curve)}</svg>`
+}
+
+function Endpoint({ endpoint, namespace }) {
+  const { pod, address, node } = endpoint
+  const name = pod ? html`<${Name} object=${{ kind: 'Pod', namespace, name: pod }} plain />` : html`<code>${address}</code>`
+  return html`<li>${marked(asPod(endpoint).level, html`${name} <span class="faint">${node}</span>`)}</li>`
+}
+
 // A diagram of one Service, from its addresses to its endpoints.
 export function Way({ service }) {
-  const addresses = entries(service)
   const endpoints = service.endpoints.slice(0, MAX_DRAWN_ENDPOINTS)
-  const rows = Math.max(addresses.length, endpoints.length, 1)
-  const row = 26
-  const height = rows * row
-  const middle = height / 2
-  const y = (index, count) => middle + (index - (count - 1) / 2) * row
-  const curve = (from, to, level) => html`<path class=${level} d=${`M0 ${from}C30 ${from} 30 ${to} 60 ${to}`} />`
-  return html`<div class="way-drawing" tabindex="0" style=${{ height }}>
-    <ul style=${{ paddingTop: y(0, addresses.length) - row / 2 }}>
-      ${addresses.map(([address, type]) => html`<li><code>${address}</code> <span class="faint">${type}</span></li>`)}
-    </ul>
-    <svg width="60" height=${height} aria-hidden="true">
-      ${addresses.map((_, index) => curve(y(index, addresses.length), middle, 'ok'))}
-    </svg>
-    <div class="itself" style=${{ marginTop: middle - 20 }}>
-      <strong>${service.name}</strong><span class="faint">${target(service)}</span>
+  const undrawn = service.endpoints.length - endpoints.length
+  return html`<div class="way-drawing">
+      ${addressList(service)}
+      <${Fan} levels=${entries(service).map(() => 'ok')} opensLeft />
+      <strong title="Target ports">${target(service)}</strong>
+      <${Fan} levels=${endpoints.map((endpoint) => (endpoint.ready ? 'ok' : 'bad'))} />
+      <ul>${endpoints.map((endpoint) => html`<${Endpoint} endpoint=${endpoint} namespace=${service.namespace} />`)}</ul>
     </div>
-    <svg width="60" height=${height} aria-hidden="true">
-      ${endpoints.map((endpoint, index) => curve(middle, y(index, endpoints.length), endpoint.ready ? 'ok' : 'bad'))}
-    </svg>
-    <ul style=${{ paddingTop: endpoints.length ? y(0, endpoints.length) - row / 2 : middle - row / 2 }}>
-      ${endpoints.map(
-        (endpoint) => html`<li>
-          <${Mark} level=${asPod(endpoint).level} />
-          ${endpoint.pod
-            ? html`<a class="name" href=${hrefOf({ kind: 'Pod', namespace: service.namespace, name: endpoint.pod })}>
-                ${endpoint.pod}
-              </a>`
-            : html`<code>${endpoint.address}</code>`}
-          <span class="faint">${endpoint.node}</span>
-        </li>`,
-      )}
-      ${service.message && html`<li class=${service.level}>${service.message}</li>`}
-    </ul>
-  </div>
-  ${service.endpoints.length > MAX_DRAWN_ENDPOINTS && html`<p class="note">and ${service.endpoints.length - MAX_DRAWN_ENDPOINTS} more</p>`}`
+    ${service.message && html`<p class=${service.level}>${service.message}</p>`}
+    ${undrawn > 0 && html`<p class="note">and ${undrawn} more</p>`}`
 }

@@ -42,7 +42,7 @@ export function begin() {
 }
 
 // The last sample before the selected time, or null if there is no recent one.
-export function usage(key) {
+function usage(key) {
   const samples = samplesByKey.get(key) || []
   const now = store.now()
   for (let index = samples.length - 1; index >= 0; index -= 1) {
@@ -51,6 +51,9 @@ export function usage(key) {
   }
   return null
 }
+
+// A silent node's last sample can be recent, but says nothing about the node now.
+export const nodeUsage = (node) => (node.isSilent ? null : usage(`Node//${node.name}`))
 
 // The total usage of some pods, or null if none has metrics.
 export function total(pods) {

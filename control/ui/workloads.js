@@ -2,124 +2,87 @@
 
 import { html, useState } from './vendor/htm-preact.js'
 import { workloads } from './cluster.js'
-import { bytes, cores, plural } from './format.js'
-import { Age, Mark, Name, Note, Squares, refusal } from './parts.js'
+import { plural } from './format.js'
+import { List, ageColumn, listed, marked, qualifiedName } from './list.js'
+import { Name, Squares, refusal, useRemembered } from './parts.js'
+import { podName, podNode, podReadiness, podStatus, usageColumn } from './pods.js'
 import { Rows } from './rows.js'
-import { total } from './usage.js'
 
 const MAX_SQUARES = 20 // pods that are drawn in a row
 
-const opened = new Set() // stays while the page is open
-
-export function readiness({ kind, ready, desired, schedule, pods, suspended }) {
+function readiness({ kind, ready, desired, schedule, pods, suspended }) {
   if (kind === 'CronJob') return suspended ? 'suspended' : schedule
   if (kind === 'Pod') return pods[0]?.word
   return `${ready}/${desired}`
 }
 
-const image = (text) =>
+const shortImage = (text) =>
   text
     .split(', ')
     .map((name) => name.replace(/^.*\//, '').replace(/@sha256:(.{8}).*/, '@$1'))
     .join(', ')
 
-const podCells = (pod, qualified) => {
-  const used = total([pod])
-  return [
-    html`<${Mark} level=${pod.level} /><${Name} object=${pod} plain=${!qualified} />`,
-    html`<span class=${pod.level}>${pod.word}</span>`,
-    html`${pod.readyContainers}/${pod.containers}`,
-    used ? cores(used.cpu) : '',
-    used ? bytes(used.memory) : '',
-    pod.restarts || '',
-    html`<span class="faint">${pod.node || 'unscheduled'}</span>`,
-    html`<${Age} since=${pod.created} />`,
-  ]
+// An `inner` row is a pod below its workload.
+const podsOf = (row) => (row.inner ? [row] : row.pods)
+const either = (workloadCell, podCell) => (row) => (row.inner ? podCell(row) : workloadCell(row))
+const restarts = (row) => podsOf(row).reduce((sum, pod) => sum + pod.restarts, 0)
+
+function squares({ pods }) {
+  if (pods.length > MAX_SQUARES) return html`<span class="faint">${plural(pods.length, 'pod')}</span>`
+  return pods.length > 0 && html`<${Squares} pods=${pods} width=${MAX_SQUARES * 12} />`
 }
 
-const COLUMNS = [
-  { label: 'Name' },
-  { label: 'Pods' },
-  { label: 'Ready' },
-  { label: 'CPU', number: true },
-  { label: 'Memory', number: true },
-  { label: 'Restarts', number: true },
-  { label: 'Image, node' },
-  { label: 'Age', number: true },
-]
+const IMAGE = {
+  label: 'Image, node',
+  value: (workload) => shortImage(workload.image),
+  cell: either(({ image }) => html`<span class="faint" title=${image}>${shortImage(image)}</span>`, podNode),
+}
 
-// A table of workloads. An expanded workload is followed by its pods.
-export function WorkloadRows({ items, whole }) {
-  const [, redraw] = useState(0)
-  const rows = items.flatMap((workload) => (opened.has(workload.key) ? [workload, ...workload.pods.map((pod) => ({ ...pod, inner: true }))] : [workload]))
-  const toggle = (key) => {
-    if (!opened.delete(key)) opened.add(key)
-    redraw((count) => count + 1)
+// The properties of a table of workloads, in which an expanded workload is followed by its pods.
+function useTable() {
+  const [opened, setOpened] = useRemembered('opened workloads', [])
+  const isOpen = ({ key }) => opened.includes(key)
+  const toggle = (workload) => setOpened(isOpen(workload) ? opened.filter((key) => key !== workload.key) : [...opened, workload.key])
+  const name = (workload) =>
+    html`<button
+        type="button" class="open" aria-expanded=${isOpen(workload)} aria-label=${`Pods of ${workload.name}`}
+        disabled=${workload.alone || !workload.pods.length} onClick=${() => toggle(workload)}
+      ></button>
+      ${marked(workload.level, html`<${Name} object=${workload} /> <span class="kind">${workload.kind}</span>`)}`
+  return {
+    columns: [
+      { label: 'Name', value: (workload) => `${qualifiedName(workload)} ${workload.kind}`, cell: either(name, podName) },
+      { label: 'Pods', value: (workload) => workload.pods.length, cell: either(squares, podStatus) },
+      { label: 'Ready', value: (workload) => workload.ready / workload.desired, cell: either(readiness, podReadiness) },
+      usageColumn('CPU', 'cpu', podsOf),
+      usageColumn('Memory', 'memory', podsOf),
+      { label: 'Restarts', number: true, value: restarts, cell: (row) => restarts(row) || null },
+      IMAGE,
+      ageColumn('Age', (row) => row.created),
+    ],
+    keyOf: (row) => (row.inner ? row.uid : row.key),
+    innerRows: (workload) => (isOpen(workload) ? workload.pods.map((pod) => ({ ...pod, inner: true })) : []),
   }
-  const cells = (row) => {
-    if (row.inner) return podCells(row)
-    const used = total(row.pods)
-    const restarts = row.pods.reduce((sum, pod) => sum + pod.restarts, 0)
-    return [
-      html`<button
-        type="button"
-        class="open"
-        aria-expanded=${opened.has(row.key)}
-        aria-label=${`Pods of ${row.name}`}
-        disabled=${row.alone || !row.pods.length}
-        onClick=${() => toggle(row.key)}
-      ></button
-        ><${Mark} level=${row.level} /><${Name} object=${row} /><span class="kind">${row.kind}</span>`,
-      row.pods.length > MAX_SQUARES
-        ? html`<span class="faint">${plural(row.pods.length, 'pod')}</span>`
-        : html`<${Squares} pods=${row.pods} width=${MAX_SQUARES * 12} />`,
-      readiness(row),
-      used ? cores(used.cpu) : '',
-      used ? bytes(used.memory) : '',
-      restarts || '',
-      html`<span class="faint" title=${row.image}>${image(row.image)}</span>`,
-      html`<${Age} since=${row.created} />`,
-    ]
-  }
-  return html`<${Rows}
-    kind="workloads" label="Workloads" rows=${rows} columns=${COLUMNS} cells=${cells}
-    keyOf=${(row) => row.uid + (row.inner ? 'inner' : row.key)}
-    nested whole=${whole}
-  />`
+}
+
+// The overview's table, which is too narrow for images.
+export function WorkloadRows({ items }) {
+  const { columns, ...table } = useTable()
+  return html`<${Rows} label="Least healthy workloads" rows=${items} columns=${columns.filter((column) => column !== IMAGE)} ...${table} />`
 }
 
 export function Workloads({ view, inside }) {
   const [onlyUnhealthy, setOnlyUnhealthy] = useState(false)
   const all = workloads(view).filter(inside)
   const unhealthy = all.filter((workload) => workload.level === 'bad' || workload.level === 'warn')
-  const visible = onlyUnhealthy ? unhealthy : all
-  return html`<div class="fill">
-    <div class="title">
-      <h1>Workloads <small>${all.length}</small></h1>
-      <label>
-        <input type="checkbox" checked=${onlyUnhealthy} onChange=${() => setOnlyUnhealthy(!onlyUnhealthy)} /> Unhealthy only (${unhealthy.length})
-      </label>
-    </div>
-    ${refusal(view, 'pods', 'deployments')}
-    ${
-      visible.length
-        ? html`<${WorkloadRows} items=${visible} />`
-        : html`<${Note}>${onlyUnhealthy ? 'All workloads are healthy.' : 'No workloads found.'}<//>`
-    }
-  </div>`
-}
-
-// The pods of something, as a table of their own. `qualified` adds their namespaces.
-export function Pods({ pods, qualified }) {
-  const columns = [
-    { label: 'Pod', sort: (pod) => pod.name },
-    { label: 'Status', sort: (pod) => pod.word },
-    { label: 'Ready', sort: (pod) => pod.readyContainers / pod.containers },
-    { label: 'CPU', number: true, sort: (pod) => total([pod])?.cpu || 0 },
-    { label: 'Memory', number: true, sort: (pod) => total([pod])?.memory || 0 },
-    { label: 'Restarts', number: true, sort: (pod) => pod.restarts },
-    { label: 'Node', sort: (pod) => pod.node },
-    { label: 'Age', number: true, sort: (pod) => -pod.created },
-  ]
-  return html`<${Rows} kind="pods" label="Pods" rows=${pods} columns=${columns} cells=${(pod) => podCells(pod, qualified)} keyOf=${(pod) => pod.uid} />`
+  const tools = html`<label>
+    <input type="checkbox" checked=${onlyUnhealthy} onChange=${() => setOnlyUnhealthy(!onlyUnhealthy)} /> Unhealthy only (${unhealthy.length})
+  </label>`
+  return html`<${List}
+    title="Workloads" ...${listed(view.of.pods, onlyUnhealthy ? unhealthy : all)} ...${useTable()} tools=${tools}
+    keywords=${(workload) => [readiness(workload), ...workload.pods.map((pod) => pod.word)]}
+    empty=${onlyUnhealthy ? 'All workloads are healthy.' : 'No workloads found.'}
+  >
+    ${all.length ? refusal(view, 'pods', 'deployments') : view.of.pods.state === 'live' && refusal(view, 'deployments')}
+  <//>`
 }

@@ -18,6 +18,11 @@ AXE: Final = Path(__file__).parents[2] / ".tools/axe-core/node_modules/axe-core/
 SERIOUS_VIOLATIONS: Final = """async () => (await axe.run({ resultTypes: ['violations'] })).violations
     .filter(({ impact }) => impact === 'serious' || impact === 'critical')
     .map(({ id, nodes }) => `${id}: ${nodes[0].target}`)"""
+# The texts of a page that their box cuts off, or that run over its edge. Code may scroll sideways.
+CUT_TEXTS: Final = """() => [...document.querySelectorAll('main :not(pre, pre *, svg *, textarea, select)')]
+    .filter((box) => box.clientWidth > 0 && box.scrollWidth > box.clientWidth + 1 && box.innerText)
+    .filter((box) => !box.querySelector(':scope > .table, :scope > .problem-row'))  // these reach into a card's padding
+    .map((box) => box.innerText.slice(0, 80))"""
 LAUNCH: Final[dict[str, Any]] = {
     "executable_path": shutil.which("chromium"),
     "args": [

@@ -2,7 +2,7 @@
 
 import { html, useEffect, useRef, useState } from '../vendor/htm-preact.js'
 import { about, local } from '../api.js'
-import { Mark, useLoaded } from '../parts.js'
+import { Mark, useLoaded, withCode } from '../parts.js'
 import { acted, store } from '../store.js'
 
 const TYPING_MS = 400 // a forecast starts a process on a member, so it waits until the parameters are settled
@@ -52,7 +52,7 @@ export function Dialogs() {
   </dialog>`
 }
 
-export const Problem = ({ text }) => text && html`<p class="bad problem" role="alert">${text}</p>`
+export const Problem = ({ text }) => text && html`<p class="bad problem" role="alert">${withCode(text)}</p>`
 const Warnings = ({ texts }) => texts?.map((text) => html`<p class="warn problem">Warning: ${text}</p>`)
 
 function ActionSteps({ action, close }) {

@@ -2,6 +2,7 @@
 
 import { html } from '../vendor/htm-preact.js'
 import { get } from '../api.js'
+import { ClaimUsage } from '../claims.js'
 import { keyOf, services, workloads } from '../cluster.js'
 import { apiPath } from '../discovery.js'
 import { Age, Mark, Section, useLoaded } from '../parts.js'
@@ -99,11 +100,12 @@ const SETTINGS = {
     Kernel: nodeInfo.kernelVersion,
     Runtime: nodeInfo.containerRuntimeVersion,
   }),
-  'v1/PersistentVolumeClaim': ({ spec, status = {} }) => ({
+  'v1/PersistentVolumeClaim': ({ metadata, spec, status = {} }) => ({
     Status: status.phase,
     Volume: link('PersistentVolume', spec.volumeName),
     Requested: spec.resources?.requests?.storage,
     Capacity: status.capacity?.storage,
+    Used: html`<${ClaimUsage} metadata=${metadata} />`,
     'Access modes': spec.accessModes?.join(', '),
     'Storage class': link('StorageClass', spec.storageClassName),
   }),

@@ -12,7 +12,7 @@ export const Facts = ({ facts }) =>
       .filter(([, value]) => !isEmpty(value))
       .map(
         ([name, value]) => html`<div key=${name}>
-          <dt title=${name}>${name}</dt>
+          <dt>${name}</dt>
           <dd>${Array.isArray(value) ? value.map((item) => html`<div>${item}</div>`) : value}</dd>
         </div>`,
       )}

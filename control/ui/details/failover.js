@@ -4,7 +4,7 @@ import { html } from '../vendor/htm-preact.js'
 import { about, get, local } from '../api.js'
 import { apiPath } from '../discovery.js'
 import { span } from '../format.js'
-import { Mark, Section, usePolled } from '../parts.js'
+import { Mark, Section, usePolled, withCode } from '../parts.js'
 import { store } from '../store.js'
 import { Facts, link } from './facts.js'
 
@@ -12,7 +12,7 @@ const POLL_MS = 20000 // how often a copy is renewed
 
 // Only the copy's node knows its time. The age is that at the moment of asking, so it does not grow between polls.
 async function ageOf(name) {
-  if (!about.local) return 'see `steer volume list`'
+  if (!about.local) return withCode('see `steer volume list`')
   const { volumes } = await local('list', { what: 'volume', namespace: store.namespace })
   const copy = volumes.find((volume) => volume.name === name && volume.failoverCopy)?.failoverCopy
   return copy ? span(Math.max(0, store.present() - Date.parse(copy.time))) : 'unknown'

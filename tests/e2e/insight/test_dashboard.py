@@ -13,7 +13,7 @@ from playwright.sync_api import Page
 
 from steersman.document import Document
 from tests.e2e.raised import BUSYBOX, ROOT, Lab, deployment, eventually, pod, service
-from tests.support.browser import AXE, SERIOUS_VIOLATIONS, new_page, steer_ui
+from tests.support.browser import AXE, CUT_TEXTS, SERIOUS_VIOLATIONS, new_page, steer_ui
 
 pytestmark = pytest.mark.suite("dashboard")
 
@@ -239,6 +239,7 @@ def test_every_view_is_accessible(lab: Lab, namespace: str, page: Page, width: i
         page.evaluate("view => { location.hash = `#/${view}`; return new Promise(requestAnimationFrame) }", view)
         page.get_by_text(re.compile("(Loading|Checking|Connecting)…")).first.wait_for(state="detached")
         faults += [f"{view}: {violation}" for violation in page.evaluate(SERIOUS_VIOLATIONS)]
+        faults += [f"{view} cuts off {text!r}" for text in page.evaluate(CUT_TEXTS)]
         if page.locator("html, .scroll").evaluate_all("all => all.some(box => box.scrollWidth > box.clientWidth)"):
             faults.append(f"{view} is wider than the window")
     assert not faults, "\n".join(faults)

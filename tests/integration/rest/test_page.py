@@ -314,10 +314,10 @@ async def test_every_view_shows_the_health_that_the_member_judges(rest: Rest, pl
         service = {"selector": labels, "ports": [{"port": 80}]}
         await rest.made(f"{place}/services", {"metadata": {"name": name}, "spec": service})
     async with opened() as page:
-        for view, role in (("workloads", "row"), ("services", "listitem")):
+        for view in ("workloads", "services"):
             await page.evaluate(GO, f"{view}?namespace={place.rpartition('/')[2]}")
             for name, label in (("stopped", "finished or stopped"), ("refused", "failing")):
-                entry = page.get_by_role(role).filter(has=page.get_by_role("link", name=name))
+                entry = page.get_by_role("row").filter(has=page.get_by_role("link", name=name))
                 await entry.get_by_role("img", name=label, exact=True).wait_for()
 
 
@@ -338,7 +338,7 @@ async def test_a_measured_problem_marks_its_service(rest: Rest, place: str, open
     async with opened() as page:
         await page.route("**/why?*", lambda route: route.fulfill(json=problems))
         await page.evaluate(GO, f"services?namespace={namespace}")
-        await page.get_by_role("listitem").filter(has_text="no listener").get_by_role("img", name="failing").wait_for()
+        await page.get_by_role("row").filter(has_text="no listener").get_by_role("img", name="failing").wait_for()
 
 
 @pytest.mark.slow
