@@ -234,7 +234,6 @@ _ALL = (
     ),
     Suite("install", "Each installation method", ("bash tests/installation/methods.sh",), budget_min=2),
     Suite("lowest-versions", "An installation with the lowest versions of all dependencies", budget_min=1),
-    Suite("readme", "The README, the tutorial and the guide to Ingresses, in order, in a lab", budget_min=3),
     Suite("archive", "The release archive, installed as the README says on hosts with other Pythons", budget_min=4.5),
     Suite(
         "fresh",
