@@ -209,11 +209,11 @@ def is_on(system: Namespace | None, annotation: str) -> bool:
 
 def adoptable(settings: Mapping[str, str]) -> list[str]:
     """Return the defaults that are newer than a cluster and not set, given the annotations of kube-system."""
-    created_by = versions.parse(settings.get(CREATED_BY_VERSION, ""))
+    created_by = versions.Build.parse(settings.get(CREATED_BY_VERSION, ""))
     return [
         name
         for name, default in DEFAULTS.items()
-        if default.annotation not in settings and created_by < versions.parse(default.since)
+        if default.annotation not in settings and created_by < versions.Build.parse(default.since)
     ]
 
 

@@ -160,4 +160,4 @@ class Checks:
     def before_playbook_rollback(self) -> None:
         """Run a rollback's checks for Ansible, which passes the hosts' and the archive's versions on standard input."""
         given = json.load(sys.stdin)
-        self.before_rollback(max(given["installed"], key=versions.parse), given["target"], "-e ignore_checks")
+        self.before_rollback(max(given["installed"], key=versions.Build.parse), given["target"], "-e ignore_checks")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import json
 import subprocess
 from unittest.mock import AsyncMock, Mock
 
@@ -17,7 +18,9 @@ from steersman.types import Namespace, Node, ObjectMeta
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.version import VERSION
 from steersman_cli.machine import sshcommand
+from steersman_common import newdefaults
 from steersman_common.annotations import OBSERVED_ADDRESS
+from steersman_common.cluster.identity import CREATED_BY_VERSION
 from steersman_common.network import proxyhealth
 from steersman_common.network.podencryption import CONDITION, PublicKeys
 from steersman_common.newdefaults import API_OVER_IPV6
@@ -94,8 +97,14 @@ def test_the_loss_of_a_guard_is_a_warning():
     assert "forge its source address" in "".join(checks().before_rollback("0.5.0", "0.4.0"))
 
 
-def test_a_playbook_is_stopped_while_any_host_has_the_newer_release(monkeypatch):
-    monkeypatch.setattr("sys.stdin", io.StringIO('{"installed": ["0.3.0", "0.10.0"], "target": "0.3.0"}'))
+@pytest.mark.parametrize(("created_by", "is_offered"), [("0.7.0", True), ("0.8.0.dev0", True), ("0.8.0", False)])
+def test_a_default_is_offered_to_every_build_before_its_release(created_by, is_offered):
+    assert ("external-addresses" in newdefaults.adoptable({CREATED_BY_VERSION: created_by})) == is_offered
+
+
+@pytest.mark.parametrize(("older", "newer"), [("0.3.0", "0.10.0"), ("0.4.0.dev0", "0.4.0")])
+def test_a_playbook_is_stopped_while_any_host_has_the_newer_release(monkeypatch, older, newer):
+    monkeypatch.setattr("sys.stdin", io.StringIO(json.dumps({"installed": [older, newer], "target": older})))
     with pytest.raises(click.ClickException, match="-e ignore_checks=k3s-compatibility`"):
         checks().before_playbook_rollback()
 
