@@ -228,6 +228,9 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     "lab/uplink/": ("e2e/hosts/test_first_hour.py",),
     "monitoring/": ("integration/monitoring", "e2e/monitoring/test_monitoring.py"),
     "examples/": ("sim/sdk", "e2e/volumes/test_examples.py", "e2e/clients/test_sdk.py"),
+    "quickstart": ("e2e/clients/test_readme.py",),
+    "scripts/setup": ("e2e/clients/test_readme.py",),
+    "light/": ("e2e/clients/test_readme.py",),
     "steersman_servers.py": ("e2e/hosts/test_lab_command.py",),
     "bench/crowd.py": ("e2e/cluster/test_scale.py",),
     # Tests that use a file without importing or naming it.

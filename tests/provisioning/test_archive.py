@@ -79,6 +79,7 @@ def cluster() -> Iterator[Cluster]:
             servers.replace_python(host, PYTHONS[host.name])
         servers.add_administrator(servers.topology.host(SUDO_HOST))
         reader = newcomer.arrive(station, sorted(set(PYTHONS.values())))
+        newcomer.publish_monitoring_images(station)
         _give_ssh_key(station, servers)
         cluster = Cluster(reader, servers)
         (commands,) = (block.text for block in blocks(README) if PLAYBOOK in block.text)

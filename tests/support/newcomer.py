@@ -44,14 +44,17 @@ def arrive(station: Workstation, host_pythons: Iterable[str] = ()) -> Reader:
     station.world.publish(names.PYTHON_INDEX, index)
     station.world.run("sh", "-c", "cat >/etc/pip.conf", input=mirror.CLIENT_FILES["etc/pip.conf"])
     station.world.run("sh", "-ec", HIDE_ENSUREPIP)
-    for name, image in default_images().items():
-        station.world.images.add(name, image)
     ansible = Path(shutil.which("ansible-playbook") or "").parent
     reader = Reader(station, f"/usr/bin:/bin:{ansible}", clone="my projects/steersman")
     copy_checkout(reader.clone)
     station.world.run("chown", "-R", f"{USER}:", station.home)
     reader.open_terminal()
     return reader
+
+
+def publish_monitoring_images(station: Workstation) -> None:
+    for name, image in default_images().items():
+        station.world.images.add(name, image)
 
 
 def journey() -> list[Block]:

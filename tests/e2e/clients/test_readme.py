@@ -27,10 +27,12 @@ def rename_default_lab(clone: Path, name: str) -> None:
         (clone / file).write_text(source.replace("--cluster lab", f"--cluster {name}"))
 
 
+@pytest.mark.needs("prometheus3")
 def test_a_reader_follows_the_readme_the_tutorial_and_the_ingress_guide() -> None:
     with workstation() as station:
         name = station.new_lab()
         reader = newcomer.arrive(station)
+        newcomer.publish_monitoring_images(station)
         rename_default_lab(reader.clone, name)
 
         reader.follow(newcomer.journey(), INSTALLATION_S)
