@@ -29,8 +29,10 @@ from steersman.kubeconfig import server_of
 from steersman_cli import https
 from steersman_cli.images import retries
 from steersman_cli.images.history import TagHistory
+from steersman_common.cluster import versions
 from steersman_common.images import client, errors, manifests, namespaces, refusals, transport
 from steersman_common.images.reference import ImageNameError, Reference, parse
+from steersman_common.network.ipfamilies import host_port
 
 MANIFESTS: Final = (*manifests.INDEX_TYPES, *manifests.IMAGE_TYPES)
 READ_TIMEOUT_S: Final = 60.0  # long, because a push waits until the members have copied the image
@@ -99,6 +101,34 @@ class ClusterRegistry:
         self._client.close()
         self._api.close()
 
+    def _version(self) -> str:
+        """Return the server's `gitVersion`. Raises RegistryError."""
+        with self._api.request("GET", "", "version") as response:
+            return str(json.loads(response.read(_MAX_LIST_BYTES))["gitVersion"])
+
+    @contextmanager
+    def _explaining(self) -> Iterator[None]:
+        """Raise ApiError for a failed request. Kubernetes has no registry, and refuses its paths like unknown ones."""
+        with _as_api_error():
+            try:
+                yield
+            except errors.RegistryError as error:
+                if error.status in (403, 404) and not error.codes:
+                    self._require_steersman()
+                raise
+
+    def _require_steersman(self) -> None:
+        try:
+            version = self._version()
+        except (errors.RegistryError, ValueError, LookupError, TypeError):
+            return
+        if not versions.own_part(version):
+            raise ApiError(
+                "MethodNotAllowed",
+                f"the server at {host_port(self.host, self.port)} is Kubernetes {version}, not Steersman, and has no "
+                "image registry: select a Steersman cluster",
+            )
+
     # --- namespaces ---
 
     def stored_name(self, image: Reference) -> Reference:
@@ -127,7 +157,7 @@ class ClusterRegistry:
         review = json.dumps({"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": spec})
         if review not in self._permissions:
             headers = {"Content-Type": "application/json", "Accept": "application/json"}
-            with _as_api_error(), self._api.request("POST", "", _REVIEWS, headers, review.encode()) as response:
+            with self._explaining(), self._api.request("POST", "", _REVIEWS, headers, review.encode()) as response:
                 self._permissions[review] = json.loads(response.read(_MAX_LIST_BYTES))["status"]["allowed"]
         return self._permissions[review]
 
@@ -139,7 +169,7 @@ class ClusterRegistry:
 
     def objects(self, path: str) -> Sequence[dict[str, Any]]:
         """List the objects at a path of the REST API."""
-        with _as_api_error(), self._api.request("GET", "", path, {"Accept": "application/json"}) as response:
+        with self._explaining(), self._api.request("GET", "", path, {"Accept": "application/json"}) as response:
             items: Sequence[dict[str, Any]] = json.loads(response.read(_MAX_LIST_BYTES), object_hook=_without_nulls)[
                 "items"
             ]
@@ -152,7 +182,7 @@ class ClusterRegistry:
         """
         namespace = self._namespace_for("/v2/_images")
         path = f"_images?namespace={quote(namespace)}" if namespace else "_images"
-        with _as_api_error(), self._client.request("GET", "", path) as response:
+        with self._explaining(), self._client.request("GET", "", path) as response:
             images = json.loads(response.read(_MAX_LIST_BYTES))
         return [
             StoredImage(
@@ -171,13 +201,13 @@ class ClusterRegistry:
 
     def manifest(self, image: Reference, target: str = "") -> tuple[str, str, bytes]:
         """Media type, digest and bytes of a manifest. Raises ApiError NotFound."""
-        with _as_api_error():
+        with self._explaining():
             manifest = self._client.manifest(self._repository(image), target or image.target)
         return manifest.media_type, manifest.digest, manifest.data
 
     def history(self, image: Reference) -> TagHistory:
         """Return a tag's history. Raises ApiError `NotFound`, or `MethodNotAllowed` if the member keeps no histories."""
-        with _as_api_error(), self._history_request("GET", image) as response:
+        with self._explaining(), self._history_request("GET", image) as response:
             return msgspec.json.decode(response.read(_MAX_LIST_BYTES), type=TagHistory)
 
     def _history_request(self, method: str, image: Reference, query: str = "") -> transport.Response:
@@ -194,7 +224,7 @@ class ClusterRegistry:
     @contextmanager
     def blob(self, image: Reference, digest: str) -> Iterator[io.BufferedReader]:
         """Open a layer or configuration for reading. Raises ApiError."""
-        with _as_api_error():
+        with self._explaining():
             response = self._client.request("GET", self._repository(image), f"blobs/{digest}")
         with response:
             yield io.BufferedReader(_Body(response.chunks()))
@@ -203,7 +233,7 @@ class ClusterRegistry:
 
     def has_blob(self, image: Reference, digest: str) -> bool:
         """Whether the registry has a blob."""
-        with _as_api_error():
+        with self._explaining():
             repository = self._repository(image)
             try:
                 return self._client.has_blob(repository, digest)
@@ -214,27 +244,25 @@ class ClusterRegistry:
 
     def put_blob(self, image: Reference, digest: str, size: int, content: Iterable[bytes]) -> None:
         """Upload a layer or configuration. Raises ApiError, before sending anything if there is not enough space."""
-        with _as_api_error():
+        with self._explaining():
             self._client.put_blob(self._repository(image), digest, size, lambda: content, query=f"?size={size}")
 
     def put_manifest(self, image: Reference, media_type: str, data: bytes, target: str = "") -> None:
         """Upload a manifest. If the target is a tag, the tag then refers to this manifest. Raises ApiError."""
-        with _as_api_error():
-            if namespaces.namespace_of(self.stored_name(image)):
-                with self._api.request("GET", "", "version") as response:
-                    version = json.loads(response.read(_MAX_LIST_BYTES))["gitVersion"]
-                if problem := namespaces.version_problem(version):
-                    raise ApiError("MethodNotAllowed", problem)
+        with self._explaining():
+            is_of_namespace = namespaces.namespace_of(self.stored_name(image))
+            if is_of_namespace and (problem := namespaces.version_problem(self._version())):
+                raise ApiError("MethodNotAllowed", problem)
             self._client.put_manifest(self._repository(image), target or image.target, media_type, data)
 
     def roll_back(self, image: Reference, digest: str) -> None:
         """Point a tag back to one of its kept images. Raises ApiError."""
-        with _as_api_error():
+        with self._explaining():
             refusals.drain(self._history_request("PUT", image, f"?digest={quote(digest)}"))
 
     def remove(self, image: Reference) -> None:
         """Remove a tag. Raises ApiError `NotFound`."""
-        with _as_api_error():
+        with self._explaining():
             refusals.drain(self._client.request("DELETE", self._repository(image), f"manifests/{image.target}"))
 
 
