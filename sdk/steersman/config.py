@@ -27,7 +27,7 @@ from typing import Any
 import msgspec
 import yaml
 
-from steersman import _contexts, _interfaces, _kubeconfighint, goyaml
+from steersman import _contexts, _interfaces, goyaml
 from steersman._files import write_atomically
 from steersman._tokens import LoginError, TokenFile
 from steersman.texts import read_text
@@ -104,10 +104,12 @@ def load(path: Path | None = None, cluster: str = "") -> ClusterConfig:
     document = _checked(path, documents.get(path, {}))
     name = cluster or document.get("current") or ""
     if not name:
+        from steersman._kubeconfighint import kubeconfig_hint  # noqa: PLC0415 - only for this error
+
         raise ConfigError(
             f"{path} has no current cluster: start one with `steer lab up`, or select one with `steer config "
             "use-context NAME`. In an installed cluster, only the control hosts have a configuration"
-            + _kubeconfighint.kubeconfig_hint()
+            + kubeconfig_hint()
         )
     entry = document["clusters"].get(name)
     if not isinstance(entry, dict):

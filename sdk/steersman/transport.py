@@ -23,7 +23,7 @@ import grpc
 import grpc.aio
 from google.protobuf.message import Message
 
-from steersman import _otherservers, _proxies, _tlsfiles, _validity
+from steersman import _proxies, _tlsfiles, _validity
 from steersman._contexts import Login
 from steersman._tokens import LoginError
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
@@ -431,7 +431,13 @@ def _connection_error(problem: ApiError, member: str, timeout: float) -> ApiErro
             f"no connection to {member} ({detail}): {advice}",
             retry_after=problem.retry_after,
         )
-    return _otherservers.explained(problem, member)
+    return _explained(problem, member)
+
+
+def _explained(problem: ApiError, address: str) -> ApiError:
+    from steersman._otherservers import explained  # noqa: PLC0415 - only for errors
+
+    return explained(problem, address)
 
 
 class GrpcDuplex:
@@ -464,7 +470,7 @@ class GrpcDuplex:
     def _error(self, latest: grpc.aio.AioRpcError) -> ApiError:
         first = self._failures[0] if self._failures else latest
         problem = ApiError.from_rpc(latest if first.code() is grpc.StatusCode.OK else first)
-        return _otherservers.explained(problem, self._address)
+        return _explained(problem, self._address)
 
 
 def _status_of(finished: Any) -> grpc.aio.AioRpcError:

@@ -32,7 +32,7 @@ from steersman_cli.images.history import TagHistory
 from steersman_common.cluster import versions
 from steersman_common.images import client, errors, manifests, namespaces, refusals, transport
 from steersman_common.images.reference import ImageNameError, Reference, parse
-from steersman_common.network.ipfamilies import host_port
+from steersman_common.network import ipfamilies
 
 MANIFESTS: Final = (*manifests.INDEX_TYPES, *manifests.IMAGE_TYPES)
 READ_TIMEOUT_S: Final = 60.0  # long, because a push waits until the members have copied the image
@@ -125,7 +125,7 @@ class ClusterRegistry:
         if not versions.own_part(version):
             raise ApiError(
                 "MethodNotAllowed",
-                f"the server at {host_port(self.host, self.port)} is Kubernetes {version}, not Steersman, and has no "
+                f"the server at {ipfamilies.host_port(self.host, self.port)} is Kubernetes {version}, not Steersman, and has no "
                 "image registry: select a Steersman cluster",
             )
 
