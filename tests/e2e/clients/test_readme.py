@@ -10,7 +10,9 @@ from pathlib import Path
 import pytest
 
 from lab.topology import Topology
+from tests.check.needs import NEEDS
 from tests.e2e.hosts.workstation import workstation
+from tests.e2e.monitored.programs import PROMETHEUS
 from tests.support import newcomer
 from tests.support.manual import Block
 
@@ -27,7 +29,7 @@ def rename_default_lab(clone: Path, name: str) -> None:
         (clone / file).write_text(source.replace("--cluster lab", f"--cluster {name}"))
 
 
-@pytest.mark.needs("prometheus3")
+@pytest.mark.skipif(not PROMETHEUS.exists(), reason=NEEDS["prometheus3"].remedy)
 def test_a_reader_follows_the_readme_the_tutorial_and_the_ingress_guide() -> None:
     with workstation() as station:
         name = station.new_lab()
