@@ -18,11 +18,11 @@ from typing import Any
 
 import yaml
 
-from tests.compatibility import commands, protocol, rest, sdk, settings
+from tests.compatibility import commands, protocol, rest, sdk, settings, why
 
 Entries = dict[str, Any]
 PARTS: dict[str, ModuleType] = {
-    part.__name__.rpartition(".")[2]: part for part in (commands, protocol, rest, sdk, settings)
+    part.__name__.rpartition(".")[2]: part for part in (commands, protocol, rest, sdk, settings, why)
 }
 FOLDER = Path(__file__).parent
 LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # ten times as fast
@@ -71,8 +71,8 @@ def main() -> int:
         (FOLDER / f"{name}.yaml").write_text(written(after))
         for key in sorted(after.keys() - before.keys()):
             print(f"new in {name}: {key}")
-        for key, why in lost(part, before, now).items():
-            print(f"LOST in {name}: {key}: {why}; {part.REMEDY}", file=sys.stderr)
+        for key, reason in lost(part, before, now).items():
+            print(f"LOST in {name}: {key}: {reason}; {part.REMEDY}", file=sys.stderr)
             problems = 1
     return problems
 
