@@ -181,6 +181,7 @@ code no-service-account-token: produced
 code no-such-replica: produced
 code no-usable-backend: produced
 code no-working-dir: retired
+code node-condition: produced
 code node-cordoned: produced
 code node-deleted: produced
 code node-memory-stall: produced
@@ -456,6 +457,7 @@ reason NoCertificate: produced
 reason NoConsumer: produced
 reason NoStatus: produced
 reason NodeNotReady: produced
+reason NodeProblem: produced
 reason NotBound: produced
 reason NotObserved: produced
 reason NotReady: produced

@@ -15,11 +15,10 @@ from steersman_common.cluster.relocation import FIND_MEMBERS
 from steersman_common.network import nat, podencryption
 from steersman_common.nodes import silences
 from steersman_common.nodes.conditionfields import PodNetworkProblem
+from steersman_common.nodes.faults import FaultKind, faults_of
 from steersman_common.text.durations import human_duration
 from steersman_common.text.shell import shell_command
 
-# Conditions that are bad when True: MemoryPressure, PodNetworkProblem, NetworkUnavailable and their like.
-PROBLEM_SUFFIXES: Final = ("Pressure", "Problem", "Unavailable")
 MAX_NAMES: Final = 5
 SILENCE_WINDOW_H: Final = 24
 
@@ -53,6 +52,9 @@ def judge_nodes(nodes: Sequence[Node]) -> list[Finding]:
         error(check, f"{_format_names(names)}: {problem}", fix or shell_command("steer why node/{}", names[0]))
         for (problem, fix), names in affected.items()
     ]
+    if terminating := [node.name for node in nodes if node.metadata.deletion_timestamp]:
+        fix = shell_command("steer why node/{}", terminating[0])
+        findings.append(warning(check, f"{_format_names(terminating)}: terminating", fix))
     if all(node.spec.unschedulable for node in nodes):
         findings.append(warning(check, "every node is cordoned", shell_command("steer uncordon {}", nodes[0].name)))
     return findings or [ok(check, f"{len(nodes)} Ready, and no condition reports a problem")]
@@ -110,20 +112,18 @@ def judge_encryption(nodes: Sequence[Node]) -> list[Finding]:
 
 
 def _problems(node: Node, others: Sequence[Node]) -> Iterator[tuple[str, str]]:
-    """Yield a node's problems as (description, fix). The fix is empty if the node's condition suggests none."""
-    ready = node.condition("Ready")
-    if not node.ready:
-        is_silent = ready is not None and ready.status == "Unknown"
-        fix = f"run `steer doctor` on the node; {FIND_MEMBERS} there" if is_silent else ""
-        yield f"NotReady ({ready.message if ready else 'the agent has not reported yet'})", fix
-        if is_silent and (path := PodNetworkProblem.large_packets_lost_to(node.name, others)):
-            yield path.cause, path.fix
-    if ready is not None and ready.status != "Unknown":  # the other conditions of a silent node are out of date
-        for condition in node.status.conditions:
-            if condition.type == PodNetworkProblem.TYPE and (problem := PodNetworkProblem.of(node)):
-                yield from ((f"{condition.type} ({cause})", fix) for cause, fix in problem.faults())
-            elif condition.status == "True" and condition.type.endswith(PROBLEM_SUFFIXES):
-                yield f"{condition.type} ({condition.message})", ""
+    """Word a node's faults as (description, fix). The fix is empty if the node's condition suggests none."""
+    for kind, condition in faults_of(node):
+        if kind is FaultKind.SILENT:
+            yield f"NotReady ({condition.message})", f"run `steer doctor` on the node; {FIND_MEMBERS} there"
+            if path := PodNetworkProblem.large_packets_lost_to(node.name, others):
+                yield path.cause, path.fix
+        elif kind is FaultKind.NOT_READY:
+            yield f"NotReady ({condition.message})", ""
+        elif kind is FaultKind.POD_NETWORK and (problem := PodNetworkProblem.of(node)):
+            yield from ((f"{condition.type} ({cause})", fix) for cause, fix in problem.faults())
+        else:
+            yield f"{condition.type} ({condition.message})", ""
 
 
 def judge_host_events(events: Sequence[dict[str, Any]], nodes: Sequence[Node]) -> list[Finding]:

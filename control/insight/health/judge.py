@@ -175,6 +175,8 @@ def _of_view(obj: KubeObject, cluster: Cluster) -> Health:
     health = RULES[type(obj)](obj, cluster)
     if isinstance(obj, types.Service | Ingress):
         health = worst([health, foreignsettings.of_settings(msgspec.json.decode(obj.encode()), cluster)])
+    if isinstance(obj, types.Node) and health.state is State.WRONG:
+        return health  # a terminating node still runs pods, so its fault keeps its alert
     health = deletion.with_deletion(obj.metadata, health, cluster)
     is_part = isinstance(obj, types.Job | types.ReplicaSet) and obj.metadata.controller is not None
     if is_part and health.state is not State.FINE and health.origin is None:

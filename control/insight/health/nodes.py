@@ -1,4 +1,4 @@
-"""Judges a node from its conditions."""
+"""Turns the faults of a node (`steersman_common.nodes.faults`) into its health, and into that of its pods."""
 
 from __future__ import annotations
 
@@ -10,46 +10,43 @@ from control.insight.health.cluster import Cluster, time_of
 from control.insight.health.result import HEALTHY, Health, Reason, fine, wrong
 from control.insight.ref import Ref
 from steersman.types import Node, Pod
-from steersman.types.meta import Condition
 from steersman_common.nodes.conditionfields import PodNetworkProblem
+from steersman_common.nodes.faults import FaultKind, faults_of, network_problem
 
-PRESSURES: Final = {"MemoryPressure": "memory", "DiskPressure": "disk space", "PIDPressure": "process IDs"}
+# Installed alerting rules expect an alert of its own for each of these reasons, except for NodeProblem.
+REASONS: Final = {
+    FaultKind.SILENT: Reason.NODE_NOT_READY,
+    FaultKind.NOT_READY: Reason.NODE_NOT_READY,
+    FaultKind.PRESSURE: Reason.PRESSURE,
+    FaultKind.POD_NETWORK: Reason.FAILED,
+    FaultKind.OTHER: Reason.NODE_PROBLEM,
+}
+LOSES_PODS: Final = (FaultKind.SILENT, FaultKind.NOT_READY, FaultKind.PRESSURE)
 EVACUATION_S: Final = 900  # by default, all pods of a failed node are replaced within this time
 
 
 def of_node(node: Node, _cluster: Cluster) -> Health:
-    if not node.ready:
-        ready = node.condition("Ready")
-        return wrong(Reason.NODE_NOT_READY, ready.message if ready is not None else "it has not reported its status")
-    if pressure := _failure(node):
-        return wrong(Reason.PRESSURE, pressure.message)
-    if problem := PodNetworkProblem.of(node):
-        return wrong(Reason.FAILED, problem.cause)
-    return fine(Reason.STOPPED, "it is cordoned") if node.spec.unschedulable else HEALTHY
+    faults = faults_of(node)
+    if not faults:
+        return fine(Reason.STOPPED, "it is cordoned") if node.spec.unschedulable else HEALTHY
+    kind, condition = faults[0]
+    if kind is FaultKind.POD_NETWORK and (problem := PodNetworkProblem.of(node)):
+        return wrong(REASONS[kind], problem.cause)
+    return wrong(REASONS[kind], condition.message or f"it has the condition {condition.type}={condition.status}")
 
 
 def is_failing(node: Node) -> bool:
     """Whether a node is losing its pods."""
-    return _failure(node) is not None
+    return any(fault.kind in LOSES_PODS for fault in faults_of(node))
 
 
-def failing_since(node: Node) -> dt.datetime | None:
-    failure = _failure(node)
-    return time_of(failure.last_transition_time) if failure is not None else None
-
-
-def _failure(node: Node) -> Condition | None:
-    for condition in node.status.conditions:
-        if condition.type == "Ready" and condition.status != "True":
-            return condition
-        if is_pressure(condition):
-            return condition
-    return None
-
-
-def is_pressure(condition: Condition) -> bool:
-    """Whether a condition says that its node is low on one of the PRESSURES."""
-    return condition.type in PRESSURES and condition.status == "True"
+def was_evacuating(node: Node, time: dt.datetime) -> bool:
+    """Whether a failing node had begun to lose its pods shortly before a time."""
+    for kind, condition in faults_of(node):
+        start = time_of(condition.last_transition_time)
+        if kind in LOSES_PODS and start is not None and 0 <= (time - start).total_seconds() < EVACUATION_S:
+            return True
+    return False
 
 
 def of_networks(pods: Iterable[Pod], cluster: Cluster, *, partial: bool = False) -> Health:
@@ -66,6 +63,5 @@ def of_networks(pods: Iterable[Pod], cluster: Cluster, *, partial: bool = False)
 
 
 def _network_problems(cluster: Cluster) -> dict[str, PodNetworkProblem]:
-    """The report of a node that is not ready may be out of date."""
     reporting = cluster.objects.marked(Node, "")
-    return {node.name: problem for node in reporting if node.ready and (problem := PodNetworkProblem.of(node))}
+    return {node.name: problem for node in reporting if (problem := network_problem(node))}

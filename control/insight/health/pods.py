@@ -127,8 +127,7 @@ def _node_before(pod: Pod, cluster: Cluster) -> Ref | None:
     """
     created = time_of(pod.metadata.creation_timestamp)
     for node in cluster.shared(_failing_nodes) if pod.metadata.controller else ():
-        failed = nodes.failing_since(node)
-        if failed is not None and created is not None and 0 <= (created - failed).total_seconds() < nodes.EVACUATION_S:
+        if created is not None and nodes.was_evacuating(node, created):
             return Ref.node(node.name)
     return None
 

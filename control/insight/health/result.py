@@ -50,6 +50,7 @@ class Reason(StrEnum):
     NO_BACKENDS = "NoBackends"
     NO_CERTIFICATE = "NoCertificate"
     NODE_NOT_READY = "NodeNotReady"
+    NODE_PROBLEM = "NodeProblem"
     NOT_SERVED = "NotServed"
     OUT_OF_MEMORY = "OutOfMemory"
     PRESSURE = "Pressure"

@@ -27,10 +27,17 @@ def node_table(where: str = 'node!=""') -> Panel:
     def share(title: str, query: str) -> Value:
         return Value(title, query, panels.RATIO, colors=panels.FULLNESS)
 
+    def with_health(matchers: str) -> str:
+        health = f'steersman_object_health{{group="", kind="Node", {matchers}}}'
+        return f'(max by (node) (label_join({health}, "node", "", "name")) and {ready})'
+
     ready = of_nodes("kube_node_status_condition", 'condition="Ready", status="true"')
+    under_pressure = with_health('reason="Pressure"')
+    failing = with_health('state="wrong"')
     status = (
         f"{ready} == 0"
-        f" or 2 * ({of_nodes('kube_node_status_condition', PRESSURE)} == 1)"
+        f" or 2 * {under_pressure}"
+        f" or 4 * {failing}"
         f" or 3 * ({of_nodes('kube_node_spec_unschedulable')} == 1)"
         f" or {ready}"
     )
@@ -39,6 +46,7 @@ def node_table(where: str = 'node!=""') -> Panel:
         1: ("Ready", panels.GOOD),
         2: ("Under pressure", panels.WARNING),
         3: ("Cordoned", panels.NEUTRAL),
+        4: ("Failing", panels.BAD),
     }
     columns = (
         pods.NODE_COLUMN,

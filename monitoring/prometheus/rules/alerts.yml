@@ -359,16 +359,32 @@ groups:
           description: >-
             Check that the directory of `--audit-log-path` is writable, has free space, and is on a fast enough disk.
 
+  # A node's health decides whether it has an alert, and its conditions choose the name and the labels. A dead node must
+  # always be reported, so the conditions stand in while health is missing: if a scrape fails, if the member is too old,
+  # or if the metric is truncated. The standby Prometheus borrows the first rule, and has no recording rules.
   - name: nodes
     rules:
       # The last value counts only while scrapes fail, so that a deleted node has no alert.
       - alert: KubeNodeNotReady
         expr: |
-          (
+          group without (kind, name, state, reason, object, origin) (
+            label_replace(
+              label_replace(
+                label_join(
+                  steersman_object_health{job="kube-state-metrics", group="", kind="Node", reason="NodeNotReady"},
+                  "node", "", "name"
+                ),
+                "condition", "Ready", "", ""
+              ),
+              "status", "true", "", ""
+            )
+          )
+          or (
             kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}
             or last_over_time(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[1m])
               and on (job) up == 0
           ) == 0
+            unless on (job) steersman_object_health_dropped_series{job="kube-state-metrics"} == 0
         for: 45s
         labels:
           severity: critical
@@ -454,6 +470,14 @@ groups:
           last_over_time(
             kube_node_status_condition{job="kube-state-metrics", condition=~"(Memory|Disk|PID)Pressure", status="true"}[1m]
           ) == 1
+          and on (node) (
+            label_join(
+              last_over_time(steersman_object_health{job="kube-state-metrics", group="", kind="Node", state="wrong"}[1m]),
+              "node", "", "name"
+            )
+            or last_over_time(kube_node_status_condition{job="kube-state-metrics"}[1m])
+              unless on (job) steersman_object_health_dropped_series{job="kube-state-metrics"} == 0
+          )
         for: 1m
         labels: *node
         annotations:
@@ -467,8 +491,15 @@ groups:
           group by (node) (
             last_over_time(kube_node_status_condition{job="kube-state-metrics", condition="PodNetworkProblem", status="true"}[1m]) == 1
           )
-          unless on (node)
-            last_over_time(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[1m]) == 0
+          and on (node) (
+            label_join(
+              last_over_time(steersman_object_health{job="kube-state-metrics", group="", kind="Node", state="wrong"}[1m]),
+              "node", "", "name"
+            )
+            or last_over_time(kube_node_status_condition{job="kube-state-metrics"}[1m])
+              unless on (job) steersman_object_health_dropped_series{job="kube-state-metrics"} == 0
+          )
+          unless on (node) ALERTS{alertname="KubeNodeNotReady"}
         for: 2m
         labels: *node
         annotations:

@@ -182,10 +182,12 @@ groups:
       - record: node:kube_node_status_condition:failing
         expr: |
           group by (node) (
-            last_over_time(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[1m]) == 0
-            or last_over_time(
-              kube_node_status_condition{job="kube-state-metrics", condition=~"(Memory|Disk|PID)Pressure", status="true"}[1m]
-            ) == 1
+            label_join(
+              last_over_time(
+                steersman_object_health{job="kube-state-metrics", group="", kind="Node", reason=~"NodeNotReady|Pressure"}[1m]
+              ),
+              "node", "", "name"
+            )
           )
       - record: namespace_pod:kube_pod_info:not_ready
         expr: |

@@ -36,7 +36,7 @@ DAEMON_SET = {
 }
 FAILED_JOB = {'kube_job_failed{namespace="shop",job_name="a",condition="true"}': "1x99"}
 CLAIM = 'namespace="shop",persistentvolumeclaim="data"'
-EXPORTED = {'steersman_objects_by_health{state="fine"}': "1x200"}
+EXPORTED = {'steersman_objects_by_health{state="fine"}': "1x200", "steersman_object_health_dropped_series": "0x200"}
 ROUTE = 'envoy_route="ingress/shop/web"'
 BACKEND = 'envoy_cluster_name="shop/web_80"'
 CASES: dict[str, Case] = {
@@ -225,7 +225,9 @@ CASES: dict[str, Case] = {
         'instance="a",why="buffer full"',
     ),
     "KubeNodeNotReady": Case(
-        {'kube_node_status_condition{node="n",condition="Ready",status="true"}': "0x99"},
+        {'kube_node_status_condition{node="n",condition="Ready",status="true"}': "0x99"}
+        | EXPORTED
+        | health("Node/n", reason="NodeNotReady"),
         {
             'kube_node_status_condition{node="n",condition="Ready",status="true"}': "1x99",
             'kube_node_status_condition{node="n",condition="MemoryPressure",status="true"}': "0x99",
@@ -266,13 +268,17 @@ CASES: dict[str, Case] = {
         'node="n"',
     ),
     "KubeNodePressure": Case(
-        {'kube_node_status_condition{node="n",condition="DiskPressure",status="true"}': "1x99"},
+        {'kube_node_status_condition{node="n",condition="DiskPressure",status="true"}': "1x99"}
+        | EXPORTED
+        | health("Node/n", reason="Pressure"),
         {'kube_node_status_condition{node="n",condition="DiskPressure",status="false"}': "1x99"},
         1,
         'node="n",condition="DiskPressure",status="true"',
     ),
     "SteersmanPodNetworkBroken": Case(
-        {'kube_node_status_condition{node="n",condition="PodNetworkProblem",status="true"}': "1x99"},
+        {'kube_node_status_condition{node="n",condition="PodNetworkProblem",status="true"}': "1x99"}
+        | EXPORTED
+        | health("Node/n"),
         {'kube_node_status_condition{node="n",condition="PodNetworkProblem",status="true"}': "0x99"},
         2,
         'node="n"',

@@ -183,7 +183,8 @@ def test_a_dead_node_does_not_hide_another_service_of_its_namespace(tmp_path: Pa
 @pytest.mark.slow
 def test_a_second_kube_state_metrics_repeats_no_alert(tmp_path: Path) -> None:
     copy = {'kube_node_status_condition{job="services",node="m",condition="Ready",status="true"}': NEVER}
-    fires(tmp_path, node(NEVER) | copy, "2m", "KubeNodeNotReady node/n")
+    copy |= health("Node/m", reason="NodeNotReady", job="services")
+    fires(tmp_path, node(NEVER) | DEAD | copy, "2m", "KubeNodeNotReady node/n")
 
 
 # --- an outage, from its start to long after its end ---
@@ -206,7 +207,8 @@ def dead_leader(scrapes: int) -> Series:
 def dead_node(scrapes: int) -> Series:
     """The node n dies after the fourth scrape, and misses so many."""
     outage = f"1x3 0x{scrapes - 1} 1x99"
-    return node(outage) | agent(outage) | {'steersman_usage_age_seconds{node="n"}': ALWAYS}
+    dead = health("Node/n", f"_x4 1x{scrapes - 1} stale", reason="NodeNotReady")
+    return node(outage) | dead | agent(outage) | {'steersman_usage_age_seconds{node="n"}': ALWAYS}
 
 
 def ever_fired(at: str, *names: str) -> Test:
@@ -242,6 +244,7 @@ def test_a_quick_reboot_is_quiet(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_a_node_that_is_deleted_after_its_shutdown_is_quiet(tmp_path: Path) -> None:
     series = LEADER | node("1 1 0 stale") | {'up{job="kube-state-metrics"}': ALWAYS}
+    series |= health("Node/n", "_ _ 1 stale", reason="NodeNotReady")
     check(tmp_path, scenario(series, ever_fired("2m")), every="15s")
 
 

@@ -7,6 +7,7 @@ from control.insight.why.fixes import Advice
 from control.views.kinds import NODE_NOT_READY
 from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolume
+from steersman_common.nodes.faults import FaultKind, has_fault
 from steersman_common.nodes.recovery import recover_command
 from steersman_common.volumes.local import node_of
 
@@ -19,8 +20,7 @@ def recover(node: str, first: str = "") -> Advice:
 
 def is_silent(node: Node) -> bool:
     """Whether a node sends no heartbeats. A node that only reports a problem cannot be recovered."""
-    ready = node.condition("Ready")
-    return ready is None or ready.status == "Unknown"
+    return has_fault(node, FaultKind.SILENT)
 
 
 def is_on_silent_node(pod: Pod) -> bool:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from control.insight.health.nodes import PRESSURES, is_pressure
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import timeline
@@ -19,41 +18,18 @@ from steersman.types import Node, Pod
 from steersman.types.policy import PodDisruptionBudget
 from steersman.types.storage import PersistentVolume
 from steersman_common.cluster.relocation import FIND_MEMBERS
+from steersman_common.nodes.faults import PRESSURES, Fault, FaultKind, faults_of
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes.local import node_of
 
 
 def examine(view: View, node: Node) -> Iterator[Explanation]:
-    """Explain a node's readiness, resource pressure and cordoning."""
+    """Explain a node's faults and its cordon."""
     pods = [pod for pod in view.list(Pod) if pod.spec.node_name == node.name and not pod.finished]
-    ready = node.condition("Ready")
-    if ready is None or ready.status != "True":
-        cause = quoted("node-not-ready", ready.message if ready is not None else "")
-        since = f" for {view.age(ready.last_transition_time)}" if ready is not None else ""
-        remedy: Remedy = "check the agent's log on the host"
-        if deadnodes.is_silent(node):
-            cause = Cause("node-silent", "its agent has stopped sending heartbeats")
-            check = (
-                "check that the host is up, that the agent runs (systemctl status steersman-node), and that it "
-                f"can reach the control plane; {FIND_MEMBERS} there"
-            )
-            remedy = deadnodes.recover(node.name, check) if deadnodes.has_applications(view, node.name) else check
-            if lost_packets := podnetwork.of_silent_node(view, node):
-                cause, remedy = lost_packets
-        yield wrong(f"has not been ready{since}", cause, remedy)
-    if problem := podnetwork.of_node(node):
-        yield problem
+    for fault in faults_of(node):
+        if explanation := _of_fault(view, node, fault):
+            yield explanation
     yield from kernel.of_node(view, node)
-    for condition in node.status.conditions:
-        if is_pressure(condition):
-            resource = PRESSURES[condition.type]
-            yield wrong(
-                "accepts no new pods",
-                Cause(
-                    "node-pressure", "it is low on {resource}: {message}", resource=resource, message=condition.message
-                ),
-                f"free {resource} on the host, or move pods to other nodes",
-            )
     if node.spec.unschedulable:
         blocked = [blocker for pod in pods if (blocker := _blocking_budget(view, pod)) is not None]
         yield Explanation(
@@ -68,10 +44,50 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
     findings = [Finding(text=f"taints: {listed(taints)}")] if taints else []
     if boot := timeline.last_reboot(view, node.name):
         findings.append(Finding(text=f"it rebooted {view.age(boot)} ago"))
-    if ready is not None and ready.status == "True":
+    if node.ready and (ready := node.condition("Ready")):
         since = view.age(ready.last_transition_time)
         state = f"{f'has been ready for {since}' if since else 'is ready'} and runs {several(len(pods), 'pod')}"
         yield Explanation(grade=Grade.FINE, state=state, findings=tuple(findings))
+
+
+def _of_fault(view: View, node: Node, fault: Fault) -> Explanation | None:
+    condition = fault.condition
+    age = view.age(condition.last_transition_time) if condition.last_transition_time else ""
+    since = f" for {age}" if age else ""
+    match fault.kind:
+        case FaultKind.SILENT:
+            return wrong(f"has not been ready{since}", *_of_silence(view, node))
+        case FaultKind.NOT_READY:
+            cause = quoted("node-not-ready", condition.message)
+            return wrong(f"has not been ready{since}", cause, "check the agent's log on the host")
+        case FaultKind.PRESSURE:
+            resource = PRESSURES[condition.type]
+            cause = Cause(
+                "node-pressure", "it is low on {resource}: {message}", resource=resource, message=condition.message
+            )
+            return wrong("accepts no new pods", cause, f"free {resource} on the host, or move pods to other nodes")
+        case FaultKind.POD_NETWORK:
+            return podnetwork.of_node(node)
+        case FaultKind.OTHER:
+            cause = Cause(
+                "node-condition",
+                "it has the condition {condition}: {message}",
+                condition=condition.type,
+                message=condition.message or condition.reason or "no reason is given",
+            )
+            remedy = "repair what the condition reports. The program that has set it must clear it, not the agent"
+            return wrong(f"has had a problem{since}", cause, remedy)
+
+
+def _of_silence(view: View, node: Node) -> tuple[Cause, Remedy]:
+    if lost_packets := podnetwork.of_silent_node(view, node):
+        return lost_packets
+    check = (
+        "check that the host is up, that the agent runs (systemctl status steersman-node), and that it "
+        f"can reach the control plane; {FIND_MEMBERS} there"
+    )
+    remedy = deadnodes.recover(node.name, check) if deadnodes.has_applications(view, node.name) else check
+    return Cause("node-silent", "its agent has stopped sending heartbeats"), remedy
 
 
 def _after_drain(view: View, node: Node) -> Remedy:

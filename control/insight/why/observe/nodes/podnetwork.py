@@ -18,13 +18,14 @@ from control.insight.why.ranking import MAX_OTHER_CAUSES
 from steersman.answers import Finding
 from steersman.types import Node, Pod
 from steersman_common.nodes.conditionfields import PodNetworkProblem
+from steersman_common.nodes.faults import network_problem
 
 MAX_EXAMINED_NODES: Final = 20  # per workload or Service
 
 
 def of_node(node: Node) -> Explanation | None:
-    """The fault that the node's self-test found. The report of a node that is not ready may be out of date."""
-    problem = PodNetworkProblem.of(node) if node.ready else None
+    """The fault that the node's self-test found."""
+    problem = network_problem(node)
     if problem is None:
         return None
     # The two ends of a path are one entry in the list of all problems.
