@@ -25,6 +25,7 @@ from control.controllers.network.addresspool import parse_pool
 from control.controllers.nodes import nodelifecycle
 from control.controllers.workloads import podautoscaler
 from control.ingress.controller import IngressController
+from control.insight.health.cache import HealthCache
 from control.insight.problems.recorder import REPLAYED, Recorder
 from control.member import apiaddress, bootstrap, elections, relocation, volumecopies
 from control.member.apitasks import ApiTasks
@@ -48,6 +49,7 @@ class LeaderTasks(ApiTasks):
     authentication: Authentication
     policies: PythonPolicies
     metrics_cache: MetricsCache
+    health_cache: HealthCache
     prometheus: Prometheus
     backup_schedule: Part
     paused_controllers: Callable[[], Collection[str]]
@@ -160,7 +162,11 @@ class LeaderTasks(ApiTasks):
 
     async def _record_problems(self) -> None:
         recorder = Recorder(
-            self.store, self.handlers.reads.history.retained(), self.context.registry, self.context.clock
+            self.store,
+            self.handlers.reads.history.retained(),
+            self.context.registry,
+            self.context.clock,
+            self.health_cache,
         )
         # The controllers of a test cluster start again after each reset, which must forget the earlier failures.
         await recorder.run(REPLAYED if self.sessions.simulate_stream is None else 0)

@@ -54,6 +54,7 @@ from control.images.contents import Contents
 from control.images.names import ImageNames
 from control.images.peers import Peers
 from control.images.service import ImageRegistry
+from control.insight.health.cache import HealthCache
 from control.insight.state import Collector, HealthMetrics
 from control.insight.targets import Targets
 from control.member import backups, startup
@@ -259,7 +260,8 @@ class Parts:
         self.registry.register(self.metrics_cache)
         resource.register(self.context, self.metrics_cache, self._ask_usage)
         self.state = Collector(self._stored, lambda: self.store.revision)
-        self.health = HealthMetrics(self.context.registry, self._stored_of, self.clock)
+        self.health_cache = HealthCache()
+        self.health = HealthMetrics(self.context.registry, self._stored_of, self.clock, self.health_cache)
         self.targets = Targets(self._stored, self.members.names_by_rest_address)
         export_disk_space(config.data_dir, self.registry)
 
@@ -332,6 +334,7 @@ class Parts:
             aggregation=self.aggregation,
             policies=self.policies,
             metrics_cache=self.metrics_cache,
+            health_cache=self.health_cache,
             prometheus=self.prometheus,
             backup_schedule=self.backup_schedule.lead,
             paused_controllers=self._substitutes.paused_controllers if self._substitutes else tuple,

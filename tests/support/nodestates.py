@@ -44,7 +44,7 @@ def node_with(name: str = "node-1", **statuses: str) -> Document:
 
 
 def generated_nodes(count: int) -> list[Document]:
-    """Return a Ready node for each condition, one that is stuck terminating, and `count` random nodes. Each call returns the same ones."""
+    """Return a Ready node for each condition, a terminating one, and `count` random ones that never change."""
     nodes = [node_with(f"only-{kind.lower()}", Ready="True", **{kind: "True"}) for kind in CONDITIONS]
     stuck = node_with("only-terminating", Ready="True")
     stuck["metadata"] |= {"deletionTimestamp": SINCE, "finalizers": [FINALIZER]}

@@ -97,6 +97,9 @@ class Snapshot:
     def stored_in(self, kind: str, namespace: str) -> Sequence[KeyValue]:
         return self.by_namespace(kind).get(namespace, ())
 
+    def stamp(self, scope: Scope) -> Stamp:
+        return stamp_of(self.matches(scope) if SEARCH in scope[0] else self.stored_in(*scope))
+
     def forget_decoded(self) -> None:
         """Free the memory of the decoded objects, except for the cluster-scoped ones, which each namespace may need."""
         self._decoded = {key: objects for key, objects in self._decoded.items() if not key[1]}

@@ -19,6 +19,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from control.insight.health import judged_kinds
+from control.insight.health.cache import HealthCache
 from control.insight.health.snapshot import Scope, name_of, needed_kinds, scopes_of
 from control.insight.problems import bounds, signs
 from control.insight.problems.episodes import Episodes
@@ -69,11 +70,12 @@ class _Namespace:
 class Recorder:
     """Records problems for one term."""
 
-    def __init__(self, store: Store, history: History, registry: Registry, clock: Clock) -> None:
+    def __init__(self, store: Store, history: History, registry: Registry, clock: Clock, cache: HealthCache) -> None:
         self._store = store
         self._history = history
         self._registry = registry
         self._clock = clock
+        self._cache = cache
         self._namespaces: dict[str, _Namespace] = defaultdict(_Namespace)
         self._due: dict[str, float] = {}  # when to look at a namespace, in monotonic time
         self._readers: dict[Scope, set[str]] = defaultdict(set)  # the other namespaces whose results depend on a scope
@@ -188,7 +190,7 @@ class Recorder:
         created = identity.create_revision if identity is not None else 0
         failures = {key: revision for key, revision in state.failures.items() if revision > created}
         state.failures = {}
-        survey = Survey(namespace, self._history, self._registry, self._store.revision, now)
+        survey = Survey(namespace, self._history, self._registry, self._cache, self._store.revision, now)
         try:
             await asyncio.to_thread(survey.run, state.results, changed, failures, episodes, current)
         except Exception:
@@ -212,9 +214,10 @@ class Recorder:
         state.rests_until = max(state.rests_until, self._clock.monotonic() + cost_s * NAMESPACE_PAUSE)
         if namespace in self._due:
             self._due[namespace] = max(self._due[namespace], state.rests_until)
-        reads = {scope for result in state.results.values() for scope in result.reads if scope[1] != namespace}
+        judged = [result.health for result in state.results.values()]
+        reads = {scope for health in judged for scope in health.stamps if scope[1] != namespace}
         self._set_foreign_reads(namespace, reads)
-        times = [milliseconds(result.deadline) for result in state.results.values() if result.deadline is not None]
+        times = [milliseconds(health.deadline) for health in judged if health.deadline is not None]
         if state.episodes is not None and (next_look := state.episodes.next_look()) is not None:
             times.append(next_look)
         if times:
@@ -230,6 +233,7 @@ class Recorder:
 
     def _forget(self, namespace: str) -> None:
         self._set_foreign_reads(namespace, set())
+        self._cache.forget(lambda scope: scope[1] == namespace)
         if namespace not in self._due:  # else a write has come meanwhile
             del self._namespaces[namespace]
 

@@ -12,12 +12,12 @@ from __future__ import annotations
 
 import datetime as dt
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
 
-from control.insight.health import Cluster, Health, Reason, State, survey
+from control.insight.health import Cluster, Health, Reason, State
 from control.insight.health.cluster import last_seen, time_of
 from control.insight.health.containers import SHUTDOWN_CODES
 from control.insight.health.relations import workload_of
@@ -85,11 +85,11 @@ class Warned(NamedTuple):
     time: int
 
 
-def of_kind(registry: Registry, resource: Resource, namespace: str, cluster: Cluster) -> Iterator[Sign]:
-    """Judge the objects of a kind in a namespace."""
-    for ref, health in survey(resource, namespace, cluster):
-        if health.state is State.FINE:
-            continue
+def of_kind(
+    registry: Registry, resource: Resource, problems: Iterable[tuple[Ref, Health]], cluster: Cluster
+) -> Iterator[Sign]:
+    """Yield the signs of the objects of a kind that are not fine."""
+    for ref, health in problems:
         if name_of(resource) == "batch/v1/CronJob" and health.reason is Reason.FAILED:
             continue  # its last Job has failed
         obj = _typed(resource, ref, cluster)

@@ -1,4 +1,4 @@
-"""One look at a namespace. It judges only the kinds whose last results may be out of date."""
+"""One look at a namespace. It takes the health of each kind from the cache, and reads only what has changed."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ from typing import Final, NamedTuple
 import msgspec
 
 from control.insight.health import Cluster, judged_kinds
-from control.insight.health.snapshot import Scope, Snapshot, name_of, needed_kinds
+from control.insight.health.cache import HealthCache, Moment, Results
+from control.insight.health.snapshot import SEARCH, Scope, Snapshot, Stamp, name_of, needed_kinds
 from control.insight.inloop import in_loop
 from control.insight.problems import signs
 from control.insight.problems.episodes import Episodes, Look
@@ -33,11 +34,10 @@ COST_S_PER_BYTE: Final = 2e-8
 
 
 class Result(NamedTuple):
-    """The signs of one kind. They hold until one of the scopes changes, or until the deadline."""
+    """The health of one kind at the last look, and its signs."""
 
+    health: Results
     signs: Sequence[Sign]
-    reads: frozenset[Scope]
-    deadline: dt.datetime | None
 
 
 class _LazySnapshot(Snapshot):
@@ -45,15 +45,34 @@ class _LazySnapshot(Snapshot):
 
     Attributes:
         bytes_read: measures the cost of a survey.
+        unchanged: the stamps of the scopes that have had no write since the last look. Checking them reads nothing.
     """
 
     def __init__(self, kinds: Sequence[Resource], read_page: Callable[[str, str], Range]) -> None:
         super().__init__([(resource, ()) for resource in kinds])
         self._kinds = {name_of(resource): resource for resource in kinds}
         self._read_page = read_page
+        self._scopes: dict[Scope, Sequence[KeyValue]] = {}
+        self._read_error: Exception | None = None
         self.bytes_read = 0
+        self.unchanged: dict[Scope, Stamp] = {}
+
+    def stamp(self, scope: Scope) -> Stamp:
+        if self._read_error is not None:
+            raise self._read_error  # a rule has turned it into a result, which must not be cached
+        was_read = (scope[0].removesuffix(SEARCH), scope[1]) in self._scopes
+        return self.unchanged[scope] if scope in self.unchanged and not was_read else super().stamp(scope)
 
     def stored_in(self, kind: str, namespace: str) -> Sequence[KeyValue]:
+        if (kind, namespace) not in self._scopes:
+            try:
+                self._scopes[kind, namespace] = self._read(kind, namespace)
+            except Exception as error:
+                self._read_error = error
+                raise
+        return self._scopes[kind, namespace]
+
+    def _read(self, kind: str, namespace: str) -> Sequence[KeyValue]:
         resource = self._kinds.get(kind)
         if resource is None or resource.namespaced != bool(namespace):
             return ()
@@ -70,10 +89,14 @@ class _LazySnapshot(Snapshot):
 class Survey:
     """Reads a namespace at one revision. Create it in the event loop, and call `run` in a thread."""
 
-    def __init__(self, namespace: str, history: History, registry: Registry, revision: int, now: dt.datetime) -> None:
+    def __init__(
+        self, namespace: str, history: History, registry: Registry, cache: HealthCache, revision: int, now: dt.datetime
+    ) -> None:
         self._namespace = namespace
         self._history = history
         self._registry = registry
+        self._cache = cache
+        self._generation = registry.generation
         self._revision = revision
         self._now = now
         self._loop = asyncio.get_running_loop()
@@ -107,20 +130,29 @@ class Survey:
 
     def _judge(self, results: dict[str, Result], changed: Set[Scope]) -> None:
         kinds = {name_of(resource): resource for resource in judged_kinds(self._kinds)}
-        for kind in results.keys() - kinds.keys():
+        if removed := results.keys() - kinds.keys():
+            self._cache.forget(lambda scope: scope[0] in removed)
+        for kind in removed:
             del results[kind]
+        for result in results.values():
+            for scope in result.health.stamps.keys() - changed:
+                self._snapshot.unchanged[scope] = result.health.stamps[scope]
+        now = Moment(self._now, self._generation)
         for kind, resource in kinds.items():
-            last = results.get(kind, Result((), frozenset([(kind, self._namespace)]), None))
-            if last.reads.isdisjoint(changed) and (last.deadline is None or last.deadline > self._now):
-                continue
-            self._snapshot.reads = set()
-            cluster = Cluster(self._snapshot, self._now)
-            try:
-                found = tuple(signs.of_kind(self._registry, resource, self._namespace, cluster))
-            except msgspec.DecodeError as error:  # a malformed object must not hide the problems of other kinds
-                log.warning("cannot record the problems of %s in namespace %r: %s", kind, self._namespace, error)
-                found = ()
-            results[kind] = Result(found, frozenset(self._snapshot.reads), cluster.next_deadline)
+            last = results.get(kind)
+            if last is None and (kind, self._namespace) not in changed:
+                continue  # the namespace has no such objects
+            health = self._cache.results(resource, self._namespace, self._snapshot, now)
+            if last is None or health is not last.health:
+                results[kind] = Result(health, self._signs(resource, health))
+
+    def _signs(self, resource: Resource, health: Results) -> Sequence[Sign]:
+        cluster = Cluster(self._snapshot, self._now)
+        try:
+            return tuple(signs.of_kind(self._registry, resource, health.problems, cluster))
+        except msgspec.DecodeError as error:  # a malformed object must not hide the problems of other kinds
+            log.warning("cannot record the problems of %s in namespace %r: %s", resource.kind, self._namespace, error)
+            return ()
 
     def _read_page(self, prefix: str, after: str) -> Range:
         return in_loop(self._loop, lambda: self._history.range(prefix, self._revision, limit=PAGE, after=after))

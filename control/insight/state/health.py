@@ -1,28 +1,24 @@
-"""Exports the health of all objects. The workload alerts read it.
+"""Exports the health of all objects. The alerts read it.
 
-Only objects that are not fine get a series, and there are at most MAX_SERIES of them. The results for a kind and a
-namespace are reused until an object that they depend on changes, or until a deadline passes. A scrape of an idle cluster
-therefore decodes nothing.
+Only objects that are not fine get a series, and there are at most MAX_SERIES of them. The results come from the
+member's cache of health, so a scrape of an idle cluster decodes nothing.
 """
 
 from __future__ import annotations
 
 import asyncio
-import datetime as dt
-import logging
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from control.insight.health import Cluster, Health, Reason, State, judged_kinds, survey
+from control.insight.health import Health, Reason, State, judged_kinds
+from control.insight.health.cache import HealthCache, Moment
 from control.insight.health.snapshot import SEARCH, Scope, Snapshot, Stamp, Stored, name_of, needed_kinds, stamp_of
 from control.insight.ref import Ref
 from control.insight.state.families import GAUGE, format_labels
 from control.registry import Registry, Resource
 from control.store.interface import KeyValue
 from steersman.clock import Clock
-
-log = logging.getLogger(__name__)
 
 HEALTH: Final = "steersman_object_health"
 OBJECTS: Final = "steersman_objects_by_health"
@@ -46,13 +42,29 @@ class _Problem(NamedTuple):
     health: Health
 
 
-class _Results(NamedTuple):
-    """The results for one kind in one namespace, and what they depend on."""
+class _KindStamps(NamedTuple):
+    whole: Stamp
+    by_namespace: Mapping[str, Stamp]
 
-    counts: Counter[State]
-    problems: Sequence[_Problem]
-    stamps: Mapping[Scope, Stamp]
-    deadline: dt.datetime | None
+
+class _StampedSnapshot(Snapshot):
+    """Takes the stamps of an unchanged kind from the last scrape, which saves grouping its objects by namespace."""
+
+    def __init__(self, stored: Stored, last: Mapping[str, _KindStamps]) -> None:
+        super().__init__(stored)
+        self.stamps: dict[str, _KindStamps] = {}
+        for resource, kvs in stored:
+            kind = name_of(resource)
+            whole = stamp_of(kvs)
+            if kind in last and last[kind].whole == whole:
+                self.stamps[kind] = last[kind]
+            else:
+                by_namespace = {namespace: stamp_of(group) for namespace, group in self.by_namespace(kind).items()}
+                self.stamps[kind] = _KindStamps(whole, by_namespace)
+
+    def stamp(self, scope: Scope) -> Stamp:
+        kind, namespace = scope
+        return super().stamp(scope) if SEARCH in kind else self.stamps[kind].by_namespace.get(namespace, NO_OBJECTS)
 
 
 class HealthMetrics:
@@ -60,90 +72,49 @@ class HealthMetrics:
 
     Args:
         read: returns the stored objects of a kind.
+        cache: the member's cache of health. Without one, nobody else shares the results.
     """
 
-    def __init__(self, registry: Registry, read: Callable[[Resource], Sequence[KeyValue]], clock: Clock) -> None:
+    def __init__(
+        self,
+        registry: Registry,
+        read: Callable[[Resource], Sequence[KeyValue]],
+        clock: Clock,
+        cache: HealthCache | None = None,
+    ) -> None:
         self._registry = registry
         self._read = read
         self._clock = clock
+        self._cache = cache or HealthCache()
         self._lock = asyncio.Lock()
-        self._last: _Round | None = None
-        self._generation = registry.generation
+        self._stamps: Mapping[str, _KindStamps] = {}
 
     async def text(self) -> bytes:
         """The current lines of the metrics."""
         async with self._lock:
-            now = self._clock.now()
-            if self._generation != self._registry.generation or (self._last is not None and now < self._last.now):
-                self._last = None  # a definition has changed, or the clock has jumped back
-            self._generation = self._registry.generation
-            kinds = needed_kinds(self._registry.by_prefix.values())
-            stored = [(resource, self._read(resource)) for resource in kinds]
-            this_round = _Round(now)
-            await asyncio.to_thread(this_round.judge, stored, self._last or _Round(now))
-            self._last = this_round
-            return _text(this_round.results.values(), _groups_by_kind(self._registry))
+            now = Moment(self._clock.now(), self._registry.generation)
+            stored = [(resource, self._read(resource)) for resource in needed_kinds(self._registry.by_prefix.values())]
+            return await asyncio.to_thread(self._render, stored, now, _groups_by_kind(self._registry))
 
-
-class _Round:
-    """The results of one scrape. It keeps no objects."""
-
-    def __init__(self, now: dt.datetime) -> None:
-        self.now = now
-        self.results: dict[Scope, _Results] = {}
-        self._kind_stamps: dict[str, Stamp] = {}
-        self._stamps: dict[str, Mapping[str, Stamp]] = {}  # by kind and namespace
-
-    def judge(self, stored: Stored, last: _Round) -> None:
-        """Fill in the results, with those of the last round that are still current."""
-        snapshot = Snapshot(stored)
-        for resource, kvs in stored:
-            kind = name_of(resource)
-            self._kind_stamps[kind] = stamp_of(kvs)
-            if last._kind_stamps.get(kind) == self._kind_stamps[kind]:
-                self._stamps[kind] = last._stamps[kind]
-            else:
-                groups = snapshot.by_namespace(kind)
-                self._stamps[kind] = {namespace: stamp_of(group) for namespace, group in groups.items()}
+    def _render(self, stored: Stored, now: Moment, groups: Mapping[str, set[str]]) -> bytes:
+        snapshot = _StampedSnapshot(stored, self._stamps)
+        self._stamps = snapshot.stamps
         kinds_by_namespace: dict[str, list[Resource]] = defaultdict(list)
         for resource in judged_kinds(resource for resource, _ in stored):
-            for namespace in self._stamps[name_of(resource)]:
+            for namespace in snapshot.stamps[name_of(resource)].by_namespace:
                 kinds_by_namespace[namespace].append(resource)
-        for namespace, resources in kinds_by_namespace.items():
-            for resource in resources:
-                scope = name_of(resource), namespace
-                results = last.results.get(scope)
-                if results is None or not self._is_current(results, snapshot):
-                    results = self._judge_kind(resource, namespace, snapshot)
-                self.results[scope] = results
-            snapshot.forget_decoded()
-
-    def _stamp(self, scope: Scope, snapshot: Snapshot) -> Stamp:
-        kind, namespace = scope
-        if SEARCH in kind:
-            return stamp_of(snapshot.matches(scope))
-        return self._stamps[kind].get(namespace, NO_OBJECTS)
-
-    def _is_current(self, results: _Results, snapshot: Snapshot) -> bool:
-        if results.deadline is not None and results.deadline <= self.now:
-            return False
-        return all(self._stamp(scope, snapshot) == stamp for scope, stamp in results.stamps.items())
-
-    def _judge_kind(self, resource: Resource, namespace: str, snapshot: Snapshot) -> _Results:
-        snapshot.reads = set()
-        cluster = Cluster(snapshot, self.now)
+        scopes = set()
         counts: Counter[State] = Counter()
         problems = []
-        try:
-            for subject, health in survey(resource, namespace, cluster):
-                counts[health.state] += 1
-                if health.state is not State.FINE:
-                    problems.append(_Problem(resource.group, subject, health._replace(message="")))
-        except Exception:
-            # A malformed object must not break the whole page.
-            log.exception("cannot judge the health of %s in namespace %r", resource.qualified, namespace)
-        stamps = {scope: self._stamp(scope, snapshot) for scope in snapshot.reads}
-        return _Results(counts, _representatives(problems), stamps, cluster.next_deadline)
+        for namespace, resources in kinds_by_namespace.items():
+            for resource in resources:
+                results = self._cache.results(resource, namespace, snapshot, now)
+                scopes.add((name_of(resource), namespace))
+                counts.update(results.counts)
+                problems += _representatives([_Problem(resource.group, *problem) for problem in results.problems])
+            snapshot.forget_decoded()
+        self._cache.forget(lambda scope: scope not in scopes)
+        return _text(counts, problems, groups)
 
 
 def _representatives(problems: Sequence[_Problem]) -> list[_Problem]:
@@ -176,12 +147,7 @@ def _fair_share(problems: Iterable[_Problem]) -> list[_Problem]:
     return [problem for _, problem in turns[:MAX_SERIES]]
 
 
-def _text(results: Iterable[_Results], groups: Mapping[str, set[str]]) -> bytes:
-    counts: Counter[State] = Counter()
-    problems: list[_Problem] = []
-    for result in results:
-        counts.update(result.counts)
-        problems += result.problems
+def _text(counts: Counter[State], problems: Sequence[_Problem], groups: Mapping[str, set[str]]) -> bytes:
     lines = _header(OBJECTS)
     lines += [f'{OBJECTS}{{state="{state}"}} {counts[state]}\n' for state in State]
     lines += [*_header(DROPPED), f"{DROPPED} {max(0, len(problems) - MAX_SERIES)}\n"]

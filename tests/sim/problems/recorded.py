@@ -10,6 +10,7 @@ from contextlib import asynccontextmanager
 from control.api.local import LocalTransport
 from control.api.simulations import Start
 from control.ca.identity import MASTERS, Caller
+from control.insight.health.cache import HealthCache
 from control.insight.problems.record import PREFIX
 from control.insight.problems.recorder import CAUSE, Recorder
 from control.simulation.fresh import FreshSimulation
@@ -25,6 +26,7 @@ class Recorded:
         self.store = cluster.store
         self.pause = cluster.pause
         self.admin = self.user("alice", MASTERS)
+        self.health_cache = HealthCache()
         self._task = None
 
     def user(self, name, *groups):
@@ -32,7 +34,9 @@ class Recorded:
 
     def start_recorder(self):
         cluster = self.cluster
-        recorder = Recorder(cluster.store, cluster.store.history, cluster.context.registry, cluster.clock)
+        recorder = Recorder(
+            cluster.store, cluster.store.history, cluster.context.registry, cluster.clock, self.health_cache
+        )
         self._task = asyncio.create_task(recorder.run())
 
     async def stop_recorder(self):

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
+from control.insight.health import cache
 from control.insight.healthreport import report
 from control.insight.state import HealthMetrics, health
 from control.registry import REGISTRY
@@ -128,7 +129,7 @@ async def test_ordinary_events_and_node_updates_do_not_judge_healthy_pods_again(
     metrics = metrics_of(world)
     await series(metrics)
     surveyed = []
-    monkeypatch.setattr(health, "survey", lambda resource, *_: surveyed.append(resource.kind) or ())
+    monkeypatch.setattr(cache, "survey", lambda resource, *_: surveyed.append(resource.kind) or ())
     world.event("Pod", "web-1", "Started", "Started container c", warning=False)
     world.put("{apiVersion: v1, kind: Node, metadata: {name: node-3}}")
     await series(metrics)

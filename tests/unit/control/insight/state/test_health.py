@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
+from control.insight.health import cache
 from control.insight.state import HealthMetrics, health
 from control.insight.why.answer import overview
 from control.registry import REGISTRY
@@ -34,13 +35,13 @@ def scrape(world):
 @pytest.fixture
 def surveys(monkeypatch):
     calls = []
-    survey = health.survey
+    survey = cache.survey
 
     def recorded(resource, namespace, cluster):
         calls.append((resource.kind, namespace))
         return survey(resource, namespace, cluster)
 
-    monkeypatch.setattr(health, "survey", recorded)
+    monkeypatch.setattr(cache, "survey", recorded)
     return calls
 
 

@@ -1,0 +1,91 @@
+"""A member's one cache of health. The metric and the problem recorder both read and fill it.
+
+An entry has the results for one kind in one namespace, and the stamps of the scopes that the rules have read. It holds
+until a stamp differs, a deadline passes, or a kind's definition changes. Each reader checks an entry against its own
+snapshot, so readers may be at different revisions. Entries never change, so readers may be in different threads.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+import logging
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from typing import NamedTuple
+
+from control.insight.health.cluster import Cluster
+from control.insight.health.judge import survey
+from control.insight.health.result import Health, State
+from control.insight.health.snapshot import Scope, Snapshot, Stamp, name_of
+from control.insight.ref import Ref
+from control.registry import Resource
+
+log = logging.getLogger(__name__)
+
+
+class Moment(NamedTuple):
+    """When a reader took its snapshot: the time, and the generation of the registry."""
+
+    time: dt.datetime
+    generation: int
+
+
+class Results(NamedTuple):
+    """The health of one kind in one namespace, and what it depends on. It keeps no objects.
+
+    Attributes:
+        problems: the objects that are not fine. Their messages are left out, to save memory.
+    """
+
+    counts: Counter[State]
+    problems: Sequence[tuple[Ref, Health]]
+    stamps: Mapping[Scope, Stamp]
+    moment: Moment
+    deadline: dt.datetime | None
+
+
+class HealthCache:
+    """Judges a kind in a namespace, unless its last results still hold."""
+
+    def __init__(self) -> None:
+        self._entries: dict[Scope, Results] = {}
+
+    def results(self, resource: Resource, namespace: str, snapshot: Snapshot, now: Moment) -> Results:
+        scope = name_of(resource), namespace
+        results = self._entries.get(scope)
+        if results is None or not _is_current(results, snapshot, now):
+            results = _judge(resource, namespace, snapshot, now)
+            self._entries[scope] = results
+        return results
+
+    def forget(self, is_gone: Callable[[Scope], bool]) -> None:
+        """Free the entries of kinds and namespaces that no longer exist."""
+        for scope in filter(is_gone, self._entries.copy()):
+            self._entries.pop(scope, None)
+
+
+def _is_current(results: Results, snapshot: Snapshot, now: Moment) -> bool:
+    if results.moment.generation != now.generation:
+        return False
+    if now.time < results.moment.time:  # the clock has jumped back, or another reader is ahead
+        return False
+    if results.deadline is not None and results.deadline <= now.time:
+        return False
+    return all(snapshot.stamp(scope) == stamp for scope, stamp in results.stamps.items())
+
+
+def _judge(resource: Resource, namespace: str, snapshot: Snapshot, now: Moment) -> Results:
+    snapshot.reads = set()
+    cluster = Cluster(snapshot, now.time)
+    counts: Counter[State] = Counter()
+    problems = []
+    try:
+        for subject, health in survey(resource, namespace, cluster):
+            counts[health.state] += 1
+            if health.state is not State.FINE:
+                problems.append((subject, health._replace(message="")))
+    except Exception:
+        # A malformed object must not hide the health of other kinds.
+        log.exception("cannot judge the health of %s in namespace %r", resource.qualified, namespace)
+    stamps = {scope: snapshot.stamp(scope) for scope in snapshot.reads}
+    return Results(counts, problems, stamps, now, cluster.next_deadline)
