@@ -59,7 +59,7 @@ class _LazySnapshot(Snapshot):
 
     def stamp(self, scope: Scope) -> Stamp:
         if self._read_error is not None:
-            raise self._read_error  # a rule has turned it into a result, which must not be cached
+            raise self._read_error  # judging has caught it, and that result must not be cached
         was_read = (scope[0].removesuffix(SEARCH), scope[1]) in self._scopes
         return self.unchanged[scope] if scope in self.unchanged and not was_read else super().stamp(scope)
 

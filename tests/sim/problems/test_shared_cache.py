@@ -8,10 +8,13 @@ from control.insight.state import HealthMetrics
 from tests.sim.problems.recorded import simulated
 
 
-def metrics_of(world):
+def metrics_of(world, health_cache=None):
     cluster = world.cluster
     return HealthMetrics(
-        cluster.context.registry, lambda kind: cluster.store.present(kind.prefix).kvs, cluster.clock, world.health_cache
+        cluster.context.registry,
+        lambda kind: cluster.store.present(kind.prefix).kvs,
+        cluster.clock,
+        health_cache or world.health_cache,
     )
 
 
@@ -41,12 +44,11 @@ async def test_the_recorder_records_a_problem_that_a_scrape_has_judged_first(wor
 
 @simulated
 async def test_a_failed_read_of_the_recorder_does_not_reach_the_metric(world, monkeypatch):
-    """The rule for a Service reads EndpointSlices. An exception in a rule becomes the state unknown."""
     read_page = Survey._read_page
     failures = []
 
     def fail_once_for_each_survey(survey, prefix, after):
-        if "endpointslices" in prefix and survey not in failures:
+        if "/pods/" in prefix and survey not in failures:
             failures.append(survey)
             raise TimeoutError
         return read_page(survey, prefix, after)
@@ -55,7 +57,7 @@ async def test_a_failed_read_of_the_recorder_does_not_reach_the_metric(world, mo
     await world.pause(60)
     monkeypatch.setattr(Survey, "_read_page", fail_once_for_each_survey)
     world.health_cache.forget(lambda _scope: True)
-    await world.deploy("other", kind="Job")
+    await world.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": "default"}})
     await world.pause(90)
     assert failures
-    assert b'object="service/web"' not in await metrics_of(world).text()
+    assert await metrics_of(world).text() == await metrics_of(world, cache.HealthCache()).text()

@@ -52,7 +52,7 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
 
 def _of_fault(view: View, node: Node, fault: Fault) -> Explanation | None:
     condition = fault.condition
-    age = view.age(condition.last_transition_time) if condition.last_transition_time else ""
+    age = view.age(condition.last_transition_time)
     since = f" for {age}" if age else ""
     match fault.kind:
         case FaultKind.SILENT:
@@ -75,8 +75,8 @@ def _of_fault(view: View, node: Node, fault: Fault) -> Explanation | None:
                 condition=condition.type,
                 message=condition.message or condition.reason or "no reason is given",
             )
-            remedy = "repair what the condition reports. The program that has set it must clear it, not the agent"
-            return wrong(f"has had a problem{since}", cause, remedy)
+            remedy = "repair what the condition reports, and check that the program that has set it then clears it"
+            return wrong(f"has had a problem{since}" if since else "has a problem", cause, remedy)
 
 
 def _of_silence(view: View, node: Node) -> tuple[Cause, Remedy]:
