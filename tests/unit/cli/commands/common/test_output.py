@@ -68,3 +68,7 @@ def test_output_for_programs_is_unchanged(capsys: pytest.CaptureFixture[str]) ->
     assert json.loads(capsys.readouterr().out) == CONFIG_MAP
     print_documents([CONFIG_MAP], "jsonpath={.data.key}", single=True)
     assert capsys.readouterr().out == TEXT
+
+
+def test_text_cannot_reverse_the_rest_of_its_line() -> None:
+    assert printable("a\u202eb\u2067c") == r"a\u202eb\u2067c"
