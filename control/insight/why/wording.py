@@ -8,14 +8,13 @@ from typing import Final
 MAX_CAUSE_LENGTH: Final = 160  # characters
 MAX_EXAMINED_LENGTH: Final = 4096  # characters; a message from a program or a controller can have any length
 NOT_KNOWN: Final = "not known, but "
-# The words with which programs report an error. Search them in the `prose` of a line.
+# A line without a level is checked against the cluster if its `prose` has one of these words. They never make it the
+# error with which a program exits, so do not add a word for a program's message.
 TROUBLE: Final = re.compile(
-    r"error|exception|fatal|panic|emerg|fail|denied|refused|forbidden|invalid|unable|cannot|can't|could ?n[o']t|"
-    r"not (?:found|set|permitted|exist|supported|allowed|writ|a |in |defined|specified|known|empty|be )|n't exist|"
-    r"no (?:such|space|route|module)|missing|required|unknown|unrecognized|undefined|timed? ?out|read.only|in use|"
-    r"bad (?:address|directive)|ENOTFOUND|too many|unauthorized|unsupported|unreachable|illegal|locked|expired|must be|"
-    r"incompatible|corrupt|unbound|out of (?:memory|range)|already running|(?<!as )expected|mismatch|abort|rejected|"
-    r"is empty|exceed|\ba directory|^terminated$|^killed$",
+    r"error|exception|fatal|fail|denied|refused|forbidden|invalid|unable|cannot|can't|could ?n[o']t|"
+    r"not (?:found|set|permitted|exist|allowed|known|a directory)|no (?:such|space|route)|missing|required|unknown|"
+    r"timed? ?out|read.only|in use|bad address|ENOTFOUND|too many|unauthorized|unreachable|locked|rejected|"
+    r"unbound|undefined|must be|is empty|is a directory|^terminated$",
     re.IGNORECASE,
 )
 # What says nothing although it may have such words: names, empty fields, counts of zero, and the names of fields.

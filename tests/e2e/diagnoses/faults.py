@@ -62,7 +62,8 @@ class Fault:
 
     def is_explained_by(self, answer: Answer) -> bool:
         """Whether an answer states the true cause plainly, and has a fix."""
-        is_stated = not answer.undecided and self.code in ("", answer.code)
+        is_decided = not answer.undecided or self.code == "container-exits"  # last words are all that there is
+        is_stated = is_decided and self.code in ("", answer.code)
         return bool(is_stated and re.search(self.cause, answer.cause, re.IGNORECASE) and answer.fix)
 
 

@@ -16,7 +16,7 @@ import datetime as dt
 import shutil
 import sys
 import textwrap
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -368,7 +368,7 @@ def print_answer(answer: Answer, lines: Sequence[str]) -> None:
         _print_problems([*answer.problems, *answer.notes])
     elif answer.problem and (answer.cause or answer.fix) and (findings or lines):
         click.echo("\nEvidence:")
-    if answer.log is not None and not shown.issuperset(line.strip() for line in lines):
+    if answer.log is not None and not all(_is_quoted(line, shown) for line in lines):
         template = "steer logs {} -c {} --previous" if answer.log.previous else "steer logs {} -c {}"
         read_log = shell_command(template, answer.log.pod, answer.log.container, namespace=answer.object.namespace)
         log_findings = tuple(Finding(text=line) for line in lines)
@@ -382,6 +382,12 @@ def print_answer(answer: Answer, lines: Sequence[str]) -> None:
         click.echo(f"checked: {', '.join(answer.looked_at[:MAX_CHECKED])}{rest}")
     if answer.hidden:
         click.echo(f"omitted because you do not have permission to read them: {', '.join(answer.hidden)}", err=True)
+
+
+def _is_quoted(line: str, quotes: Collection[str]) -> bool:
+    """Whether an answer has a log line already. It quotes lines without their time, and joins those of one message."""
+    text = " ".join(line.split())
+    return any(text in quote or text.endswith(f" {quote}") for quote in quotes)
 
 
 async def last_lines(api: AsyncClient, namespace: str, log: LogReference) -> list[str]:

@@ -1,7 +1,7 @@
 """Reads a log as entries: one for each message, with its level, and without times, stack frames or usage texts.
 
-This module knows the forms of logs, and no program's messages. A level that a line states decides. Only a line without
-one is judged by its words.
+This module knows the forms of logs, and no program's messages. A level that a line states decides. The words of a line
+without one can make it worth checking, but never an error.
 """
 
 from __future__ import annotations
@@ -21,13 +21,14 @@ MAX_LINES: Final = 5  # of one entry
 
 
 class Level(IntEnum):
-    """How likely an entry is to say why a program fails."""
+    """How a program has marked an entry."""
 
     NORMAL = 0  # it states a level below "error"
     PLAIN = 1  # it states no level
-    WORDED = 2  # it states no level, and has the words of an error
+    WORDED = 2  # it states no level, but its words are worth checking against the cluster
     ERROR = 3
-    FATAL = 4  # also an exception
+    FATAL = 4
+    EXCEPTION = 5
 
 
 @dataclass(slots=True)
@@ -63,11 +64,16 @@ MESSAGE_FIELDS: Final = ("msg", "message", "@message", "event")
 ERROR_FIELDS: Final = ("err", "error", "error.message", "err.message", "exception", "exc_info", "stack_trace", "reason")
 _ROUTINE_FIELD: Final = re.compile(r"^(?:t|ts|v|pid|hostname|caller|source|logger)$|time|stack")
 _NAMES: Final = "|".join(name for name in LEVELS if len(name) > 2)
-# A level is in capitals, in brackets, before a colon, or the letter before the date in Go's klog.
+# A level is in capitals, in brackets, before a colon, or the letter before the date in Go's klog. Anything may precede
+# "warning:", such as the name of a class of warnings.
 _LEVEL: Final = re.compile(
-    rf"(?<![\w/.=-])({_NAMES.upper()})(?![\w.=-])|\[(?:\w{{1,20}}:)?((?i:{_NAMES})) {{0,3}}\]|"
-    rf"^(?:[\w.-]{{1,40}}:? )?((?i:{_NAMES}))(?: error)?:|^([IWEF])\d{{4}} |^[\d :.T+-]{{20,30}} ([IWEF]) "
+    rf"(?<![\w/.=-])(?<![Ll]evel )(?<![Ll]evel: )({_NAMES.upper()})(?![\w.=-])|"
+    rf"\[(?:\w{{1,20}}:)?((?i:{_NAMES})) {{0,3}}\]|"
+    rf"^(?:[\w.-]{{1,40}}(?:\[[\d:]{{1,20}}\])?:? )?((?i:{_NAMES}))(?: error)?:|((?i:warning)):|"
+    rf"^npm (error|warn)\b|^([IWEF])\d{{4}} |^[\d :.T+-]{{20,30}} ([IWEF]) "
 )
+# The routine levels of PostgreSQL and Redis. Redis' highest level, `#`, is for greetings and fatal errors alike.
+_ROUTINE_LEVEL: Final = re.compile(r"\] LOG: |^\d{1,9}:[A-Z] [\w :.]{20,30} [.*-] ")
 _TIME: Final = r"\d\d?:\d\d:\d\d(?:[.,]\d{1,9})?(?:Z| ?[+-]\d\d:?\d\d| UTC| GMT)?"
 _HAS_TIME: Final = re.compile(rf"{_TIME}|^\d{{10}}\b")
 # What precedes a message: up to the time, and then the level, the thread and the process.
@@ -83,14 +89,14 @@ _MARGIN: Final = re.compile(r"^ {2,12}[|+] ")  # of Python's exception groups
 _FRAME: Final = re.compile(
     r"\s{1,40}(?:at |File \"|from |\.\.\. |\S{1,500}:\d{1,6}(?: \+0x|$))|"
     r"\s{0,9}(?:#\d{1,3} |\d{1,3}: 0x|\+-[+-]|-{3,99}(?: |$)|[}\]]$)|"
-    r"goroutine \d|created by |\[signal |[\w./*()\[\]-]{1,300}\((?:[{0.].{0,300})?\)$|"
+    r"Node\.js v\d|goroutine \d|created by |\[signal |[\w./*()\[\]-]{1,300}\((?:[{0.].{0,300})?\)$|"
     r"(?i:[a-z ]{0,20}(?:stack ?trace|backtrace|stack)):?$"
 )
 _EXCEPTION: Final = re.compile(
     r"(?:Exception in thread \"[^\"]{0,99}\" |Unhandled exception\. |Uncaught )?"
     r"(?P<text>[\w.$]{1,200}(?:Error|Exception)(?: \[\w{1,60}\])?(?:: .{0,2048}|$))"
 )
-_CLASS_NAME: Final = re.compile(r"[\w.$]{0,200}[A-Z]\w{1,80}: ")  # an exception of any name, if frames follow
+_CLASS_NAME: Final = re.compile(r"[\w.$]{0,200}[A-Z]\w{1,80}(?: \[\w{1,60}\])?: ")  # an exception, if frames follow
 _RUBY_EXCEPTION: Final = re.compile(r"\S{1,300}:\d{1,6}:in [`'][^']{1,200}': (?P<text>.{1,2048})")
 _CAUSE: Final = re.compile(r"\s{0,12}(?:Caused by: |\[cause\]: |---> )(?P<text>\S.{0,2048})")
 _CHAINED: Final = ("During handling of the above exception", "The above exception was the direct cause")
@@ -101,7 +107,7 @@ _USAGE: Final = re.compile(r"usage(?: of \S{1,200})?:", re.IGNORECASE)
 _ANNOUNCEMENT: Final = re.compile(r"(?::|\b(?:checks failed|errors occurred)\.?)$")
 # The program says that it carries on, or a server has no file for a client's request.
 _TOLERATED: Final = re.compile(
-    r"^.{0,36}warn|using (?:the )?default|ignor(?:ed|ing)|skipping|falling back|no such file.{0,500} HTTP/\d",
+    r"using (?:the )?default|ignor(?:ed|ing)|skipping|falling back|no such file.{0,500} HTTP/\d",
     re.IGNORECASE,
 )
 
@@ -125,7 +131,7 @@ class _Reader:
         self.entries: list[Entry] = []
         self._current: Entry | None = None  # the entry that the next line may continue
         self._in_traceback = False  # Python's, whose exception follows the frames
-        self._in_usage = False
+        self._in_help = False
         self._is_tolerated = False  # a traceback below a warning
 
     def read(self, raw: str) -> None:
@@ -142,7 +148,7 @@ class _Reader:
     def _add(self, entry: Entry) -> None:
         self.entries.append(entry)
         self._current = entry
-        self._in_usage = False
+        self._in_help = False
 
     def _read_traceback(self, line: str) -> bool:
         """Read what surrounds an exception, and return whether the line was a part of that."""
@@ -155,13 +161,16 @@ class _Reader:
                 outer.is_wrapper = True
         elif self._in_traceback and line[:1].strip() and not _HAS_TIME.search(line[:60]):
             self._in_traceback = False
-            self._add(Entry(line, Level.NORMAL if self._is_tolerated else Level.FATAL, is_open=True))
+            self._add(Entry(line, Level.NORMAL if self._is_tolerated else Level.EXCEPTION, is_open=True))
             return True
         elif line.strip() == "^" and last and last.level <= Level.WORDED:  # it points into a line of source code
             self.entries.pop()
         elif _FRAME.match(line):
             if last and last.level in (Level.PLAIN, Level.WORDED) and _CLASS_NAME.match(last.message):
-                last.level = Level.FATAL
+                last.level = Level.EXCEPTION
+            if last and last.level >= Level.ERROR and line.endswith(":"):  # the heading of a list
+                last.is_open = True
+                return True
         elif not (self._in_traceback and not line[:1].strip()):
             return False
         self._current = None
@@ -169,14 +178,14 @@ class _Reader:
 
     def _read_exception(self, line: str) -> bool:
         if cause := _CAUSE.match(line):
-            level = Level.FATAL
+            level = Level.EXCEPTION
             for outer in self.entries[-1:]:
                 outer.is_wrapper = True
                 level = Level.NORMAL if outer.level is Level.NORMAL else level
             self._add(Entry(cause["text"], level, is_open=True))
         elif exception := _EXCEPTION.match(line) or _RUBY_EXCEPTION.match(line):
             is_tolerated = self._current is not None and self._current.message.lower().startswith("warn")
-            self._add(Entry(exception["text"], Level.NORMAL if is_tolerated else Level.FATAL, is_open=True))
+            self._add(Entry(exception["text"], Level.NORMAL if is_tolerated else Level.EXCEPTION, is_open=True))
         else:
             return False
         return True
@@ -189,16 +198,19 @@ class _Reader:
         is_bare = stated is None and not _HAS_TIME.search(line[:80])
         is_announced = last is not None and last.level >= Level.WORDED and bool(_ANNOUNCEMENT.search(last.message))
         if not text or _RULER.match(text):
-            self._current = last if last and (is_announced or last.has_stamp) else None
+            continues = last is not None and (is_announced or last.has_stamp or last.level is Level.EXCEPTION)
+            self._current = last if continues else None
         elif _ADVICE.match(text):
             self._current = None
+            self._in_help = self._follows_error()
         elif text == "Caused by:" and self.entries:
             self._current = self.entries[-1]
             self._current.is_open = True
         elif _USAGE.match(text):
-            self._add(Entry(text, Level.PLAIN if self._follows_error() else Level.WORDED))
-            self._in_usage = True
-        elif self._in_usage and is_bare:
+            if not self.entries or self.entries[-1].level is Level.NORMAL:  # else that entry says what is wrong
+                self._add(Entry(text, Level.PLAIN))
+            self._in_help = True
+        elif self._in_help and is_bare:
             return
         elif last and is_announced and is_bare:
             last.message = f"{last.message} {text}"[:MAX_LINE_LENGTH]
@@ -207,16 +219,10 @@ class _Reader:
             is_repeated = last.message.endswith(f": {text}")  # an exception's text, printed again by its handler
             if last.message.count("\n") + 1 < MAX_LINES and not is_repeated:
                 last.message += f"\n{text}"
-            if (
-                last.level < Level.WORDED
-                and not last.message.lower().startswith("warn")
-                and _worded(text) is Level.WORDED
-            ):
-                self._add(Entry(text, Level.WORDED))
             last.is_open = last.is_open and last.message.count("\n") + 1 < MAX_LINES
         elif not (is_bare and line[0].isspace() and self._follows_error()):  # the fields of an exception
             level = _worded(text) if stated is None else stated
-            is_warning = stated is Level.NORMAL and "warn" in line[:80].lower() and "warn" not in text[:9].lower()
+            is_warning = stated is Level.NORMAL and "warn" in line[:80].lower() and "warn" not in text.lower()
             is_open = level >= Level.ERROR and (stamp is not None or text.endswith("***"))
             self._add(Entry(f"WARN {text}" if is_warning else text, level, is_open=is_open, has_stamp=is_open))
 
@@ -226,6 +232,8 @@ class _Reader:
 
 def _stated_level(line: str, text: str) -> Level | None:
     """The level in a whole line, or at the start of its message `text`."""
+    if _ROUTINE_LEVEL.search(line[:100]):
+        return Level.NORMAL
     match = _LEVEL.search(line[:100]) or _LEVEL.search(text[:100])
     level = LEVELS[next(filter(None, match.groups())).lower()] if match else None
     if level is not Level.NORMAL and _PANIC.search(text):
@@ -291,5 +299,5 @@ def _texts(fields: Mapping[str, Any], names: Sequence[str]) -> Iterator[str]:
         if not isinstance(value, str) or value in ("", "nil", "<nil>", "null"):
             continue
         lines = (line for line in value.splitlines() if not line.startswith("{"))  # records are not nested
-        exceptions = [entry for entry in entries(list(lines)) if entry.level is Level.FATAL] if "\n" in value else []
+        exceptions = [entry for entry in entries(list(lines)) if entry.level >= Level.FATAL] if "\n" in value else []
         yield exceptions[-1].headline if exceptions else value

@@ -1,17 +1,14 @@
-"""Finds the decisive error in a container's log, and says what kind of error it is.
+"""Reads a container's log for an excerpt and for its last errors, and says what kind of error a line is.
 
-A program that gives up prints a burst of errors, and then at most that it shuts down. The decisive error is the first
-of the most severe ones in that burst. A line that only sums up, such as "Aborting", comes last. Errors that a healthy
-replica logs too explain nothing.
+No line can be known to be the reason for an exit, so the answer always has an excerpt: the first error of the run, its
+last errors, and its last entries. A program exits *with an error* only if it has marked the line as one, or the line is
+an exception, and it has logged nothing since but that it shuts down. Otherwise the answer quotes its last words.
 
-The log is plain text, JSON or logfmt: its last 400 lines, or the last 40 if those exceed 64 KiB. The answer quotes:
+The last errors are also checked against the cluster. There, a line without a level counts if it has the words of an
+error, because a fact must confirm it anyway. Errors that a healthy replica logs too explain nothing.
 
-- of a traceback, the exception. In a chain, that is Python's last exception, or the innermost `Caused by`;
-- of several errors, the decisive one, and up to two others;
-- for an error that a server of the pod logs too, also the name of that server's pod;
-- without an error, the last message.
-
-A quotation has the code `program-error`.
+The log is plain text, JSON or logfmt: its last 400 lines, or the last 40 if those exceed 64 KiB. Of a chain of
+exceptions, the answer quotes Python's last one, or the innermost `Caused by`.
 """
 
 from __future__ import annotations
@@ -19,30 +16,25 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Sequence
-from itertools import pairwise, takewhile
+from itertools import dropwhile, takewhile
 from typing import Final, NamedTuple
 
 from control.insight.why.clues import graph
 from control.insight.why.clues.entries import Entry, Level, entries
-from control.insight.why.wording import TROUBLE, abridged, prose
+from control.insight.why.wording import abridged, prose
 
 MAX_QUOTE_LENGTH: Final = 600  # characters
 MAX_ERRORS: Final = 3  # shown below a cause
 RECENT_ENTRIES: Final = 8  # a program that has logged this much since an error has survived it
-FINAL_ENTRIES: Final = 4  # a program that gives up prints little after the reason
-_SUMMARY: Final = re.compile(
-    r"(?:failed to (?:boot|start|load)|startup failed|aborting|aborted|exiting(?: now)?|will exit|"
-    r"contains errors|(?:exit(?:ed)?|returned)(?: with)? (?:code|status) \d{1,3})[\W\d]{0,9}$|"
-    r"\berror\S{1,3} (?:found|occurred\b(?!:))|\bg[ia]v(?:ing|e) up[^:]{0,80}$|^retrying[^:]{0,80}$|"
-    r"^\W{0,9}(?:\w{1,20}\W{1,9})?(?:error|failed)\W{0,9}$|^bad request",
+LAST_ENTRIES: Final = 5  # in an excerpt, which must leave room on the screen for the cause and the fix
+GAP: Final = "…"  # stands for the entries that an excerpt leaves out
+# A program says that it ends or retries, so it has not got over the error before.
+_ENDING: Final = re.compile(
+    r"\b(?:stop(?:ping|ped)|clos(?:ing|ed)|shut(?:ting)? ?down|exit(?:ing|ed| status)|abort(?:ing|ed)|g[ia]v(?:ing|e) up|"
+    r"terminat(?:ing|ed)|failed to boot|retrying|try again)\b",
     re.IGNORECASE,
 )
-# What a program logs after an error without having got over it.
-_AFTERMATH: Final = re.compile(
-    r"\b(?:stop(?:ping|ped)|clos(?:ing|ed)|shut(?:ting)? ?down|killing|exit(?:ing|ed)|terminat(?:ing|ed)|retrying|again)\b",
-    re.IGNORECASE,
-)
-# An error that names a step, but no reason. The line before it often has one.
+# An error that names a step, but no reason.
 _STEP: Final = re.compile(
     r"(?:\w{1,9}: )?(?:(?:cannot|could not|unable to|failed)[^:]{1,80}|[^:]{1,80} failed)$", re.IGNORECASE
 )
@@ -86,7 +78,6 @@ _UNRESOLVED: Final = re.compile(
     re.IGNORECASE,
 )
 _ADDRESS: Final = re.compile(r"\d\.\d{1,3}\.\d|[a-z]:\d\d|://")
-_COMMAND_ERROR: Final = re.compile(r"[\w.-]{1,40}: (?:error|fatal): ")  # how a command reports its own failure
 _WORD: Final = re.compile(r"\w[\w.-]*")
 _NUMBER: Final = re.compile(r"[0-9a-f-]{8,64}|\d{1,64}")
 
@@ -95,52 +86,58 @@ class Reading(NamedTuple):
     """What a log says about a failure.
 
     Attributes:
-        errors: its last errors, the decisive one first.
-        is_telling: the decisive error can explain a failure, because the program did not get over it.
-        is_repeated: the log has the decisive error more than once, apart from its numbers.
-        last_words: the last message that is neither routine nor about a shutdown. It stands in for an error.
+        errors: its last errors, the one that most likely explains the failure first.
+        is_telling: that error can explain a failure, because the program did not get over it.
+        is_repeated: the log has that error more than once, apart from its numbers.
+        final_errors: the number of errors with which the program has exited, by its own marks.
+        last_words: its last message.
+        excerpt: its first error, its last errors and its last messages, the oldest first.
     """
 
     errors: Sequence[str] = ()
     is_telling: bool = False
     is_repeated: bool = False
+    final_errors: int = 0
     last_words: str = ""
+    excerpt: Sequence[str] = ()
 
 
 def read(lines: Sequence[str], *, has_exited: bool, healthy: Sequence[str] = ()) -> Reading:
-    """Find the decisive error. `healthy` is the log of a replica that works.
+    """Read a log. `healthy` is the log of a replica that works.
 
     >>> read(["no such file: cache", "rebuilding it", "fatal: bad licence", "fatal: aborting"], has_exited=True).errors[0]
     'fatal: bad licence'
     """
     log = entries(lines)
+    if not log:
+        return Reading()
     routine = {_shape(entry) for entry in entries(healthy)}
     for entry in log[:-1] if has_exited else log:
         if _shape(entry) in routine:
             entry.level = Level.NORMAL
-    new = [entry for entry in log if _shape(entry) not in routine]
-    last_words = _last_words(new or log)
-    burst, afterwards = _last_burst(log if has_exited else log[-RECENT_ENTRIES:], has_exited=has_exited)
+    burst = _last_burst(log)
+    ranked = _ranked(burst)[:MAX_ERRORS]
+    reading = Reading(last_words=log[-1].message, excerpt=_excerpt(log, ranked))
     if not burst:
-        return Reading(last_words=last_words)
-    ranked = _ranked(burst, log)
-    decisive = ranked[0]
-    is_repeated = Counter(map(_shape, log))[_shape(decisive)] > 1
-    is_telling = is_repeated or burst[-1] is log[-1]
-    if has_exited:
-        # A bare line after regular entries is the message with which the program exits.
-        has_later_words = afterwards > 1 and log[-1].level is Level.PLAIN and log[-2].level is Level.NORMAL
-        is_final = (afterwards < FINAL_ENTRIES and not has_later_words) or _precedes_buffered_output(decisive, log)
-        is_telling = is_final or decisive.message.lower().startswith(("panic", "fatal"))
-    distinct: dict[str, str] = {}
-    for entry in ranked:
-        if entry is decisive or not _SUMMARY.search(entry.message):
-            distinct.setdefault(_shape(entry), entry.message)
-    return Reading(list(distinct.values())[:MAX_ERRORS], is_telling, is_repeated, last_words)
+        return reading
+    later = list(takewhile(lambda entry: entry is not burst[-1], reversed(log)))[::-1]
+    if sum(not (has_exited and _is_ending(entry)) for entry in later) >= RECENT_ENTRIES:
+        return reading
+    is_repeated = Counter(map(_shape, log))[_shape(ranked[0])] > 1
+    # Standard output and standard error are not in order, so plain lines may be older than the error before them.
+    may_be_older = all(entry.level is Level.PLAIN for entry in later)
+    is_final = _is_shutdown(later) or (may_be_older and burst[-1].level is Level.FATAL)
+    is_last = is_final or (may_be_older and len(later) == 1)
+    return reading._replace(
+        errors=[entry.message for entry in ranked],
+        is_telling=is_last if has_exited else is_repeated or not later,
+        is_repeated=is_repeated,
+        final_errors=_count_marked(burst, ranked[0]) if has_exited and is_final else 0,
+    )
 
 
 def last_errors(lines: Sequence[str]) -> list[str]:
-    """The last errors of a program that has exited, the decisive one first.
+    """The last errors of a program that has exited.
 
     >>> last_errors(["Error: no such table", "    at Object.fail (db.js:1)", "WARN: cannot send metrics"])
     ['Error: no such table']
@@ -148,57 +145,65 @@ def last_errors(lines: Sequence[str]) -> list[str]:
     return list(read(lines, has_exited=True).errors)
 
 
-def _last_burst(log: Sequence[Entry], *, has_exited: bool) -> tuple[list[Entry], int]:
-    """Return the last errors that belong together, the oldest first, and how much the program has logged since."""
+def _last_burst(log: Sequence[Entry]) -> list[Entry]:
+    """Return the last errors that follow each other, the oldest first."""
     burst: list[Entry] = []
-    afterwards = 0
-    gap = 0
-    for entry in reversed(log):
+    for entry in dropwhile(lambda entry: entry.level < Level.WORDED, reversed(log)):
         if entry.level >= Level.WORDED:
             burst.append(entry)
-            gap = 0
-        elif not (has_exited and _AFTERMATH.search(prose(entry.headline))):
-            has_reason = any(not _SUMMARY.search(error.message) for error in burst)
-            gap += 1
-            afterwards += not burst
-            if gap >= RECENT_ENTRIES or (has_reason and (entry.level is Level.NORMAL or gap > 1)):
-                break
-    return burst[::-1], afterwards
+        elif not _is_ending(entry):
+            break
+    return burst[::-1]
 
 
-def _precedes_buffered_output(error: Entry, log: Sequence[Entry]) -> bool:
-    """Standard output is buffered until the exit, so it can follow the error that caused the exit. It has no levels."""
-    later = takewhile(lambda entry: entry is not error, reversed(log))
-    return bool(_COMMAND_ERROR.match(error.message)) and all(entry.level is Level.PLAIN for entry in later)
-
-
-def _ranked(burst: Sequence[Entry], log: Sequence[Entry]) -> list[Entry]:
-    """Put the decisive error first. If the most severe one gives no reason, that is the entry before it."""
+def _ranked(burst: Sequence[Entry]) -> list[Entry]:
+    """Return the different errors. An exception comes first, and otherwise the earliest error that the program marked."""
     counts = Counter(map(_shape, burst))
 
-    def weight(entry: Entry) -> tuple[int, ...]:
+    def weight(entry: Entry) -> tuple[bool, ...]:
         is_retried = counts[_shape(entry)] > 1 and is_about_connection(entry.message)  # it may have worked in the end
-        is_vague = is_retried or bool(_STEP.match(entry.message))
-        return not _SUMMARY.search(entry.message), not entry.is_wrapper, entry.level, not is_vague
+        is_vague = is_retried or bool(_STEP.match(entry.message)) or _is_ending(entry)
+        return not entry.is_wrapper, entry.level is Level.EXCEPTION, entry.level >= Level.ERROR, not is_vague
 
-    ranked = sorted(burst, key=weight, reverse=True)  # stable, so the first of equals wins
-    for before, entry in pairwise(log):
-        if entry is not ranked[0] or _SUMMARY.search(before.message):
-            continue
-        if _STEP.match(entry.message) and Level.WORDED <= before.level < entry.level:
-            return [before, *ranked]
-        if _SUMMARY.search(entry.message) and TROUBLE.search(prose(before.headline)):  # at any level
-            return [before, *ranked]
-    return ranked
+    distinct: dict[str, Entry] = {}
+    for entry in sorted(burst, key=weight, reverse=True):  # stable, so the first of equals wins
+        distinct.setdefault(_shape(entry), entry)
+    return list(distinct.values())
 
 
-def _last_words(log: Sequence[Entry]) -> str:
-    """Some programs log their failure as a warning, so the words of an error count here at any level."""
-    last = [entry for entry in log[-RECENT_ENTRIES:] if not _AFTERMATH.search(prose(entry.headline))][-FINAL_ENTRIES:]
-    warnings = [entry for entry in last if entry.level is Level.NORMAL and TROUBLE.search(prose(entry.headline))]
-    if last and last[-1].level is not Level.NORMAL:
-        return last[-1].message
-    return next((entry.message for entry in reversed(warnings or last or log)), "")
+def _count_marked(burst: Sequence[Entry], chosen: Entry) -> int:
+    """Count the marked errors from the chosen one on. Return 0 if the program says more after them."""
+    since = list(dropwhile(lambda entry: entry is not chosen, burst))
+    if chosen.level is Level.EXCEPTION:  # a supervisor reports the end of its worker as further errors
+        since = [entry for entry in since if entry is chosen or not (entry.is_wrapper or _is_ending(entry))]
+    if min(chosen.level, since[-1].level) < Level.ERROR:
+        return 0
+    return len({_shape(entry) for entry in since if entry.level >= Level.ERROR})
+
+
+def _excerpt(log: Sequence[Entry], last_errors: Sequence[Entry]) -> list[str]:
+    """Select the first error, the last errors and the last entries. Each message is shown once."""
+    marked = [entry for entry in log if entry.level >= Level.ERROR]
+    first_error = (marked or [entry for entry in log if entry.level is Level.WORDED])[:1]
+    selected = {entry.message for entry in (*first_error, *last_errors)}
+    newest_first = list(dict.fromkeys(entry.message for entry in reversed(log)))
+    last = newest_first[:LAST_ENTRIES]
+    earlier = newest_first[LAST_ENTRIES:]
+    errors = [message for message in earlier if message in selected]
+    gap = [GAP] if errors and errors != earlier[: len(errors)] else []
+    return [*last, *gap, *errors][::-1]
+
+
+def _is_shutdown(later: Sequence[Entry]) -> bool:
+    """Whether a program has done nothing but end after an error."""
+    return all(map(_is_ending, later[:1])) and all(_ENDING.search(entry.headline) for entry in later[1:])
+
+
+def _is_ending(entry: Entry) -> bool:
+    """Whether an entry only says that the program ends. A warning or a second clause may give a reason of its own."""
+    words = prose(entry.headline)
+    has_reason = entry.level is Level.WORDED or ", " in words or "warn" in words.lower()
+    return bool(_ENDING.search(words)) and not has_reason
 
 
 def _shape(entry: Entry) -> str:

@@ -1,6 +1,6 @@
 """Completes an explanation with what an operator would look at next. Nothing here knows a particular fault.
 
-`reasoning.py` looks for the cause behind a symptom. The details below a cause are the program's last error, the settings
+`reasoning.py` looks for the cause behind a symptom. The details below a cause are an excerpt of the log, the settings
 that the cause is about, and the change before the trouble began. All reads go through the caller's view.
 """
 
@@ -16,7 +16,7 @@ from control.insight.why.clues import errors, graph, mentions, places, story, ti
 from control.insight.why.clues.graph import Key
 from control.insight.why.clues.timeline import Edit
 from control.insight.why.cluster.view import View
-from control.insight.why.explanation import NOT_STARTED, Explanation, Field, Grade, context, label, several
+from control.insight.why.explanation import Explanation, Field, Grade, context, label, several
 from control.insight.why.fixes import Advice, Fix, Purpose, Remedy, in_namespace, reworded
 from control.insight.why.investigate import reasoning, replicas
 from control.insight.why.investigate.reasoning import Report
@@ -59,7 +59,7 @@ def investigate(view: View, subject: Key, problem: Explanation, depth: int = 0) 
         also = (*reason.also, *problem.also)
         problem = replace(reason, grade=problem.grade, state=problem.state, origin=origin, also=also)
     if not (problem.is_symptom and (pod := problem.pod or next(iter(pods_behind(view, subject)), None))):
-        return _with_evidence(view, subject, _settled(problem))
+        return _with_evidence(view, subject, _with_excerpt(view, _settled(problem)))
     report = reasoning.report_of(view, pod, problem)
     if depth >= MAX_DEPTH:
         return _with_evidence(view, subject, _with_report(problem, report))
@@ -76,6 +76,8 @@ def investigate(view: View, subject: Key, problem: Explanation, depth: int = 0) 
     if tried := reasoning.tried_fault(view, report, problem, faults):
         caused = _caused_by(problem, follow(tried), report)
         return replace(caused, grade=problem.grade) if pod.ready or report.reading is None else caused
+    if report.telling and not report.lacks_connection and problem.exit_code is not None:
+        faults, hints = [], [*faults, *hints]  # the program ends with a complaint about something else
     stated = reasoning.stale_setting(view, report, problem) or reasoning.own_error(report, problem)
     problem = reasoning.with_source(view, report, _with_report(stated or _slowed(problem, hints), report))
     harmless = (context(hint.cause) for hint in hints[:2] if hint.cause != problem.cause)
@@ -112,6 +114,8 @@ def _slowed(problem: Explanation, hints: Sequence[Explanation]) -> Explanation:
 
 
 def _caused_by(problem: Explanation, fault: Explanation, report: Report) -> Explanation:
+    has_own_log = any(detail.kind == "log" for detail in fault.details)  # two excerpts would read as one
+    quotes = reasoning.quotes(report.errors) if has_own_log else report.details
     return replace(
         fault.behind(problem.state, Finding(text=str(problem.cause)), *problem.findings),
         grade=problem.grade if problem.grade is not Grade.WAITING else min(problem.grade, fault.grade),
@@ -119,9 +123,20 @@ def _caused_by(problem: Explanation, fault: Explanation, report: Report) -> Expl
         origin=fault.origin or problem.origin,
         log=problem.log,
         rule="",
-        details=(*report.details, *fault.details, *problem.details),
+        details=(*quotes, *fault.details, *problem.details),
         also=(*fault.also, *problem.also),
     )
+
+
+def _with_excerpt(view: View, problem: Explanation) -> Explanation:
+    """Add the log of a failed run whose cause is known without it."""
+    pod = problem.pod
+    if pod is None or problem.log is None or problem.grade is not Grade.WRONG:
+        return problem
+    if pod.spec.node_name in view.nodes.silent or not reasoning.has_ended(pod, problem.log):
+        return problem
+    reading = errors.read(view.read_log(pod.namespace, problem.log) or (), has_exited=True)
+    return replace(problem, details=(*reasoning.quotes(reading.excerpt), *problem.details))
 
 
 def _with_report(problem: Explanation, report: Report) -> Explanation:
@@ -134,11 +149,15 @@ def _with_report(problem: Explanation, report: Report) -> Explanation:
     if said and problem.exit_code is not None and not report.telling:  # it has survived its errors
         said.insert(0, report.last_words)
     if not said and report.last_words and problem.log:
-        details = (Detail(kind="log", text=errors.clipped(report.last_words)),)
+        details = details or reasoning.quotes([report.last_words])
         said = [] if problem.error or _is_specific(problem.fields) else [report.last_words]
     cause = problem.cause
-    if problem.is_symptom and said and problem.exit_code not in (None, NOT_STARTED) and not problem.may_be_cause:
-        cause = with_quote(cause.wrapped("{cause} after logging"), said[0], NOT_KNOWN)
+    has_exited = problem.exit_code is not None and cause.code != "start-error"
+    if problem.is_symptom and said and has_exited and not problem.may_be_cause:
+        if report.final_errors:
+            cause = with_quote(cause.wrapped("{cause} after logging"), report.telling or said[0], NOT_KNOWN)
+        else:
+            cause = with_quote(cause.wrapped("{cause}, and its last words are"), report.last_words, NOT_KNOWN)
     return replace(problem, cause=cause, error="\n".join((*said, problem.error)), details=(*details, *problem.details))
 
 

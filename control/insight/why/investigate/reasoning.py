@@ -6,7 +6,7 @@
    program uses logs the same error, the server's settings are checked instead.
 4. The program keeps trying a Service that is broken, and reports nothing else.
 5. A login or a connection fails, and the program runs with a credential or an address that has changed since.
-6. The program says itself why it gives up, or keeps repeating an error.
+6. The program exits with a line that it has marked as an error, or keeps repeating an error.
 
 An error counts only if it is telling: it came just before the program exited, or the program repeats it or is stuck at
 it. Healthy programs log errors too. A line that nothing confirms never replaces a measurement (see `ranking.py`).
@@ -62,8 +62,15 @@ class Report:
         return self.reading is not None and self.reading.is_repeated
 
     @property
+    def final_errors(self) -> int:
+        return self.reading.final_errors if self.reading else 0
+
+    @property
     def details(self) -> tuple[Detail, ...]:
-        return tuple(Detail(kind="log", text=errors.clipped(error)) for error in self.errors)
+        """The excerpt of a run that has ended, or the errors of a running program."""
+        if self.reading is not None and has_ended(self.pod, self.log):
+            return quotes(self.reading.excerpt)
+        return quotes(self.errors)
 
     @property
     def lacks_connection(self) -> bool:
@@ -73,6 +80,16 @@ class Report:
     def is_failing(self) -> bool:
         """Whether the program reports a trouble of its own. The last words of a killed run may be about the kill."""
         return self.lacks_connection or bool(self.telling and (self.is_repeated or not self.log.previous))
+
+
+def quotes(messages: Sequence[str]) -> tuple[Detail, ...]:
+    return tuple(Detail(kind="log", text=errors.clipped(message)) for message in messages)
+
+
+def has_ended(pod: Pod, log: LogReference) -> bool:
+    """Whether a log is that of a run that has ended."""
+    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+    return log.previous or any(status.name == log.container and status.state.terminated for status in statuses)
 
 
 def report_of(view: View, pod: Pod, problem: Explanation) -> Report:
@@ -88,7 +105,8 @@ def report_of(view: View, pod: Pod, problem: Explanation) -> Report:
         own = errors.read(problem.error.splitlines(), has_exited=True)
         logged = reading.errors if reading else ()
         said = dict.fromkeys(filter(None, (*(own.errors or [own.last_words]), *logged)))
-        reading = errors.Reading(list(said)[: errors.MAX_ERRORS], is_telling=bool(said))
+        excerpt = dict.fromkeys((*(reading.excerpt if reading else ()), *own.excerpt))
+        reading = own._replace(errors=list(said)[: errors.MAX_ERRORS], is_telling=bool(said), excerpt=list(excerpt))
     telling = reading.errors[0] if reading and reading.is_telling else ""
     report = Report(pod, container, log, reading, telling)
     if problem.cause.code == "probe-wrong-request":
@@ -194,8 +212,15 @@ def own_error(report: Report, problem: Explanation) -> Explanation | None:
     if is_start_error or len(line.split()) < MIN_ERROR_WORDS:
         return None
     title = f"{'' if report.container in report.pod.spec.containers else 'init '}container {report.log.container}"
-    if problem.exit_code is not None:
+    if report.final_errors == 1:
         cause = Cause("program-error", "{container} exits with the error", container=title)
+    elif report.final_errors:
+        count = report.final_errors
+        cause = Cause(
+            "program-error", "{container} exits with {count} errors, starting with", container=title, count=count
+        )
+    elif problem.exit_code is not None:
+        return None  # the program has not marked the line as an error
     elif problem.may_be_cause or not report.is_repeated:
         return None  # a running program may have got over a line that it printed once
     else:

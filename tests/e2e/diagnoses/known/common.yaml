@@ -8,6 +8,7 @@ application-error:
   cause: relation .users. does not exist
   deploy/web: {sh: 'echo "starting"; echo "FATAL: relation \"users\" does not exist" >&2; exit 1'}
 missing-variable:
+  code: container-exits
   cause: DATABASE_URL
   deploy/web: {sh: 'echo "connecting to ${DATABASE_URL:?is not set}"; exec sleep 9999'}
 nothing-keeps-running:

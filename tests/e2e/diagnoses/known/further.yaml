@@ -49,15 +49,15 @@ read-only-root:
   cause: readOnlyRootFilesystem
   deploy/web: {sh: 'echo 1 > /tmp/pid && exec sleep 9999', securityContext: {readOnlyRootFilesystem: true}}
 image-directory-of-root:
-  code: program-error
+  code: container-exits
   cause: /var/log.*Permission denied
   deploy/web: {sh: 'mkdir /var/log && exec sleep 9999', securityContext: {runAsUser: 1000}}
 dropped-capability:
-  code: program-error
+  code: container-exits
   cause: chown.*not permitted
   deploy/web: {sh: 'touch /tmp/a; chown 33 /tmp/a && exec sleep 9999', securityContext: {capabilities: {drop: [ALL]}}}
 shared-memory:
-  code: program-error
+  code: container-exits
   cause: /dev/shm.*No space left
   deploy/web: {sh: 'dd if=/dev/zero of=/dev/shm/buffer bs=1M count=70 && exec sleep 9999'}
 default-memory-limit:

@@ -86,11 +86,10 @@ def _with_log(
     if pod.reason:
         ending += f" (the pod had failed: {pod.reason})"
     lines = view.kept_logs.last_lines(namespace, pod, log)
-    reading = errors.read(lines, has_exited=True)
-    error = errors.clipped(next(iter(reading.errors), reading.last_words)) if log.failed else ""
     shown = [errors.clipped(line) for line in lines[-SHOWN_LINES:] if line.strip()]
-    if error and error not in errors.read(lines[-SHOWN_LINES:], has_exited=True).errors and error not in shown:
-        shown[:0] = [error, "…"]
+    excerpt = [errors.clipped(message) for message in errors.read(lines, has_exited=True).excerpt]
+    if log.failed and not is_prominent:  # else the excerpt is shown below the cause
+        shown = excerpt
     finding = Finding(text=f"last log lines ({advice.command}):", findings=tuple(Finding(text=line) for line in shown))
     if not (is_prominent and pod.failed):  # else the ending is shown below the cause
         finding = Finding(text=ending, time=log.finished_at or pod.deleted_at, findings=(finding,))
@@ -101,7 +100,7 @@ def _with_log(
         explanation = replace(explanation, remedy=advice)
     if not pod.failed:
         return explanation
-    quotes = [Detail(kind="log", text=error)] if error else []
+    quotes = [Detail(kind="log", text=text) for text in excerpt if log.failed]
     return replace(explanation, details=(*quotes, context(ending), *explanation.details))
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from steersman.answers import Answer, Detail, Finding
+from steersman.answers import Answer, Detail, Finding, LogReference
 from steersman.clock import ManualClock
 from steersman.traces import Span, Trace
 from steersman.transport import GrpcTransport
@@ -130,3 +130,12 @@ def test_ages_count_from_the_time_that_the_answer_is_about(capsys: pytest.Captur
         Answer(object=reference, state="fine", answer="It runs.", findings=(change,), time="2026-01-01T12:00:10Z"), []
     )
     assert "alice changed Deployment web (10s ago)" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(("line", "is_printed"), [("12:00:00 [emerg]  no plan", False), ("    at a.main()", True)])
+def test_log_lines_are_not_repeated_below_their_excerpt(
+    line: str, is_printed: bool, capsys: pytest.CaptureFixture[str]
+) -> None:
+    log = LogReference(pod="web", container="c")
+    why.print_answer(answer("wrong", details=(Detail(kind="log", text="no plan"),), log=log), [line])
+    assert ("last log lines" in capsys.readouterr().out) == is_printed

@@ -90,8 +90,10 @@ def test_a_timeout_setting_does_not_make_an_error_one_of_a_connection():
     assert not errors.is_about_connection("fatal: bad licence timeout=30s")
 
 
-@pytest.mark.parametrize(("detail", "hint"), [("", ""), ("initdb: detail: ", "initdb: hint: ")])
-def test_the_advice_after_an_error_is_not_the_error(detail, hint):
+@pytest.mark.parametrize(
+    ("detail", "hint", "code"), [("", "", "container-exits"), ("initdb: detail: ", "initdb: hint: ", "program-error")]
+)
+def test_the_advice_after_an_error_is_not_the_error(detail, hint, code):
     log = (
         'initdb: error: directory "/data" exists but is not empty\n'
         f"{detail}It contains a lost+found directory, perhaps due to it being a mount point.\n"
@@ -99,7 +101,9 @@ def test_the_advice_after_an_error_is_not_the_error(detail, hint):
         "Create a subdirectory under the mount point."
     )
     answer = failing(log, {"volumeMounts": [{"name": "data", "mountPath": "/data"}]}).why("Pod", "web")
-    assert (answer.code, "not empty" in answer.cause) == ("program-error", True)
+    assert answer.code == code
+    assert ("not empty" in answer.cause) == (code == "program-error")
+    assert "not empty" in answer.details[0].text
 
 
 @pytest.mark.parametrize("log", ["", "Terminated", "shutting down: connection closed"])

@@ -8,7 +8,7 @@ import pytest
 
 from steersman_common.nodes.inspections import Connect
 from tests.unit.control.insight.why.situations import LOST, client_and_service, failing
-from tests.unit.control.insight.why.world import crashed
+from tests.unit.control.insight.why.world import above_evidence, crashed
 
 SHUTDOWN = [json.dumps({"level": "INFO", "message": text}) for text in ("stopping ...", "stopped", "closing", "closed")]
 
@@ -24,13 +24,14 @@ def test_a_flag_at_the_start_of_command_belongs_in_args(args: list[str]) -> None
 @pytest.mark.parametrize("after", [[], SHUTDOWN])
 @pytest.mark.parametrize("heading", ["ERROR: [1] bootstrap checks failed", "Invalid settings:", "2 errors occurred:"])
 def test_an_error_that_announces_a_list_is_quoted_with_its_first_item(heading: str, after: list[str]) -> None:
-    cause = failing("\n".join([heading, "[1]: vm.max_map_count is too low", *after])).why("Pod", "web").cause
-    assert cause.startswith("container c exits with the error")
-    assert "vm.max_map_count is too low" in cause
+    answer = failing("\n".join([heading, "[1]: vm.max_map_count is too low", *after])).why("Pod", "web")
+    cause = answer.cause
+    assert cause.startswith("container c exits with the error") == heading.startswith("ERROR")
+    assert f"{heading} [1]: vm.max_map_count is too low" in above_evidence(answer)
 
 
 def test_a_complete_error_is_quoted_without_the_next_line() -> None:
-    assert "bye" not in failing("the licence check failed\nbye").why("Pod", "web").cause
+    assert "bye" not in failing("fatal: the licence check failed\nbye").why("Pod", "web").cause
 
 
 @pytest.mark.parametrize(

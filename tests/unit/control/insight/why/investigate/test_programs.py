@@ -67,7 +67,7 @@ def test_the_name_of_a_path_decides_nothing(log, exit_code, container, code, nam
         ("Error: container's runAsUser breaks non-root policy", 128, "run-as-non-root"),
         ("exec container process `/app/run`: Exec format error", 1, "exec-format-error"),
         ("bash: line 1: psql: command not found", 127, "program-not-found"),
-        ("bash: line 1: psql: command not found", 1, "program-error"),
+        ("bash: line 1: psql: command not found", 1, "container-exits"),
         ("error: user: not found", 1, "program-error"),
         ("error: the plugin has an exec format error", 1, "program-error"),
     ],
@@ -109,15 +109,24 @@ def test_a_host_name_is_blamed_only_if_the_node_saw_its_lookup_fail(failed, code
 )
 def test_an_error_that_nothing_confirms_is_quoted(log, container):
     answer = answer_to(log, container)
-    assert (answer.code, log in answer.cause) == ("program-error", True)
+    is_marked = log.startswith(("Error:", "KeyError:"))
+    assert answer.code == ("program-error" if is_marked else "container-exits")
+    assert log in answer.cause
 
 
 SERVERS_ERROR = 'could not open file "/var/lib/db/16384": Read-only file system'
 
 
-@pytest.mark.parametrize("prefix", ["psycopg2.errors.InternalError: ", "pq: ", "500 Internal Server Error: "])
-def test_a_servers_answer_does_not_blame_the_clients_files(prefix):
-    assert answer_to(prefix + SERVERS_ERROR, READ_ONLY_ROOT).code == "program-error"
+@pytest.mark.parametrize(
+    ("prefix", "code"),
+    [
+        ("psycopg2.errors.InternalError: ", "program-error"),
+        ("pq: ", "container-exits"),
+        ("500 Internal Server Error: ", "container-exits"),
+    ],
+)
+def test_a_servers_answer_does_not_blame_the_clients_files(prefix, code):
+    assert answer_to(prefix + SERVERS_ERROR, READ_ONLY_ROOT).code == code
 
 
 def test_a_servers_answer_does_not_blame_the_clients_addresses():
@@ -125,7 +134,7 @@ def test_a_servers_answer_does_not_blame_the_clients_addresses():
     assert answer.code == "container-exits"
 
 
-@pytest.mark.parametrize(("server", "code"), [({}, "program-error"), (READ_ONLY_ROOT, "read-only-root")])
+@pytest.mark.parametrize(("server", "code"), [({}, "container-exits"), (READ_ONLY_ROOT, "read-only-root")])
 def test_an_error_that_the_server_logs_too_is_checked_against_the_server(server, code):
     world = failing(f"job 7 failed: {SERVERS_ERROR}", READ_ONLY_ROOT | env(DB="db:5432"))
     assert "pod/web" in world.why("Pod", "web").remedy
