@@ -75,12 +75,12 @@ _LEVEL: Final = re.compile(
 # The routine levels of PostgreSQL and Redis. Redis' highest level, `#`, is for greetings and fatal errors alike.
 _ROUTINE_LEVEL: Final = re.compile(r"\] LOG: |^\d{1,9}:[A-Z] [\w :.]{20,30} [.*-] ")
 _TIME: Final = r"\d\d?:\d\d:\d\d(?:[.,]\d{1,9})?(?:Z| ?[+-]\d\d:?\d\d| UTC| GMT)?"
-_HAS_TIME: Final = re.compile(rf"{_TIME}|^\d{{10}}\b")
+_HAS_TIME: Final = re.compile(rf"{_TIME}|^\[?\d{{10}}\b")
 # What precedes a message: up to the time, and then the level, the thread and the process.
 _STAMP: Final = re.compile(
-    rf"(?:[\w\[][\w/:, \[-]{{0,26}}?{_TIME}(?:[\w :/-]{{0,24}}\])?|\d{{10}}:|\[(?i:{_NAMES}) {{0,3}}\])"
+    rf"(?:[\w\[][\w/:, \[-]{{0,26}}?{_TIME}(?:[\w :/-]{{0,24}}\])?|\d{{10}}:|\[\d{{10}}\]|\[(?i:{_NAMES}) {{0,3}}\])"
     rf"(?:\s{{0,9}}\[[\w :/.#-]{{1,40}}\]|\s{{1,9}}(?:[(<][\d.]{{1,20}}[)>]|[\d#*]{{1,20}}:?|[:|-]{{1,3}}|"
-    rf"[\w.]{{1,60}}:\d{{1,6}}\]|{_NAMES.upper()})(?!\S)){{0,9}}:?(?!\S)"
+    rf"[\w.]{{1,60}}:\d{{1,6}}\]|{_NAMES.upper()})(?!\S)){{0,9}}[:|]?(?!\S)"
 )
 _RULER: Final = re.compile(r"[*=#_~-]{3,200}$")
 _PAIR: Final = re.compile(r'(?<!\S)([\w.@-]{1,60})=("(?:[^"\\]|\\.){0,2000}"|\S{0,500})')

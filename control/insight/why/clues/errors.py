@@ -117,7 +117,7 @@ def read(lines: Sequence[str], *, has_exited: bool, healthy: Sequence[str] = ())
             entry.level = Level.NORMAL
     burst = _last_burst(log)
     ranked = _ranked(burst)[:MAX_ERRORS]
-    reading = Reading(last_words=log[-1].message, excerpt=_excerpt(log, ranked))
+    reading = Reading(last_words=log[-1].message, excerpt=_excerpt(log, ranked[:1]))
     if not burst:
         return reading
     later = list(takewhile(lambda entry: entry is not burst[-1], reversed(log)))[::-1]
@@ -181,11 +181,12 @@ def _count_marked(burst: Sequence[Entry], chosen: Entry) -> int:
     return len({_shape(entry) for entry in since if entry.level >= Level.ERROR})
 
 
-def _excerpt(log: Sequence[Entry], last_errors: Sequence[Entry]) -> list[str]:
-    """Select the first error, the last errors and the last entries. Each message is shown once."""
-    marked = [entry for entry in log if entry.level >= Level.ERROR]
-    first_error = (marked or [entry for entry in log if entry.level is Level.WORDED])[:1]
-    selected = {entry.message for entry in (*first_error, *last_errors)}
+def _excerpt(log: Sequence[Entry], chosen: Sequence[Entry]) -> list[str]:
+    """Select the first error, the last errors, the `chosen` ones and the last entries. Each message is shown once."""
+    suspicious = [entry for entry in log if entry.level >= Level.WORDED]
+    marked = [entry for entry in suspicious if entry.level >= Level.ERROR]
+    first_error = (marked or suspicious)[:1]
+    selected = {entry.message for entry in (*first_error, *chosen, *suspicious[-MAX_ERRORS:])}
     newest_first = list(dict.fromkeys(entry.message for entry in reversed(log)))
     last = newest_first[:LAST_ENTRIES]
     earlier = newest_first[LAST_ENTRIES:]

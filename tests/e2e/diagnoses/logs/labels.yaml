@@ -136,3 +136,7 @@ healthy-go: {}
 healthy-mariadb: {container: {volumeMounts: [{name: data, mountPath: /data}]}}
 postgres-buffered: {error: exists but is not empty, exit_code: 1}
 gunicorn-repeated: {error: "ImportError: cannot import name 'url_quote'", exit_code: 3}
+redis-damaged-aof: {error: Bad file format reading the append only file, exit_code: 1}
+postgres-port: {error: Address already in use, exit_code: 1}
+squid-port: {error: Address already in use, exit_code: 1}
+unbound-anchor: {error: root.key, exit_code: 1}

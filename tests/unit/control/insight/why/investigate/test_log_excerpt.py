@@ -79,6 +79,11 @@ def test_a_marked_error_before_the_shutdown_is_the_cause(error):
     assert answer.cause.endswith('no plan gold"')
 
 
+@pytest.mark.parametrize("stamp", ["2027/01/04 10:37:18|", "[1799059027]"])
+def test_an_error_is_quoted_without_its_time(stamp):
+    assert why(f"{stamp} fatal error: no plan").cause == 'container c exits with the error "fatal error: no plan"'
+
+
 def test_buffered_output_does_not_hide_a_fatal_error():
     assert why("FATAL: no plan gold", "starting").cause == 'container c exits with the error "FATAL: no plan gold"'
 

@@ -55,6 +55,10 @@ def test_what_a_program_prints_after_its_error_stays_out_of_the_cause(name):
     assert re.search(LABELS[name]["error"], scene_of(name).why("Pod", "web").cause)
 
 
+def test_a_routine_line_with_the_words_of_an_error_stays_out_of_the_cause():
+    assert 'last words are "Bad file format' in scene_of("redis-damaged-aof").why("Pod", "web").cause
+
+
 @pytest.mark.parametrize("name", FAULTS)
 def test_only_a_confirmed_cause_is_stated(name):
     answer = scene_of(name).why("Pod", "web")
