@@ -220,7 +220,7 @@ def own_error(report: Report, problem: Explanation) -> Explanation | None:
             "program-error", "{container} exits with {count} errors, starting with", container=title, count=count
         )
     elif problem.exit_code is not None:
-        return None  # the program has not marked the line as an error
+        return _unexplained_exit(report, problem, title)
     elif problem.may_be_cause or not report.is_repeated:
         return None  # a running program may have got over a line that it printed once
     else:
@@ -232,3 +232,12 @@ def own_error(report: Report, problem: Explanation) -> Explanation | None:
     text = "read the whole log, and correct what the error names"
     remedy = advise_log(text, report.log, report.pod.namespace)
     return replace(problem, cause=with_quote(cause, line), remedy=remedy, fields=(), is_symptom=False)
+
+
+def _unexplained_exit(report: Report, problem: Explanation, title: str) -> Explanation:
+    """Withdraw a presumed cause, because the program ends with a complaint that it has not marked as an error."""
+    problem = replace(problem, may_be_cause=False)
+    if problem.exit_code != 0:
+        return problem
+    cause = Cause("container-exits", "{container} exits with code {code}", container=title, code=0)
+    return replace(problem, cause=cause, remedy=advise_log("read the whole log", report.log, report.pod.namespace))

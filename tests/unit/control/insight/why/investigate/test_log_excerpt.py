@@ -84,6 +84,13 @@ def test_an_error_is_quoted_without_its_time(stamp):
     assert why(f"{stamp} fatal error: no plan").cause == 'container c exits with the error "fatal error: no plan"'
 
 
+@pytest.mark.parametrize("exit_code", [0, 134])
+def test_a_complaint_before_a_normal_exit_or_an_abort_is_quoted(exit_code):
+    answer = why("variable REGION is undefined", state=crashed(exit_code))
+    assert answer.cause.endswith('its last words are "variable REGION is undefined"')
+    assert answer.fix == "read the whole log"
+
+
 def test_buffered_output_does_not_hide_a_fatal_error():
     assert why("FATAL: no plan gold", "starting").cause == 'container c exits with the error "FATAL: no plan gold"'
 
