@@ -61,9 +61,11 @@ class Fault:
         return *_kind_and_name(self.ask), self.namespace
 
     def is_explained_by(self, answer: Answer) -> bool:
-        """Whether an answer states the true cause plainly, and has a fix."""
-        is_decided = not answer.undecided or self.code == "container-exits"  # last words are all that there is
-        is_stated = is_decided and self.code in ("", answer.code)
+        """Whether an answer states the true cause plainly, or quotes it if the program marks no error, and has a fix."""
+        if self.code == "container-exits":
+            quotes = " ".join(detail.text for detail in answer.details if detail.kind == "log")
+            return bool(answer.code == self.code and re.search(self.cause, quotes, re.IGNORECASE) and answer.fix)
+        is_stated = not answer.undecided and self.code in ("", answer.code)
         return bool(is_stated and re.search(self.cause, answer.cause, re.IGNORECASE) and answer.fix)
 
 
