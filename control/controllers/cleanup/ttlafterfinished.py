@@ -6,11 +6,14 @@ import datetime as dt
 from dataclasses import dataclass
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
-from control.views.kinds import Job
+from control.controllers.framework.dependents import controller_uid
+from control.controllers.workloads import failedruns
+from control.views.kinds import CronJob, Job
 from steersman._reconciliation.intents import NOTHING, Delete, Failure, Result
 from steersman._wallclock import Alarm, elapsed_s
 
 NAME = "ttl-after-finished-controller"
+RECORD_WAIT_S = 1.0  # between the write to a CronJob and the next look at its Job
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,6 +22,9 @@ class View:
 
     job: Job
     steady_s: float = 0.0  # the age to assume if it finished in the future
+    cron_job: CronJob | None = None  # its controller
+    runs: tuple[Job, ...] = ()  # all Jobs of that CronJob
+    failure: Failure | None = None
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
@@ -33,6 +39,10 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     remaining_s = ttl - elapsed_s(times[0], now, view.steady_s)
     if remaining_s > 0:
         return Result(requeue_after=remaining_s)
+    if view.cron_job is not None and not failedruns.was_refused(view.failure):
+        record = failedruns.update(view.cron_job, view.runs, [job], now)
+        if record is not None:
+            return Result((record,), RECORD_WAIT_S, (f"tell the CronJob how Job {job.name} has ended",))
     reason = f"Job {job.name} finished at {times[0]}, more than {ttl} s ago"
     delete = Delete(Job, job.name, job.namespace, job.uid, job.metadata.revision, propagation="Foreground")
     return Result((delete,), None, (reason,))
@@ -45,7 +55,8 @@ class TTLAfterFinishedController(Controller[NamespacedName, View]):
     reconcile = staticmethod(reconcile)
 
     def __init__(self, context: ControllerContext) -> None:
-        self._jobs = context.cache(Job)
+        self._jobs = context.cache(Job, owner=controller_uid)
+        self._cron_jobs = context.cache(CronJob)
         self._alarm = Alarm(context.clock)
 
     def watch(self, enqueue: Enqueue) -> None:
@@ -55,6 +66,12 @@ class TTLAfterFinishedController(Controller[NamespacedName, View]):
 
         self._jobs.subscribe(changed)
 
-    async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:  # noqa: ARG002
+    async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:
         job = self._jobs.get(*key)
-        return View(job, self._alarm.steady_s()) if job is not None else None
+        if job is None:
+            return None
+        owner = job.metadata.controller
+        cron_job = self._cron_jobs.get(job.namespace, owner.name) if owner is not None else None
+        if owner is None or cron_job is None or cron_job.uid != owner.uid:
+            return View(job, self._alarm.steady_s())
+        return View(job, self._alarm.steady_s(), cron_job, tuple(self._jobs.by_index("owner", owner.uid)), failure)

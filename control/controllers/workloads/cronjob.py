@@ -37,6 +37,7 @@ from control.controllers.framework.controller import (
 )
 from control.controllers.framework.dependents import Dependents
 from control.controllers.framework.ownerreferences import controller_reference
+from control.controllers.workloads import failedruns
 from control.views.kinds import CronJob, Job
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import (
@@ -64,10 +65,11 @@ MISSED_MAX = 100  # missed times; above this, users get a warning
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """A CronJob and the Jobs that it controls."""
+    """A CronJob, the Jobs that it controls, and why a write of the previous reconciliation failed."""
 
     cron: CronJob
     jobs: tuple[Job, ...]
+    failure: Failure | None = None
 
 
 class _Due(NamedTuple):
@@ -214,8 +216,9 @@ def _delete(cron_job: CronJob, job: Job) -> Delete:
 
 
 def _delete_old_jobs(view: View, now: dt.datetime, plan: Plan) -> None:
-    """Delete the oldest finished Jobs above the limits of the history."""
+    """Delete the oldest finished Jobs above the limits of the history, after a failure among them is recorded."""
     spec = view.cron.spec
+    expired: list[tuple[Job, str]] = []
     for condition, limit in (
         ("Complete", spec.successful_jobs_history_limit),
         ("Failed", spec.failed_jobs_history_limit),
@@ -224,9 +227,13 @@ def _delete_old_jobs(view: View, now: dt.datetime, plan: Plan) -> None:
         ended.sort(key=lambda job: (job.status.start_time or job.metadata.creation_timestamp, job.name))
         ended.sort(key=lambda job: not is_future(job.metadata.creation_timestamp, now))
         for job in ended[: max(len(ended) - limit, 0)]:
-            plan.add(
-                _delete(view.cron, job), f"delete Job {job.name}: the history limit for {condition} Jobs is {limit}"
-            )
+            expired.append((job, f"delete Job {job.name}: the history limit for {condition} Jobs is {limit}"))
+    record = failedruns.update(view.cron, view.jobs, (job for job, _ in expired), now)
+    if record is not None and not failedruns.was_refused(view.failure):
+        plan.add(record, "update the record of the last failed run")
+        return
+    for job, reason in expired:
+        plan.add(_delete(view.cron, job), reason)
 
 
 def _last_schedule_time(cron_job: CronJob, scheduled_jobs: Sequence[Job], now: dt.datetime) -> str:
@@ -290,6 +297,8 @@ class CronJobController(Controller[NamespacedName, View]):
         enqueue_changed(self._crons, enqueue)
         self._jobs.watch(enqueue)
 
-    async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:  # noqa: ARG002
+    async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:
         cron_job = self._crons.get(*key)
-        return View(cron_job, tuple(self._jobs.controlled_by(cron_job.uid))) if cron_job is not None else None
+        if cron_job is None:
+            return None
+        return View(cron_job, tuple(self._jobs.controlled_by(cron_job.uid)), failure)

@@ -8,6 +8,7 @@ from typing import Final
 from zoneinfo import ZoneInfo
 
 from control import cron
+from control.controllers.workloads import failedruns
 from control.insight.health.cluster import Cluster, time_of
 from control.insight.health.pods import of_pod
 from control.insight.health.relations import controlled
@@ -59,7 +60,17 @@ def of_cron_job(cron_job: CronJob, cluster: Cluster) -> Health:
     if refused := refusal(cron_job, cluster):
         return refused
     results = [health for _, health in troubled_jobs(cron_job, cluster)]
-    return worst([*results, _of_schedule(cron_job, cluster)])
+    results.append(_of_schedule(cron_job, cluster))
+    if run := cleaned_up_failure(cron_job, cluster):
+        results.append(wrong(Reason.FAILED, f"Job {run.job} has failed, and no later Job has succeeded"))
+    return worst(results)
+
+
+def cleaned_up_failure(cron_job: CronJob, cluster: Cluster) -> failedruns.FailedRun | None:
+    """Return a CronJob's last finished run, if it has failed and the cluster has deleted its Job."""
+    jobs = controlled(Job, cron_job, cluster)
+    run = failedruns.unresolved(cron_job, jobs)
+    return run if run is not None and all(job.name != run.job for job in jobs) else None
 
 
 def troubled_jobs(cron_job: CronJob, cluster: Cluster) -> Iterator[tuple[Job, Health]]:

@@ -9,7 +9,16 @@ from dataclasses import replace
 from typing import Final
 
 from control import cron
-from control.insight.health.jobs import START_DELAY_S, failure_of, forbidding_jobs, missed_run, troubled_jobs, zone_of
+from control.controllers.workloads.failedruns import FailedRun
+from control.insight.health.jobs import (
+    START_DELAY_S,
+    cleaned_up_failure,
+    failure_of,
+    forbidding_jobs,
+    missed_run,
+    troubled_jobs,
+    zone_of,
+)
 from control.insight.health.workloads import FAILED_CREATE
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import graph, pastpods
@@ -221,12 +230,24 @@ def examine_cron_job(view: View, cron_job: CronJob) -> Iterator[Explanation]:
         until = view.now - dt.timedelta(seconds=START_DELAY_S)
         latest = schedule.latest(until.astimezone(zone), missed) or missed
         yield _why_missed(view, cron_job, missed).behind(f"missed its run at {rfc3339(latest)}", due)
+    if run := cleaned_up_failure(cron_job, cluster_of(view)):
+        yield _cleaned_up(cron_job, run).behind("has not succeeded since a Job failed", due)
     last = cron_job.status.last_schedule_time
     state = f"started its last Job {view.age(last)} ago" if last else "has not been scheduled yet"
     zone_note = "" if spec.time_zone else ", because a schedule without timeZone is in UTC"
     yield Explanation(
         grade=Grade.FINE, state=f"{state} ({next_run}{zone_note})", findings=(due, *warnings(view, cron_job))
     )
+
+
+def _cleaned_up(cron_job: CronJob, run: FailedRun) -> Explanation:
+    """Explain a failed run of which only the kept logs can say more."""
+    cause = Cause(
+        "job-failed", "Job {job} failed ({reason}), and was cleaned up", job=run.job, reason=run.reason or "Failed"
+    )
+    target = label(cron_job.KIND, cron_job.name)
+    remedy = advise_check("read its log", "steer logs {} --deleted", target, namespace=cron_job.namespace)
+    return symptom("", cause, remedy)
 
 
 def _why_missed(view: View, cron_job: CronJob, missed: dt.datetime) -> Explanation:

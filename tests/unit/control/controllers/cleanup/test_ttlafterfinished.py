@@ -7,6 +7,8 @@ import pytest
 
 from control.controllers.cleanup.ttlafterfinished import View, reconcile
 from control.views.kinds import Job
+from steersman._reconciliation.intents import Delete, Failure, Patch
+from tests.unit.control.controllers.workloads.cronjobs import cron
 
 
 @pytest.mark.parametrize(
@@ -44,3 +46,17 @@ def test_a_false_condition_does_not_start_the_ttl(now: Any, complete: str) -> No
         {"metadata": {"name": "work", "resourceVersion": "7"}, "spec": spec, "status": {"conditions": conditions}}
     )
     assert not reconcile(View(Job.decode(document)), now).intents
+
+
+@pytest.mark.parametrize(("error", "intent"), [("", Patch), ("Conflict", Patch), ("Forbidden", Delete)])
+def test_a_failure_is_recorded_before_the_deletion_unless_that_is_refused(now: Any, error: str, intent: type) -> None:
+    conditions = [{"type": "Failed", "status": "True", "lastTransitionTime": "2026-01-01T11:50:00Z"}]
+    document = {
+        "metadata": {"name": "work", "resourceVersion": "7", "creationTimestamp": "2026-01-01T11:45:00Z"},
+        "spec": {"template": {}, "ttlSecondsAfterFinished": 0},
+        "status": {"conditions": conditions},
+    }
+    job = Job.decode(msgspec.json.encode(document))
+    failure = Failure(error, "", "CronJob", "patch") if error else None
+    (write,) = reconcile(View(job, cron_job=cron(), runs=(job,), failure=failure), now).intents
+    assert isinstance(write, intent)
