@@ -18,7 +18,7 @@ from control.insight.problems import signs
 from control.insight.problems.record import Change, Subject, milliseconds
 from control.insight.problems.signs import Failure, Sign
 from control.insight.ref import Ref
-from control.insight.why.clues import graph, story
+from control.insight.why.clues import graph, story, timeline
 from control.insight.why.cluster.source import LoopSource, StateSource
 from control.insight.why.cluster.view import View
 from control.registry import Registry
@@ -63,7 +63,7 @@ def failure_at(view: View, registry: Registry, key: str) -> Failure | None:
 
 
 def change_before(view: View, namespace: str, subject: Subject, start: int) -> Change | None:
-    """Return the last change up to the view's revision, if the history has one."""
+    """Return the last change up to the view's revision, if the history has one and the subject was not failing already."""
     resource = view.stored_kind(subject.group, subject.kind)
     if resource is None or resource.namespaced != bool(namespace):
         return None
@@ -76,9 +76,12 @@ def change_before(view: View, namespace: str, subject: Subject, start: int) -> C
         for write, verb in islice(_edits(view, target), 1)
         if write.kv.mod_revision >= first and start - milliseconds(write.time) <= MAX_AGE_MS
     ]
-    if not edits:
+    edits.sort(key=lambda edit: -edit[0].kv.mod_revision)
+    earlier = (edit for edit in edits if not timeline.had_failed_before(view, key, edit[0]))
+    last = next(earlier, None)
+    if last is None:
         return None
-    write, verb, target = max(edits, key=lambda edit: edit[0].kv.mod_revision)
+    write, verb, target = last
     author = story.writer(write.cause.actor)[:MAX_AUTHOR_LENGTH]
     return Change(author, verb, Subject.of(target.resource, target.name), milliseconds(write.time))
 
@@ -89,6 +92,8 @@ def _edits(view: View, key: graph.Key) -> Iterator[tuple[PastWrite, str]]:
     by_clients = (index for index, write in enumerate(writes) if story.is_person(write.cause.actor))
     for index in islice(by_clients, MAX_COMPARED):
         write = writes[index]
+        if story.is_inner_step(writes, index):
+            continue
         if write.deleted:
             yield write, "deleted"
         elif write.kv.create_revision == write.kv.mod_revision:

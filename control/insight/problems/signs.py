@@ -104,6 +104,8 @@ def may_report_failure(resource: Resource, write: store.Event) -> bool:
     if markers is None or write.deleted or write.value is None:
         return False
     before = write.previous.value if write.previous is not None else b""
+    if resource.kind == Job.KIND and not before:
+        return False  # a restore or an undo has created a Job that failed earlier
     has_restarted = bool(before) and _RESTARTS.findall(write.value) != _RESTARTS.findall(before)
     if has_restarted or any(marker in write.value and marker not in before for marker in markers):
         return b'"deletionTimestamp":' not in write.value

@@ -15,16 +15,20 @@ import msgspec
 from control.insight.why.cluster.view import View
 from control.registry import Resource
 from control.store.history import PastWrite
+from control.store.interface import Cause
 from steersman.answers import Finding
 from steersman.clock import rfc3339
+from steersman.document import Document
 from steersman_common.backups.results import SCHEDULE_USER
 from steersman_common.changes import ABSENT, Change, changes
+from steersman_common.volumes.local import UNPROTECTED
 from steersman_common.wellknown import NODE_USER_PREFIX
 
 MAX_CHAIN_LENGTH: Final = 24  # a longer chain is probably a feedback loop
 FIELDS_PER_WRITE: Final = 2  # shown for each write
 MAX_VALUE_LENGTH: Final = 80  # characters of a value
 DELETION_MARK: Final = b'"deletionTimestamp":'
+REPLACEMENT_MARK: Final = f'"{UNPROTECTED}":'.encode()
 # Fields that controllers maintain. Changes to them are not shown.
 BOOKKEEPING_PATHS: Final = (
     "status",
@@ -61,10 +65,48 @@ def is_person(actor: str) -> bool:
 
 def fields(before: bytes, after: bytes) -> list[Change]:
     """Return the changed fields, except for status and bookkeeping annotations."""
-    differences = changes(
-        *({"data": {}} | msgspec.json.decode(value) for value in (before, after))
-    )  # names a last key too
+    differences = changes(_with_empty_maps(before), _with_empty_maps(after))
     return [change for change in differences if not change.path.startswith(BOOKKEEPING_PATHS)]
+
+
+def _with_empty_maps(value: bytes) -> Document:
+    """Decode an object, so that a comparison also names the only key of its data or annotations."""
+    document: Document = {"data": {}} | msgspec.json.decode(value)
+    document.setdefault("metadata", {}).setdefault("annotations", {})
+    return document
+
+
+def is_replaced(write: PastWrite) -> bool:
+    """Whether a version of a PersistentVolume is prepared for its replacement by one on another node."""
+    return write.kv.key.startswith("/core/persistentvolumes/") and REPLACEMENT_MARK in write.kv.value
+
+
+def is_move(writes: Sequence[PastWrite], write: PastWrite) -> bool:
+    """Whether one of an object's writes creates the replacement of a PersistentVolume."""
+    if write.kv.create_revision != write.kv.mod_revision:
+        return False
+    earlier = (past for past in writes if past.kv.mod_revision < write.kv.mod_revision and not past.deleted)
+    predecessor = next(earlier, None)
+    return predecessor is not None and is_replaced(predecessor)
+
+
+def is_inner_step(writes: Sequence[PastWrite], index: int) -> bool:
+    """Whether `writes[index]` is a step that one of our commands takes on its way, and not a change that a user asked for.
+
+    These are the preparation of a move and its rollback, and the metadata that a restore or an undo adds to its creations.
+    """
+    write = writes[index]
+    if write.deleted or write.kv.create_revision == write.kv.mod_revision or index + 1 == len(writes):
+        return False
+    before = writes[index + 1]
+    if is_replaced(write) or is_replaced(before):
+        return True
+    creation = next((past for past in writes if past.kv.mod_revision == write.kv.create_revision), None)
+    if creation is None or write.cause != Cause(
+        creation.cause.revision or creation.kv.mod_revision, creation.cause.actor
+    ):
+        return False
+    return all(change.path.startswith("metadata.") for change in fields(before.kv.value, write.kv.value))
 
 
 def deletion_request(writes: Sequence[PastWrite]) -> PastWrite:
@@ -82,7 +124,7 @@ def describe_write(resource: Resource, name: str, writes: Sequence[PastWrite], i
     if write.deleted:
         return f"removed {subject}"
     if write.kv.create_revision == write.kv.mod_revision:
-        return f"created {subject}"
+        return f"moved {subject}" if is_move(writes, write) else f"created {subject}"
     if index + 1 >= len(writes):
         return f"changed {subject}"
     differences = fields(writes[index + 1].kv.value, write.kv.value)
@@ -174,7 +216,7 @@ def author(view: View, resource: Resource, namespace: str, name: str) -> Finding
     """Return the last change that a user made to an object."""
     writes = view.writes(resource, namespace, name)
     for index, write in enumerate(writes):
-        if is_person(write.cause.actor):
+        if is_person(write.cause.actor) and not is_inner_step(writes, index):
             change = finding(resource, namespace, name, writes, index)
             if change is not None:
                 return change

@@ -9,21 +9,28 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from control.insight.health import Health, Reason, State
+from control.insight.health.cluster import time_of
 from control.insight.health.conventions.conditions import conditions_of
+from control.insight.health.jobs import failure_of
+from control.insight.health.result import HEALTHY
 from control.insight.why.clues import graph, story
 from control.insight.why.clues.graph import Key
 from control.insight.why.cluster.view import View, per_view
 from control.store.history import PastWrite
+from control.store.interface import CompactedError
 from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman.document import Document
-from steersman.types import Node
+from steersman.types import Job, Node
+from steersman_common.backups.savedobjects import JOB_UID_LABELS, controller_of
 from steersman_common.changes import Change
 
 WORKED_S: Final = 60  # a pod without probes is ready for a moment, even if it then crashes
 MAX_WRITES: Final = 100  # the most versions of one object that are decoded,
 MAX_BYTES: Final = 1 << 20  # and their total size, unless there are only two
 ASSIGNED_PATHS: Final = ("spec.clusterIP", "spec.clusterIPs[0]", "spec.clusterIPs")  # set while an object is created
+CRASHES: Final = (Reason.CRASH_LOOPING, Reason.FAILED)  # one failure, before and after the last attempt
 # The metadata that affects how an object behaves.
 ACTIVE_METADATA: Final = {
     **dict.fromkeys(("Node", "Namespace", "Pod"), "metadata.labels"),
@@ -32,7 +39,7 @@ ACTIVE_METADATA: Final = {
 
 
 class Edit(NamedTuple):
-    """A client's change that is still in effect. `verb` is "created", "recreated", "changed" or "deleted"."""
+    """A client's change that is still in effect. `verb` is "created", "recreated", "moved", "changed" or "deleted"."""
 
     key: Key
     write: PastWrite
@@ -70,10 +77,12 @@ def _edits(key: Key, writes: Sequence[PastWrite]) -> Iterator[Edit]:
         if story.is_person(request.cause.actor):
             yield Edit(key, request, "deleted")
         return
-    versions = [write for write in writes if not write.deleted]
+    versions = [write for write in writes if not write.deleted and not story.is_replaced(write)]
     seen = set[str]()
     for write, before in pairwise(versions):
-        if story.is_person(write.cause.actor):
+        if story.is_move(writes, write):
+            yield Edit(key, write, "moved")
+        elif story.is_person(write.cause.actor):
             lasting = {change.path for change in story.fields(before.kv.value, versions[0].kv.value)} - seen
             changed = story.fields(before.kv.value, write.kv.value)
             seen.update(change.path for change in changed)
@@ -100,11 +109,14 @@ def _assigned_paths(versions: Sequence[PastWrite], created: int) -> set[str]:
 
 
 def _has_effect(key: Key, path: str) -> bool:
+    if any(label in path for label in JOB_UID_LABELS):  # a recreated Job has another UID
+        return False
     if path.startswith("metadata."):
         return path.startswith(ACTIVE_METADATA.get(key.resource.kind, ()))
     return ".metadata.annotations" not in path  # such as the time of a restart
 
 
+@per_view
 def onset(view: View, key: Key) -> PastWrite | None:
     """Return the write since which an object is unhealthy. None if it is healthy, or reports no health."""
     first = None
@@ -117,21 +129,89 @@ def onset(view: View, key: Key) -> PastWrite | None:
     return first
 
 
+def follows_failure(view: View, failing: Key, write: PastWrite) -> bool:
+    """Whether an object's failure is known to have begun before a write."""
+    began = onset(view, failing)
+    if began is not None and began.kv.mod_revision < write.kv.mod_revision:
+        return True
+    failed_at = _job_failure_time(view, failing)
+    if failed_at is not None and failed_at < write.time.replace(microsecond=0):
+        return True
+    workload, _ = graph.template_of(view, failing)
+    return had_failed_before(view, workload, write)
+
+
+def had_failed_before(view: View, workload: Key, write: PastWrite) -> bool:
+    """Whether a workload's health was already wrong just before a write, for the same reason as now.
+
+    A new pod or run therefore begins no new failure, and neither does the short readiness in a crash loop.
+    """
+    now = _health(view, workload)
+    if now is None or now.state is not State.WRONG:
+        return False
+    try:
+        before = _health_before(view, workload, write)
+    except CompactedError:
+        return False
+    if before is None or before.state is not State.WRONG:
+        return False
+    return before.reason is now.reason or (before.reason in CRASHES and now.reason in CRASHES)
+
+
+def _job_failure_time(view: View, key: Key) -> dt.datetime | None:
+    """Return when a Job, or the Job of a pod, failed. A restored Job has failed before its creation."""
+    owner = controller_of(graph.last_state(view, key) or {"metadata": {}})
+    if key.kind == "batch/v1/Job":
+        name = key.name
+    elif owner.get("kind") == Job.KIND:
+        name = owner["name"]
+    else:
+        return None
+    job = view.get(Job, key.namespace, name)
+    failure = failure_of(job) if job is not None else None
+    return time_of(failure.last_transition_time) if failure is not None else None
+
+
+def _health_before(view: View, key: Key, write: PastWrite) -> Health | None:
+    """Judge an object just before a write. If it was deleted then, as before a restore, judge its last state."""
+    earlier = [version for version in view.writes(*key) if version.kv.mod_revision < write.kv.mod_revision]
+    if not earlier:
+        return None
+    if earlier[0].deleted:
+        write = story.deletion_request(earlier)
+    elif (write.time - earlier[0].time).total_seconds() >= WORKED_S and _is_complete(earlier[0]):
+        return HEALTHY  # the usual case, which needs no reading of the past pods
+    past = view.at(write.kv.mod_revision - 1)
+    past.now = write.time
+    return _health(past, key)
+
+
+def _health(view: View, key: Key) -> Health | None:
+    document = view.get(key.kind, key.namespace, key.name)
+    return graph.health_of(view, key, document) if document else None
+
+
 def has_worked_since(view: View, workload: Key, edit: Edit) -> bool:
     """Whether all pods of a workload were up to date and ready for a while, after an edit."""
     until = view.now
     for write in _newest(view.current_writes(*workload)):
         if write.kv.mod_revision <= edit.revision:
             break
-        document = msgspec.json.decode(write.kv.value)
-        status = document.get("status", {})
-        is_observed = status.get("observedGeneration") == document["metadata"].get("generation")
-        is_complete = is_observed and status.get("updatedReplicas", -1) == status.get("replicas")
-        if not (is_complete and _is_healthy(document)):
+        if not _is_complete(write):
             until = write.time
         elif (until - write.time).total_seconds() >= WORKED_S:
             return True
     return False
+
+
+def _is_complete(write: PastWrite) -> bool:
+    """Whether a version of a workload reports that all its pods are up to date and ready."""
+    document = msgspec.json.decode(write.kv.value)
+    if document["apiVersion"] != "apps/v1":
+        return False
+    status = document.get("status", {})
+    is_observed = status.get("observedGeneration") == document["metadata"].get("generation")
+    return is_observed and status.get("updatedReplicas", -1) == status.get("replicas") and bool(_is_healthy(document))
 
 
 def _is_healthy(document: Document) -> bool | None:

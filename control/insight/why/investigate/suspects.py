@@ -41,8 +41,11 @@ class Suspects:
         keys = graph.related(view, [failing, subject, *(place.key for place in places)])
         edits = (edit for key in keys for edit in timeline.edits(view, key)[:MAX_EDITS] if not self._is_setup(edit))
         ranked = sorted(map(self._ranked, edits), key=lambda entry: (-entry[0], -entry[1].revision))
-        self.likely = [edit for rank, edit in ranked if rank]
-        self.others = [edit for rank, edit in ranked if not rank]
+        self.likely: list[Edit] = []
+        self.others: list[Edit] = []
+        for rank, edit in ranked:
+            is_likely = rank > 0 and not timeline.follows_failure(view, failing, edit.write)
+            (self.likely if is_likely else self.others).append(edit)
 
     def _seconds_after_creation(self, edit: Edit) -> float:
         return self._workload_age_s - (self._now - edit.write.time).total_seconds()
