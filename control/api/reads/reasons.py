@@ -30,6 +30,7 @@ from control.ca.identity import Caller
 from control.insight import changes, healthreport, trace
 from control.insight.changes import Change
 from control.insight.point_in_time import PointInTime
+from control.insight.undo import effects
 from control.insight.why.answer import overview, questions
 from control.insight.why.clues import story
 from control.insight.why.cluster.inspector import Inspector
@@ -257,6 +258,7 @@ class ReasonReader:
             view.read_log = lambda namespace, log: request_log(namespace, log).result()
         if present:
             view.tls_time = (context.credentials_clock or context.clock).now()
+            view.undo_effects = partial(effects.of_undo, view)
         return view
 
     async def _claim_usage(self, namespace: str, name: str, caller: Caller) -> dict[str, Any] | None:

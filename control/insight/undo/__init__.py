@@ -10,8 +10,9 @@
     statuses   custom resources that came back without their status
     volumes    reconnects recreated claims to their data
     losses     the deletions that need the user's confirmation
+    effects    what an undo would affect, for the advice of `steer why`. It reads the caller's view.
 
-These modules read an unrestricted view. The caller's permissions are applied to their results.
+The other modules read an unrestricted view. The caller's permissions are applied to their results.
 
 A change is the writes of one user command. Its plan is a list of `Inverse` entries, one for each object.
 """

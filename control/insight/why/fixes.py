@@ -6,6 +6,7 @@
 it needs the user's decision, or if the cause is in another namespace. A Job, a pod without a controller and an unbound
 claim are deleted and created again. No patch is offered if such a Job or pod owns a claim or has completions, or for a
 StatefulSet's claim. The forecast names an emptyDir whose files would be lost. A Secret's value is never shown.
+After it has recreated a claim, `--fix` prints no undo, because that would delete the new claim with its data.
 """
 
 from __future__ import annotations

@@ -35,3 +35,19 @@ async def test_the_code_of_a_cause_is_in_the_json_of_steer_and_of_rest(steer, re
     assert json.loads(await steer(f"why deployment/web -o json -n {namespace}"))["code"] == "paused"
     assert [note["code"] for note in json.loads(await steer(f"why -o json -n {namespace}"))["notes"]] == ["paused"]
     assert (await rest.get(f"/why/apis/apps/v1/namespaces/{namespace}/deployments/web")).json["code"] == "paused"
+
+
+@pytest.mark.slow
+async def test_a_fix_that_recreates_a_claim_advises_no_undo(steer, rest, place):
+    classes = "/apis/storage.k8s.io/v1/storageclasses"
+    await rest.made(classes, {"metadata": {"name": "archive"}, "provisioner": "kubernetes.io/no-provisioner"})
+    spec = {
+        "storageClassName": "archiev",
+        "accessModes": ["ReadWriteOnce"],
+        "resources": {"requests": {"storage": "1"}},
+    }
+    await rest.made(f"{place}/persistentvolumeclaims", {"metadata": {"name": "data"}, "spec": spec})
+    output = await steer("why pvc/data --fix --yes --no-wait")
+    await rest.ask("DELETE", f"{classes}/archive")
+    assert "persistentvolumeclaim/data recreated" in output
+    assert "steer undo" not in output.partition("data recreated")[2]

@@ -54,7 +54,7 @@ def confirm_and_apply(session: Session, patch: Patch, *, yes: bool) -> None:
 
 
 async def _apply_and_report(client: AsyncClient, patch: Patch) -> None:
-    """Apply a patch, and print the commands that undo it.
+    """Apply a patch, and print the commands that undo it, unless they would delete a claim.
 
     A deletion and the creation after it are recorded as two changes, because undo cannot revert both in one step.
     """
@@ -66,6 +66,7 @@ async def _apply_and_report(client: AsyncClient, patch: Patch) -> None:
         undo_deletion = shell_command("steer undo {}", transport.end_change())
         click.echo(f"Waiting for {label} to stop. If this fails, run: {undo_deletion}", err=True)
         await _create_replacement(client, patch, old)
+        cost = f"deletes the new {label}, and recreates the old one"
         undo_commands = [
             shell_command("steer undo {}", transport.end_change()),
             shell_command("steer wait {} --for delete --timeout 10m", label, namespace=patch.object.namespace),
@@ -73,12 +74,14 @@ async def _apply_and_report(client: AsyncClient, patch: Patch) -> None:
         ]
     else:
         warnings = await _patch_in_place(client, patch)
+        cost = f"reverts {label}"
         undo_commands = [shell_command("steer undo {}", transport.end_change())]
     print_warnings(warnings)
     click.echo(f"{label} {'recreated' if patch.recreate else 'patched'}")
     if patch.next_steps:
         click.echo("\n  ".join([RESTART_NEEDED, *map(printable, patch.next_steps)]))
-    click.echo("To undo this change:\n  " + " && ".join(undo_commands))
+    if not (patch.recreate and patch.object.kind == "PersistentVolumeClaim"):
+        click.echo(f"An undo {cost}. To undo this change:\n  " + " && ".join(undo_commands))
 
 
 async def outcome(

@@ -11,7 +11,7 @@ import datetime as dt
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property, partial, wraps
 from itertools import takewhile
-from typing import Any, Concatenate, ParamSpec, TypeVar, cast, overload
+from typing import Any, Concatenate, NamedTuple, ParamSpec, TypeVar, cast, overload
 
 import msgspec
 
@@ -38,6 +38,14 @@ P = ParamSpec("P")
 MeasureClaim = Callable[[str, str], Document | None]
 # Takes a namespace and a log, and returns the log's last lines.
 ReadLog = Callable[[str, LogReference], Sequence[str] | None]
+
+
+class UndoEffects(NamedTuple):
+    """The objects that an undo would write, such as "Deployment web"."""
+
+    reverted: Sequence[str]
+    recreated: Sequence[str]
+    deleted: Sequence[str]
 
 
 class KeptLogs:
@@ -68,6 +76,7 @@ class View:
         self.read_log: ReadLog = lambda _namespace, _log: None  # None: the log is not available to the caller
         self.request_log: Callable[[str, LogReference], object] = lambda *_: None  # starts a read, and does not wait
         self.kept_logs = KeptLogs()
+        self.undo_effects: Callable[[int], UndoEffects | None] = lambda _revision: None  # None: do not advise it
         self._measure = measure
         self.is_present = measure is not None  # the past cannot be measured
         self.revision = source.revision

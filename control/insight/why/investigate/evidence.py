@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from control.insight.why.cause import Cause, with_quote
-from control.insight.why.clues import errors, graph, mentions, places, story, timeline
+from control.insight.why.clues import errors, graph, mentions, places, story, timeline, undoing
 from control.insight.why.clues.graph import Key
 from control.insight.why.clues.timeline import Edit
 from control.insight.why.cluster.view import View
@@ -31,6 +31,7 @@ from control.insight.why.wording import NOT_KNOWN
 from steersman.answers import Detail, Finding
 from steersman.types import Pod, Service
 from steersman_common.pods.references import claim_names
+from steersman_common.text.shell import shell_command
 from steersman_common.wellknown import POD_TEMPLATE_HASH
 
 MAX_DEPTH: Final = 3  # dependencies of dependencies
@@ -289,9 +290,18 @@ def _remedy(
     if edit.verb == "deleted" and (in_git := restore_in_git(view.writes(*edit.key))):
         return f"if the deletion of {edit.key} was a mistake, {in_git}"
     if is_vague or edit.verb == "deleted":
-        text = f"if the change to {edit.key} was a mistake, revert it, after this preview"
-        return Fix(text, target, namespace=edit.key.namespace, command=f"steer undo {edit.revision} --dry-run")
+        return _undo(view, edit) or remedy
     return remedy
+
+
+def _undo(view: View, edit: Edit) -> Fix | None:
+    """Advise to undo an edit, if that is known to be safe and brings its object's earlier state back."""
+    effects = view.undo_effects(edit.revision)
+    if effects is None or str(edit.key) not in (*effects.reverted, *effects.recreated):
+        return None
+    text = f"if the change to {edit.key} was a mistake, run an undo, {undoing.cost(effects)}. Preview it first"
+    command = shell_command("steer undo {} --dry-run", edit.revision)
+    return Fix(text, label(edit.key.resource.kind, edit.key.name), namespace=edit.key.namespace, command=command)
 
 
 def follows_change(view: View, subject: Key, problem: Explanation) -> bool:
@@ -321,7 +331,8 @@ def _changes_since(view: View, subject: Key, revision: int) -> Explanation:
     edits = sorted((edit for edit in edits if edit.revision > revision), key=lambda edit: -edit.revision)
     findings = tuple(edit.finding() for edit in edits[:MAX_CHANGES])
     began = timeline.onset(view, subject)
-    if began and (suspect := next((edit for edit in edits if edit.revision <= began.kv.mod_revision), None)):
+    earlier = (edit for edit in edits if not timeline.follows_failure(view, subject, edit.write))
+    if began and (suspect := next(earlier, None)):
         state = f"has been unhealthy for {view.age(began.time)}"
         cause = Cause("recent-change", "before that, {change}", change=suspect.finding().text)
         problem = Explanation(grade=Grade.WRONG, state=state, cause=cause, findings=findings, is_symptom=True)

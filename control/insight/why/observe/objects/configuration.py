@@ -18,6 +18,7 @@ import msgspec
 
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
+from control.insight.why.clues import undoing
 from control.insight.why.clues.story import finding
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Grade, label, listed, note
@@ -146,7 +147,7 @@ def _changed(
     findings = (change,) if change is not None else ()
     origin = Ref(use.kind, pod.namespace, use.name)
     if writes[0].deleted and not use.optional:
-        remedy = restore_in_git(writes) or advise("restore it", "steer undo {}", writes[0].kv.mod_revision)
+        remedy = restore_in_git(writes) or undoing.restore(view, writes[0].kv.mod_revision) or "create it again"
         cause = Cause("configuration-deleted", "{object} was deleted", object=origin)
         deleted = note("will fail at its next start", cause, remedy)
         return Outdated(replace(deleted, findings=findings, origin=origin), use.kind, {})

@@ -12,7 +12,7 @@ from control.insight.health.conventions.conditions import conditions_of
 from control.insight.health.deletion import is_overdue
 from control.insight.ref import Ref
 from control.insight.why.cause import NO_CAUSE, Cause, quoted
-from control.insight.why.clues import pastpods
+from control.insight.why.clues import pastpods, undoing
 from control.insight.why.clues.story import DELETION_MARK, deletion_request, is_person, root, story, writer
 from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Grade, as_clause, label, listed
@@ -78,7 +78,7 @@ def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequ
     if successor := _successor(view, resource, namespace, last_version, missed_since):
         remedy = f"use {successor}, which replaced it"
     elif is_person(write.cause.actor) and not controller_of(last_version):
-        remedy = restore_in_git(writes) or advise("restore it", "steer undo {}", write.kv.mod_revision)
+        remedy = restore_in_git(writes) or undoing.restore(view, write.kv.mod_revision) or ""
     findings = [finding] if finding is not None else []
     if disruption is not None:
         findings.append(Finding(text=f"{disruption.get('reason')}: {disruption.get('message', '')}"))

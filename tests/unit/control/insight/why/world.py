@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 import yaml
 
+from control.insight.undo import effects
 from control.insight.why.answer import questions
 from control.insight.why.cluster.inspector import Inspector
 from control.insight.why.cluster.source import StateSource
@@ -133,6 +134,7 @@ class Scene:
         source = self._source(StateSource)
         view = View(source, REGISTRY, self.now, lambda _namespace, name: self.usage.get(name), Inspector(self.agents))
         view.read_log = lambda _, log: self.logs.get((log.pod, log.container, log.previous), self.logs.get(log.pod))
+        view.undo_effects = lambda revision: effects.of_undo(view, revision)
         return view
 
     def why(self, kind: str, name: str, namespace: str = "default", **options: Any) -> Answer:

@@ -25,7 +25,9 @@ def test_a_deleted_object_shows_by_whom_and_what_began_it() -> None:
     assert "Pod web was deleted 2m ago by the replicaset controller because bob created ConfigMap c" in answer.answer
     world.put("{apiVersion: v1, kind: Secret, metadata: {name: s}}")
     revision = world.delete("Secret", "s")
-    assert world.why("Secret", "s").remedy == f"restore it: steer undo {revision}"
+    assert (
+        world.why("Secret", "s").remedy == f"restore it with an undo, which recreates Secret s: steer undo {revision}"
+    )
 
 
 def test_a_preempted_pod_says_that_another_needed_its_place() -> None:
@@ -117,7 +119,8 @@ def test_the_change_that_came_before_it_broke_is_named_first() -> None:
     answer = world.why("Pod", "web", since=began)
     assert answer.answer == (
         "Pod web has been unhealthy for 2m. The cause is not known, but before that, alice changed ConfigMap "
-        "settings: data.colour: red -> blue; if the change to ConfigMap settings was a mistake, revert it, after this preview: "
+        "settings: data.colour: red -> blue; if the change to ConfigMap settings was a mistake, run an undo, "
+        "which reverts ConfigMap settings. Preview it first: "
         f"steer undo {revision} --dry-run -n default."
     )
     assert "has not changed" in world.why("Pod", "web", since=revision + 1).answer
