@@ -1,6 +1,7 @@
 """Runs the commands that messages suggest. tests/unit/source/test_advice.py fails for a suggestion that no test names.
 
 A suggestion is named "MODULE: TEMPLATE": the last two parts of its module's name, and its `shell_command` template.
+For `steer why`, whose rules share their commands, MODULE is "why".
 """
 
 from __future__ import annotations
@@ -8,6 +9,7 @@ from __future__ import annotations
 import re
 import shlex
 
+from steersman_common.text.shell import shell_command
 from tests.e2e.raised import Lab
 
 VALUE = r"(?:'[^']*'|[\w./:=-]*\w)"
@@ -19,6 +21,11 @@ def advised(output: str, suggestion: str) -> list[str]:
     commands = re.findall(f"{pattern}(?: -n {VALUE})?", output)
     assert commands, f"{suggestion!r} is not in: {output}"
     return shlex.split(commands[-1])[1:]
+
+
+def filled(suggestion: str, *values: object, namespace: str = "") -> list[str]:
+    """Return the arguments of a suggestion, as its module would build them from these values."""
+    return shlex.split(shell_command(suggestion.partition(": ")[2], *values, namespace=namespace))[1:]
 
 
 def suggested_commands(output: str) -> list[str]:

@@ -18,6 +18,7 @@ from lab import cluster, images, registry_images
 from lab.restrictions import BACKUP_DIRECTORY
 from monitoring.manifests import GRAFANA_IMAGE, NAMESPACE, PROMETHEUS_IMAGE
 from steersman.types import Pod
+from tests.e2e.advice import filled
 from tests.e2e.labs import raised
 from tests.e2e.monitored import applications, dashboards
 from tests.e2e.monitored.applications import BLOG, SHOP
@@ -97,7 +98,7 @@ def _schedule_backups(lab: Lab, repository: Path) -> None:
 def _install(lab: Lab) -> Prometheus:
     samples = {PROMETHEUS_IMAGE: prometheus_image(), GRAFANA_IMAGE: _grafana_stand_in()}
     registry_images.push_missing(cluster.access(lab.topology), samples)
-    status = json.loads(lab.steer("monitoring", "install", "-o", "json"))
+    status = json.loads(lab.steer(*filled("why: steer monitoring install"), "-o", "json"))
     return Prometheus(status["url"])
 
 

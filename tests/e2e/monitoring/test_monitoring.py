@@ -15,6 +15,7 @@ import yaml
 from lab import cluster, images, registry_images
 from monitoring.manifests import GRAFANA_IMAGE, NAMESPACE
 from steersman.document import Document
+from tests.e2e.advice import filled
 from tests.e2e.monitored import known_load
 from tests.e2e.raised import BUSYBOX, ROOT, Lab, eventually, pod
 
@@ -107,7 +108,7 @@ def test_nodes_and_their_pods_may_not_ask_prometheus(watched: Lab) -> None:
 
 def test_grafana_starts_once_its_image_is_there_and_reads_prometheus(watched: Lab) -> None:
     """The stand-in serves the files that Grafana would read, from the paths at which Grafana looks for them."""
-    missing = watched.run("monitoring", "status")
+    missing = watched.run(*filled("why: steer monitoring status"))
     assert missing.returncode == 1
     assert "Grafana is not ready" in missing.stdout
 

@@ -3,6 +3,7 @@
 import pytest
 
 from control.controllers.workloads.failedruns import FAILED_RUN
+from control.simulation.pods.host import Behavior
 from steersman._mergepatch import merge_patch
 from steersman_common.backups.savedobjects import first_version
 from tests.sim.health.applications import Application
@@ -139,3 +140,31 @@ async def test_restoring_a_failed_job_is_no_new_failure(world):
     await world.admin.create(first_version(saved))
     await world.pause(60)
     assert not await world.records("copy")
+
+
+@pytest.mark.slow
+@simulated
+async def test_a_later_success_ends_the_failures_of_jobs_that_are_kept(world):
+    await fail_once(world, {"failedJobsHistoryLimit": 3})
+    await change(world, with_image("healthy"))
+    await world.pause(RUN_S)
+    assert len(await jobs(world)) == 2
+    for name in await jobs(world):
+        assert (await world.admin.why("jobs", name, "default")).state == "fine"
+    assert (await why(world)).state == "fine"
+
+
+@pytest.mark.slow
+@simulated
+async def test_a_run_that_succeeds_at_its_second_attempt_is_no_failure(world):
+    exit_codes = {}
+
+    def first_pod_fails(pod, _container, _run):
+        return Behavior(run_s=2, exit_code=exit_codes.setdefault(pod.name, 0 if exit_codes else 1))
+
+    world.cluster.nodes.host.behavior = first_pod_fails
+    (cron_job,) = Application("report", "CronJob", "flaky", 1, has_service=False).documents()
+    await world.apply(merge_patch(cron_job, {"spec": TIME_TO_LIVE}))
+    await world.pause(RUN_S + 60)
+    assert await world.records()
+    assert (await why(world)).state == "fine"
