@@ -180,3 +180,20 @@ async def test_a_deletion_that_cites_an_unrelated_change_does_not_select_that_ch
     await collector.delete("secrets", "a", "default", cause=unrelated)
     with pytest.raises(ApiError, match="cannot tell which change deleted"):
         await world.undo(named("secrets", "default/a"))
+
+
+@simulated
+async def test_why_advises_a_namespaces_editor_to_undo_deletions(world: UndoCluster) -> None:
+    role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "editor"}
+    rules = [{"apiGroups": ["", "apps", "discovery.k8s.io"], "resources": ["*"], "verbs": ["*"]}]
+    subjects = [{"kind": "User", "name": "tenant"}]
+    await world.apply(
+        manifest("rbac.authorization.k8s.io/v1/ClusterRole", "editor", rules=rules),
+        manifest("rbac.authorization.k8s.io/v1/RoleBinding", "editor", roleRef=role, subjects=subjects),
+        manifest("Service", "web", "{spec: {selector: {app: web}, ports: [{port: 80}]}}"),
+        workload("Deployment", "web"),
+    )
+    for resource, kind in (("services", "Service"), ("deployments", "Deployment")):
+        change = await world.delete(resource, "web", "tenant")
+        answer = await world.client("tenant").why(resource, "web", "default")
+        assert answer.remedy == f"restore it with an undo, which recreates {kind} web: steer undo {change}"

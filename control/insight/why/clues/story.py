@@ -15,7 +15,6 @@ import msgspec
 from control.insight.why.cluster.view import View
 from control.registry import Resource
 from control.store.history import PastWrite
-from control.store.interface import Cause
 from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman.document import Document
@@ -102,9 +101,9 @@ def is_inner_step(writes: Sequence[PastWrite], index: int) -> bool:
     if is_replaced(write) or is_replaced(before):
         return True
     creation = next((past for past in writes if past.kv.mod_revision == write.kv.create_revision), None)
-    if creation is None or write.cause != Cause(
-        creation.cause.revision or creation.kv.mod_revision, creation.cause.actor
-    ):
+    if creation is None or write.cause.actor != creation.cause.actor:
+        return False
+    if write.cause.revision != (creation.cause.revision or creation.kv.mod_revision):  # another command
         return False
     return all(change.path.startswith("metadata.") for change in fields(before.kv.value, write.kv.value))
 
