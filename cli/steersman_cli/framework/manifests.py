@@ -13,7 +13,6 @@ from typing import Any, Final
 import click
 
 from steersman._client.reads import Reads
-from steersman._manifestfiles import check_has_type, is_kustomization, manifest_files
 from steersman.manifests import flattened, parsed_text
 from steersman.texts import SIZE_LIMIT, decoded, read_text
 from steersman_cli.framework.kustomize import Kustomization
@@ -96,6 +95,8 @@ def read_manifests(files: Sequence[str], *, recursive: bool = False, selector: s
 
 
 def _read_source(name: str, *, recursive: bool) -> Iterator[Manifest]:
+    from steersman._manifestfiles import manifest_files  # noqa: PLC0415 - only for commands with -f
+
     if isinstance(name, Kustomization):
         if recursive:
             raise click.ClickException("the -k flag can't be used with -f or -R")
@@ -153,6 +154,8 @@ def _decoded(source: str, data: bytes) -> str:
 
 def parse_manifests(source: str, text: str) -> Iterable[Manifest]:
     """The objects in a manifest's text. Raises click.ClickException."""
+    from steersman._manifestfiles import check_has_type, is_kustomization  # noqa: PLC0415 - only for commands with -f
+
     duplicate_keys: list[str] = []
     with _naming_source(source):
         documents = flattened(parsed_text(text, duplicate_keys))

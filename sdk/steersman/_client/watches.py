@@ -13,7 +13,6 @@ from collections.abc import (
 from contextlib import aclosing
 from typing import Final
 
-from steersman._causes import NOT_GRPC, has_cause
 from steersman._timeouts import TICK_S, SimulatedTimeoutError
 from steersman.clock import Entropy
 from steersman.errors import ApiError
@@ -41,6 +40,8 @@ class Backoff:
 
         If the watch `was_open` before, it also waits for a kind that is no longer served, whose definition may return.
         """
+        from steersman._causes import NOT_GRPC, has_cause  # noqa: PLC0415 - only for errors
+
         if not was_open and has_cause(error, NOT_GRPC):
             return False
         is_undefined = was_open and error.reason == "NotFound"
