@@ -54,6 +54,7 @@ class Application:
         self.service = manifest("svc/web", {"spec": {"selector": {"app": "web"}, "ports": [self.port]}})
         self.backend = {"name": "web", "port": {"number": 80}}
         self.ingress = manifest("ingress/web", {"spec": {"defaultBackend": {"service": self.backend}}})
+        self.policies = []
 
     def documents(self):
         volume = {
@@ -68,6 +69,7 @@ class Application:
             manifest("secret/certificate", {}),
             manifest("secret/login", {"stringData": {"password": "a"}}),
             manifest("pod/neighbour", {"image": IMAGE, "pod": {"tolerations": [TAINT]}}),
+            *self.policies,
             self.claim,
             self.workload,
             self.service,
@@ -123,6 +125,27 @@ OTHERS = {
     "other-selector": Mistake(
         "app=db", lambda app: app.service["spec"].update(selector={"app": "db", "tier": "data"}), "Service"
     ),
+}
+
+
+def _policy(kind, spec):
+    def add(app):
+        app.policies.append({"apiVersion": "v1", "kind": kind, "metadata": {"name": "budget"}, "spec": spec})
+
+    return add
+
+
+def _above_limit_range(app):
+    _policy("LimitRange", {"limits": [{"type": "Container", "max": {"cpu": "1"}}]})(app)
+    app.main["resources"] = {"limits": {"cpu": "2"}}
+
+
+# Admission refuses the pod, which hides every other mistake in it.
+REFUSALS = {
+    "quota-without-request": Mistake("requests.cpu", _policy("ResourceQuota", {"hard": {"requests.cpu": "1"}})),
+    "quota-full": Mistake("no room", _policy("ResourceQuota", {"hard": {"pods": "1"}})),
+    "limit-range": Mistake("LimitRange", _above_limit_range),
+    "priority-class": Mistake("PriorityClass", lambda app: app.pod.update(priorityClassName="urgent")),
 }
 
 

@@ -1,6 +1,7 @@
 """Explains why a request was rejected: the RBAC rule, quota, policy or webhook behind the error, and what to do.
 
 A rejection is recorded only as Kubernetes' message. It is quoted, together with the policies that it names.
+Messages are recognized by phrases, never by single words, because any word can be the name of an object or a container.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from typing import Final, NamedTuple
 
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
-from control.insight.why.clues import errors, graph, mentions, timeline
+from control.insight.why.clues import graph, mentions, timeline
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field, context, label, listed, waiting, wrong
 from control.insight.why.fixes import Advice, Fix, Remedy, advise, reworded
@@ -33,6 +34,11 @@ _AMOUNT: Final = re.compile(r"([\w./-]{1,400})=(\w{1,40}(?:\.\w{1,40})?)")
 _UNSPECIFIED: Final = re.compile(r"failed quota: (?P<quota>[\w.-]{1,253}): must specify (?P<missing>.{1,4000})")
 _MISSING: Final = re.compile(r"([\w.]{1,40}) for: ([\w,-]{1,999})")
 _VIOLATION: Final = re.compile(r'violates PodSecurity "(?P<level>\w{1,20}):[\w.]{1,20}": ')
+_WEBHOOK: Final = re.compile(
+    r'(?:(?:admission|calling|conversion) webhook|: webhook(?= "))'
+    r'(?: "(?P<name>[^" ]{1,253})"(?P<denied> denied the request)?)?'
+)
+_IMMUTABLE: Final = re.compile(r"\b(?:is|are) immutable\b")
 _OUT_OF_RANGE: Final = re.compile(r"(?:usage|ratio) per (?:Container|Pod|PersistentVolumeClaim) is ")
 
 
@@ -75,25 +81,21 @@ def _by_authorization(view: View, message: str) -> Explanation | None:
 
 
 def _by_webhook(view: View, message: str) -> Explanation | None:
-    """Explain `admission webhook "NAME" denied the request`, or a message that a webhook could not be called.
-
-    The failures have many wordings, which share only the word "webhook".
-    """
-    words = errors.words(message)
-    if "webhook" not in words:
+    """Explain `admission webhook "NAME" denied the request`, or a message that a webhook could not be called."""
+    match = _WEBHOOK.search(message)
+    if match is None:
         return None
-    webhook = _named_webhook(view, words)
-    if "denied" in words:
+    webhook = _named_webhook(view, match["name"]) if match["name"] else None
+    if match["denied"]:
         return _denial(webhook, _reason_in(message))
     return _failed_call(view, webhook, _reason_in(message))
 
 
-def _named_webhook(view: View, words: set[str]) -> Webhook | None:
-    """Find the configured webhook whose name is one of a message's words."""
+def _named_webhook(view: View, name: str) -> Webhook | None:
     for kind in WEBHOOK_KINDS:
         for key in graph.listed_keys(view, kind, ""):
             for hook in graph.last_state(view, key).get("webhooks") or ():
-                if hook["name"] in words:
+                if hook["name"] == name:
                     return Webhook(key, hook)
     return None
 
@@ -149,7 +151,7 @@ def _by_limit_range(view: View, namespace: str, message: str) -> Explanation | N
 
 def _by_other_rule(message: str) -> Explanation:
     """Quote a message that no rule recognizes, such as one of validation."""
-    if "immutable" in errors.words(message):  # as in "field is immutable"
+    if _IMMUTABLE.search(message):
         remedy = "keep the field's old value, or delete the object and create it again"
     else:
         remedy = "change the object so that it meets this requirement"
@@ -223,8 +225,10 @@ def of_controller(view: View, owner: graph.Key, message: str, revision: int) -> 
 
 
 def _says_not_found(message: str, target: graph.Key) -> bool:
-    """Whether a message has the form `"NAME" not found`, or `no PriorityClass with name NAME was found`."""
-    return target.resource.kind in REQUIRED_KINDS and {target.name, "found"} <= errors.words(message)
+    """Whether a message has the form `KIND "NAME" not found`, or `no PriorityClass with name NAME was found`."""
+    kind = target.resource.kind
+    phrases = f'{kind} "{target.name}" not found', f"no {kind} with name {target.name} was found"
+    return kind in REQUIRED_KINDS and any(phrase.lower() in message.lower() for phrase in phrases)
 
 
 def _still_missing(view: View, owner: graph.Key, target: graph.Key, *, field: str) -> Explanation:

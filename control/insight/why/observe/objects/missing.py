@@ -9,7 +9,6 @@ from typing import Final
 
 from control.insight.why.cause import Cause
 from control.insight.why.clues import graph, spelling
-from control.insight.why.clues.errors import words
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field, listed, waiting, wrong
 from control.insight.why.fixes import Fix
@@ -34,8 +33,7 @@ def of_pod(view: View, pod: Pod, workload: str, error: str) -> Explanation | Non
     created = next((write.kv.create_revision for write in view.writes(*own)), 0)
     for target, _, _ in _required(view, own):
         document = view.get(target.kind, target.namespace, target.name)
-        is_named = {target.name, target.resource.kind.lower()} <= words(error.lower())
-        if document is not None and is_named and int(document["metadata"]["resourceVersion"]) > created:
+        if document is not None and _names(error, target) and int(document["metadata"]["resourceVersion"]) > created:
             cause = Cause(
                 "awaiting-retry",
                 "the last attempt failed ({error}), but {target} is complete now",
@@ -44,6 +42,12 @@ def of_pod(view: View, pod: Pod, workload: str, error: str) -> Explanation | Non
             )
             return waiting("", cause, "wait for the node to retry")
     return None
+
+
+def _names(error: str, target: graph.Key) -> bool:
+    """Whether a node's error has `kind "NAME"`, or ends with `Kind NAMESPACE/NAME`."""
+    kind = target.resource.kind
+    return f'{kind.lower()} "{target.name}"' in error or error.endswith(f"{kind} {target.namespace}/{target.name}")
 
 
 def references(view: View, holder: graph.Key, workload: str, pod: Pod | None = None) -> Iterator[Explanation]:

@@ -9,7 +9,7 @@ from typing import Final
 from control.insight.health.claims import dead_node, failover_condition, only_node
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
-from control.insight.why.clues import errors, graph
+from control.insight.why.clues import graph
 from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import (
     Explanation,
@@ -284,7 +284,7 @@ def needs(claim: str) -> tuple[Field, ...]:
 def volumes_in(pod: Pod, message: str) -> Iterator[Field]:
     """Yield the settings of the volumes that a node's error names."""
     for volume in pod.spec.volumes:
-        if {"volume", volume.name} <= errors.words(message):
+        if f'volume "{volume.name}"' in message:
             yield from needs(name) if (name := claim_name(pod.name, volume)) else [Field(f"volumes[{volume.name}]")]
 
 
