@@ -165,10 +165,10 @@ def _problems_by_node(
         problems |= dict.fromkeys(without_ipv6, _ipv6_blocked(without_ipv6, site))
     # A node that is not Ready must not lower the MTU that is suggested for the others.
     if ready := {name: loss for name, loss in size_limited.items() if name not in not_ready}:
-        problems |= dict.fromkeys(ready, _large_packets_lost(ready, site))
+        problems |= dict.fromkeys(ready, large_packets_lost(ready, site))
     for name, loss in size_limited.items():
         if name in not_ready:
-            problems[name] = _large_packets_lost({name: loss}, site)
+            problems[name] = large_packets_lost({name: loss}, site)
     return problems
 
 
@@ -211,7 +211,7 @@ def _ipv6_blocked(peers: Sequence[str], site: Site) -> Problem:
     return Problem(Check.TUNNEL.value, f"{symptom}: {cause}", f"{fix}, here and on {_names(peers)}")
 
 
-def _large_packets_lost(losses: Mapping[str, Loss], site: Site) -> Problem:
+def large_packets_lost(losses: Mapping[str, Loss], site: Site) -> Problem:
     """Explain a size limit. Only the same MTU on all nodes ends the loss, because a node drops packets above its own."""
     underlay, node = site.underlay, site.host.node_name
     overhead = underlay.mtu - pod_mtu(underlay, encrypted=site.encrypted)

@@ -20,7 +20,7 @@ from dataclasses import replace
 
 from net import apiconnections, metrics
 from net.clusterstate import ClusterState
-from net.diagnosis import HOOKS, Problem, Site, diagnose, diagnose_paths, has_own_fault
+from net.diagnosis import HOOKS, Problem, Site, diagnose, diagnose_paths, has_own_fault, large_packets_lost
 from net.dns.nameserver import Nameserver
 from net.encryption.keeper import Encryption, EncryptionStatus
 from net.familyrules import FamilyRules, host_ports_owner
@@ -34,7 +34,7 @@ from net.paths import NO_PATIENCE, Paths, Round
 from net.plan import Underlay, pod_link
 from net.rulekeeper import RuleKeeper
 from net.running import NetworkResources
-from net.selftest import Check
+from net.selftest import SHORT_WAITS_S, Check
 from net.view import DualStack, HostNetwork, NetworkView, OpenPort, PolicyView, Protection
 from steersman.clock import Clock
 from steersman.types import Node
@@ -400,6 +400,27 @@ class PodNetwork:
         if silent := [loss for loss in paths.losses.values() if loss.is_total]:
             site = replace(site, suspects=await running.firewall.suspects(HOOKS[Check.TUNNEL], silent[0].family))
         return diagnose_paths(paths, site, obstacles, not_ready)
+
+    async def test_large_packets(self, nodes: Collection[str]) -> dict[str, Problem | None]:
+        """Measure the paths to some nodes now, for `steer why`. Nodes that answer no ping are left out.
+
+        Raises:
+            NetworkError, OSError: the test could not be run.
+        """
+        running = self._require_resources()
+        if not running.self_test.is_attached:
+            return {}
+        routed = dict(self._links.routed)
+        mtu = self._links.pod_gateway(running.underlay).mtu
+        site = Site(self.host, running.underlay, encrypted=self._encrypted)
+        chosen = dict.fromkeys(name for name in nodes if name in routed)
+        problems: dict[str, Problem | None] = {}
+        for name, loss in (await running.self_test.measure(mtu, routed, chosen, SHORT_WAITS_S)).items():
+            if loss is None:
+                problems[name] = None
+            elif not loss.is_total:
+                problems[name] = large_packets_lost({name: loss}, site)
+        return problems
 
     def _nat_obstacles(self, nodes: Mapping[str, Node]) -> dict[str, Problem]:
         """Return the cause that a failed path would have, for those of the nodes that NAT separates from this one."""

@@ -37,6 +37,7 @@ from steersman_common.network.ipfamilies import IPV4, IPV6, Family, family_of
 
 PROBE_LINKS: Final = ("st-probe0", "st-probe1")
 WAITS_S: Final = (0.005, 0.1, 0.4, 1.0)  # the wait for a packet after each attempt
+SHORT_WAITS_S: Final = WAITS_S[:3]  # while a user waits: a whole search for the largest packet takes 3 seconds
 DNS_WAITS_S: Final = (*WAITS_S, 2.0, 4.0, 8.0)
 ECHO_REQUEST, ECHO_REPLY = {IPV4: 8, IPV6: 128}, {IPV4: 0, IPV6: 129}
 ICMP: Final = {IPV4: socket.IPPROTO_ICMP, IPV6: socket.IPPROTO_ICMPV6}
@@ -83,6 +84,11 @@ class SelfTest:
         self._failed = False  # after a failure, the next run recreates the probes in case they were the cause
         self._listener: socket.socket | None = None  # in the second probe, which other nodes ping
 
+    @property
+    def is_attached(self) -> bool:
+        """Whether the probes exist, which `measure` needs."""
+        return self._listener is not None
+
     async def run(self, bridge: Gateway) -> Failure | None:
         """Test the paths within this host. Raises NetworkError or OSError when the probes cannot be set up."""
         if self._failed or not self._namespaces or bridge != self._bridge:
@@ -95,7 +101,7 @@ class SelfTest:
         return None
 
     async def measure(
-        self, mtu: int, peers: Mapping[str, Peer], latest: Mapping[str, Loss | None]
+        self, mtu: int, peers: Mapping[str, Peer], latest: Mapping[str, Loss | None], waits_s: Sequence[float] = ()
     ) -> dict[str, Loss | None]:
         """Test the paths to the nodes in `latest`, after `run`. Return each one's loss in the first family that has one."""
         results: dict[str, Loss | None] = dict.fromkeys(latest)
@@ -111,7 +117,7 @@ class SelfTest:
             with await self._socket(self._namespaces[0], socket.SOCK_RAW, family.unspecified) as icmp:
                 with suppress(PermissionError):  # in a user namespace
                     icmp.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, REPLY_BUFFER_BYTES)
-                await _search(icmp, family, targets)
+                await _search(icmp, family, targets, waits_s or WAITS_S)
             results |= {name: Loss(search.largest, family) for name, search in searches.items() if search.largest < mtu}
         return results
 
@@ -246,11 +252,11 @@ class _Target:
                 yield self.probe, size
 
 
-async def _search(icmp: socket.socket, family: Family, targets: Sequence[_Target]) -> None:
+async def _search(icmp: socket.socket, family: Family, targets: Sequence[_Target], waits_s: Sequence[float]) -> None:
     """Run the targets' searches side by side."""
     by_address = {address: target for target in targets for address in (target.bridge, target.probe)}
     while any(target.search.sizes for target in targets):
-        for wait_s in WAITS_S:
+        for wait_s in waits_s:
             pings = [ping for target in targets for ping in target.unanswered()]
             if not pings:
                 break

@@ -439,6 +439,7 @@ class Parts:
             Meter(self.host_stats, self.sampler, config.cgroup_parent, self.clock),
             partial(misplaced.find, self.pod_host),
             self.kept_logs,
+            data_plane.network.test_large_packets,
         )
         self.streams = StreamServer(
             self.runtime,

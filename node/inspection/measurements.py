@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from net.dns.failures import ReportRequest, count_lookups
@@ -17,6 +17,9 @@ from steersman_common.nodes.inspections import ContainerLoad, NodeLoad, PodLoad
 
 LOOKUP_WINDOW_S: Final = 120.0
 CRASH_LOOP_WINDOW_S: Final = 330.0  # longer than the longest pause between restarts
+MIN_RETRIES: Final = 3
+RETRY_WINDOW_S: Final = 45.0  # a program that has not looked a name up for this long has given up
+START_UP_S: Final = 15.0  # many programs try optional names while they start
 
 
 class Meter:
@@ -44,10 +47,29 @@ class Meter:
                     stalls=self._host.stalls(path),
                 )
         # Before the pod started, its address may have been another pod's.
-        age_s = (self._clock.now() - parse_time(local.start_time)).total_seconds() if local.start_time else 0
+        age_s = self._age_s(local.start_time) if local.start_time else 0
         window_s = min(age_s, LOOKUP_WINDOW_S if containers else CRASH_LOOP_WINDOW_S)
         server, domains = (dns_ip, DNS_PORT), tuple(searches)
         failed = None if pod.spec.host_network else count_lookups(server, ReportRequest(local.ip, window_s, domains))
         used = None if failed is None else count_lookups(server, ReportRequest(local.ip, age_s, domains, services=True))
         services = tuple(name for name in used or () if name.endswith(".svc"))  # an older server reports its failures
-        return PodLoad(containers, failed, self.node(), services)
+        starts = [container.state.started_at for container in local.every() if isinstance(container.state, Running)]
+        running_s = min(map(self._age_s, starts), default=age_s)
+        counts = (failed or {}) | (used or {})
+        retried = retried_names(server, ReportRequest(local.ip, running_s, domains), counts)
+        return PodLoad(containers, failed, self.node(), services, retried=retried)
+
+    def _age_s(self, time: str) -> float:
+        return (self._clock.now() - parse_time(time)).total_seconds()
+
+
+def retried_names(server: tuple[str, int], run: ReportRequest, counts: Mapping[str, int]) -> tuple[str, ...]:
+    """Return the names that a pod has looked up repeatedly, and again lately. `run` covers its containers' run."""
+    repeated = [name for name, count in counts.items() if count >= MIN_RETRIES]
+    window_s = min(run.seconds - START_UP_S, RETRY_WINDOW_S)
+    if not repeated or window_s <= 0:
+        return ()
+    recent: set[str] = set()
+    for services in (False, True):
+        recent.update(count_lookups(server, ReportRequest(run.client, window_s, run.searches, services)) or ())
+    return tuple(name for name in repeated if name in recent)

@@ -7,13 +7,15 @@ from __future__ import annotations
 
 import asyncio
 import importlib
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from concurrent.futures import BrokenExecutor
 from pathlib import Path
 from typing import Final, TypeVar
 
 import msgspec
 
+from net.diagnosis import Problem
+from net.kernel.links import NetworkError
 from net.kernel.netns import NamespaceThread
 from net.services import rules
 from net.services.endpointslicecache import service_of
@@ -35,8 +37,10 @@ from steersman_common.nodes.inspections import (
     ListKeptLogs,
     ListSockets,
     MeasureNode,
+    MeasurePaths,
     MeasurePod,
     MisplacedData,
+    PathFault,
     Question,
     ReadKeptLog,
     Resolve,
@@ -70,7 +74,9 @@ class InspectionServer:
         meter: Meter,
         find_misplaced: Callable[[Pod, PodLocal], Awaitable[tuple[MisplacedData, ...]]],
         kept_logs: KeptLogs,
+        test_large_packets: Callable[[Collection[str]], Awaitable[Mapping[str, Problem | None]]],
     ) -> None:
+        self._test_large_packets = test_large_packets
         self._kept_logs = kept_logs
         self._lookup = lookup
         self._directory = directory
@@ -96,10 +102,12 @@ class InspectionServer:
                     return msgspec.json.encode(self._count_backends(f"{question.namespace}/{question.service}"))
                 if isinstance(question, MeasureNode):
                     return msgspec.json.encode(await asyncio.to_thread(self._meter.node))
+                if isinstance(question, MeasurePaths):
+                    return msgspec.json.encode(await self._measure_paths(question))
                 if isinstance(question, FindRoute | SendRequest):
                     return msgspec.json.encode(await self._inspect_proxy(question))
                 return msgspec.json.encode(await self._inspect_pod(question))
-            except (OSError, BrokenExecutor) as error:
+            except (OSError, NetworkError, BrokenExecutor) as error:
                 raise InspectionError(f"the check failed on the node: {error}") from error
 
     async def _inspect_logs(self, question: ListKeptLogs | ReadKeptLog) -> object:
@@ -109,6 +117,10 @@ class InspectionServer:
             return await self._kept_logs.read(question)
         except OSError as error:
             raise InspectionError(f"it cannot read its kept logs: {error}") from error
+
+    async def _measure_paths(self, question: MeasurePaths) -> dict[str, PathFault | None]:
+        problems = await self._test_large_packets(question.nodes)
+        return {node: PathFault(problem.cause, problem.fix) if problem else None for node, problem in problems.items()}
 
     async def _misplaced(self, pod: Pod, local: PodLocal) -> tuple[MisplacedData, ...]:
         """A claim's file server may hang. That costs one thread for each pod, and none of the other measurements."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import logging
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
 from typing import Protocol
@@ -56,6 +56,7 @@ class PodNetworking(Protocol):
     async def apply_policies(self, policies: PolicyView) -> None: ...
     async def protect(self, protection: Protection) -> EncryptionStatus | None: ...
     async def self_test(self, paths: Paths) -> Problem | None: ...
+    async def test_large_packets(self, nodes: Collection[str]) -> dict[str, Problem | None]: ...
     async def stop(self) -> None: ...
 
 
@@ -219,6 +220,12 @@ class Networking:
             return None
         problem = await self._network.self_test(paths)
         return problem if problem and problem.is_own else self._ipv6_problem or problem
+
+    async def test_large_packets(self, nodes: Collection[str]) -> dict[str, Problem | None]:
+        """Measure the paths to some nodes now. Nodes that cannot be measured are left out."""
+        if self._network is None or self.problem:
+            return {}
+        return await self._network.test_large_packets(nodes)
 
     async def stop(self) -> None:
         if self._network is not None:

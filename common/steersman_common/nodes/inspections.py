@@ -167,6 +167,22 @@ class Connect(Struct, frozen=True, tag=True):
     targets: tuple[tuple[str, int], ...]
 
 
+class MeasurePaths(Struct, frozen=True, tag=True):
+    """Send large pings through the tunnel to other nodes.
+
+    The reply maps each node to a `PathFault`, or to None if the pings pass. It omits a node that answers no ping.
+    """
+
+    nodes: tuple[str, ...]
+
+
+class PathFault(Struct, frozen=True):
+    """Large packets are lost between two nodes. The texts are those that the nodes' conditions would have."""
+
+    cause: str
+    fix: str
+
+
 # --- the node's proxy ---
 
 
@@ -303,6 +319,7 @@ class PodLoad(Struct, frozen=True):
     node: NodeLoad = NodeLoad()
     services: tuple[str, ...] = ()  # the host names of the Services that the pod has looked up
     misplaced: tuple[MisplacedData, ...] = ()
+    retried: tuple[str, ...] = ()  # those of the failed names and Services that the pod still keeps looking up
 
 
 class ListKeptLogs(Struct, frozen=True, tag=True):
@@ -332,6 +349,7 @@ Question = (
     ListSockets
     | Resolve
     | Connect
+    | MeasurePaths
     | FindRoute
     | SendRequest
     | CountBackends

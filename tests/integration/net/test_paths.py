@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from net import selftest
+from net.diagnosis import Problem
 from net.paths import NO_PATIENCE, Paths
 from steersman.types import Node
 from steersman_common.annotations import OBSERVED_ADDRESS
@@ -98,6 +99,8 @@ async def test_large_packets_are_lost_between_two_of_three_nodes(world, ip_famil
     assert problem.paths == (FailedPath("node-2", True, 1400 - OVERHEAD[ip_family]),)
     assert "carries only 1400 bytes" in problem.cause
     assert await is_healthy(third)
+    on_demand = await first.network.test_large_packets(["node-2", "node-3", "unknown"])
+    assert on_demand == {"node-2": Problem(problem.reason, problem.cause, problem.fix), "node-3": None}
     await apply_mtu_fix(world, problem.fix)
     assert await carries_full_packets(world, *pods)
     for host in world.hosts:

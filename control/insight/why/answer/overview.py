@@ -141,7 +141,7 @@ def answer(
     findings = tuple(_finding(problem, problem.answer) for problem in problems)
     problem_count = sum(problem.severity != "info" for problem in problems)
     scope = f"namespace {namespace}" if namespace else "the cluster"
-    sentence = f"Found {several(problem_count, 'problem') if problem_count else 'no problems'} in {scope}"
+    sentence = f"Found {_count(problem_count, len(notes))} in {scope}"
     if len(findings) > problem_count:
         sentence += f", and {several(len(findings) - problem_count, 'operation')} in progress"
     if problem_count:
@@ -163,6 +163,13 @@ def answer(
         revision=view.revision,
         time=rfc3339(view.now),
     )
+
+
+def _count(problems: int, notes: int) -> str:
+    """Say what was found. A note may describe a fault whose harm was not observed, so it is never "no problems"."""
+    if problems:
+        return several(problems, "problem")
+    return f"{several(notes, 'note')} to review" if notes else "no problems"
 
 
 def _with_root_origins(symptoms: Sequence[Symptom]) -> list[Symptom]:

@@ -8,6 +8,8 @@ from typing import Final
 
 SHORTEST_WORD: Final = 3  # shorter words are different names, such as the suffixes a and b
 SHORTEST_WITH_WRONG_LETTER: Final = 5  # "api" and "app" are different names
+SHORTEST_PREFIX: Final = 5  # "mongo" stands for "mongodb", but "auth" does not stand for "author"
+FILLERS: Final = ("service", "svc", "headless")  # words that people add to the name of any Service
 
 
 def is_similar(first: str, second: str) -> bool:
@@ -32,6 +34,29 @@ def meant(name: str, existing: Iterable[str]) -> str:
     """
     matches = {candidate for candidate in existing if is_similar(name, candidate)}
     return matches.pop() if len(matches) == 1 and name not in matches else ""
+
+
+def is_variant(host: str, service: str) -> bool:
+    """Whether a host name is a Service's name with words added or left out. It is too loose for a patch.
+
+    >>> is_variant("redis", "shop-redis-master"), is_variant("shop-app-mongo", "shop-mongodb")
+    (True, True)
+    >>> is_variant("shop-statsd", "shop"), is_variant("jaeger-agent", "datadog-agent")
+    (False, False)
+    """
+    asked = [word for word in host.split("-") if word not in FILLERS]
+    named = [word for word in service.split("-") if word not in FILLERS]
+    if not (asked and named and _has_word(named, asked[-1])):  # the last word says what is wanted
+        return False
+    return all(_has_word(named, word) for word in asked) or all(_has_word(asked, word) for word in named)
+
+
+def _has_word(words: Iterable[str], word: str) -> bool:
+    for other in words:
+        shorter, longer = sorted((word, other), key=len)
+        if word == other or (len(shorter) >= SHORTEST_PREFIX and longer.startswith(shorter) and longer.isalpha()):
+            return True
+    return False
 
 
 def is_near(selector: Mapping[str, str], labels: Mapping[str, str]) -> bool:

@@ -3,6 +3,7 @@
     sockets         create pods/portforward     of that pod
     resolve         create pods/exec            of the client pod
     connect         create pods/exec            of the client pod
+    paths           create pods/exec            of the client pod
     routings        none: nothing is sent, and `urls.py` shows only routes that the caller may read
     responses       get services/proxy          of every backend of the route
     loads, backends none beyond reading the object, but the names of failed lookups need `may_exec`
@@ -30,6 +31,7 @@ from steersman_common.nodes import inspections
 from steersman_common.nodes.inspections import (
     NodeLoad,
     Outcome,
+    PathFault,
     PodLoad,
     Resolution,
     Response,
@@ -134,6 +136,12 @@ class Inspector:
         )
         question = inspections.Connect(client.namespace, client.name, addresses)
         reply: list[Outcome] | Unchecked = self._ask([self._from(client, question)], list[Outcome])[0]
+        return reply
+
+    def paths(self, client: Pod, nodes: Sequence[str]) -> dict[str, PathFault | None] | Unchecked:
+        """Send large pings from a client's node to other nodes. See `MeasurePaths`."""
+        question = self._from(client, inspections.MeasurePaths(tuple(nodes)))
+        reply: dict[str, PathFault | None] | Unchecked = self._ask([question], dict[str, PathFault | None])[0]
         return reply
 
     def pod_loads(self, pods: Sequence[Pod]) -> list[PodLoad | Unchecked]:

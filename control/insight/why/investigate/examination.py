@@ -13,7 +13,7 @@ from control.insight.why.cause import quoted
 from control.insight.why.clues import graph
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Grade, as_clause
-from control.insight.why.investigate import evidence, operators, quiet
+from control.insight.why.investigate import evidence, operators, quiet, servers
 from control.insight.why.observe import examiners
 from control.insight.why.ranking import by_severity
 from steersman.document import Document
@@ -26,6 +26,8 @@ def examination(view: View, key: graph.Key, document: Document, *, thorough: boo
     """
     results = completed(view, key, explanations(view, key, document), thorough=thorough)
     first = with_producer(view, key, results[0])
+    if thorough:
+        first = _with_servers(view, first)
     health = graph.health_of(view, key, document)
     if first.grade <= Grade.WAITING and first.health.is_worse_than(health.state):
         return [replace(first, reason=Reason.DIAGNOSED.value), *results[1:]]
@@ -67,6 +69,15 @@ def explanations(view: View, key: graph.Key, document: Document, depth: int = 0)
 def with_producer(view: View, key: graph.Key, result: Explanation) -> Explanation:
     """If an operator should have written the missing object of a result, explain why it has not."""
     return operators.failing_producer(view, key, result, _deeper(view, 0)) or result
+
+
+def _with_servers(view: View, result: Explanation, depth: int = 0) -> Explanation:
+    """If a result is about a client's errors, examine the pods of its servers too."""
+
+    def explain(key: graph.Key, document: Document) -> Explanation:
+        return _with_servers(view, completed(view, key, explanations(view, key, document))[0], depth + 1)
+
+    return servers.follow(view, result, explain) if depth < servers.MAX_DEPTH else result
 
 
 def _deeper(view: View, depth: int) -> operators.Explain:

@@ -1,7 +1,8 @@
 """Finds the faults of pods that stay ready, from their logs and their dependencies.
 
 A repeated error or a broken dependency alone is a note, and a single line is nothing. It is harm if the cluster
-confirms the error, or if the program keeps repeating an error that its settings explain.
+confirms the error, if the program keeps repeating an error that its settings explain, or if its lookups show that it
+keeps trying the broken dependency.
 """
 
 from __future__ import annotations
@@ -80,4 +81,5 @@ def _of_pod(view: View, pod: Pod, state: str) -> Iterator[Explanation]:
     if is_cut_off:
         cause = Cause("uses-unreachable-service", "pod {pod} keeps running", pod=pod.name)
         doubt = symptom(f"{state}, but a pod uses an unreachable Service", cause, "")
-        yield replace(doubt, grade=Grade.NOTE, pod=pod, origin=pods.workload_ref(view, pod))
+        grade = Grade.DEGRADED if any(dependencies.retried(view, pod)) else Grade.NOTE
+        yield replace(doubt, grade=grade, pod=pod, origin=pods.workload_ref(view, pod))

@@ -1,8 +1,8 @@
 """Follows a connection from a pod to a Service, for `steer why --from`.
 
-The steps are name resolution, endpoints, NetworkPolicies, the network path, the listening port and the Service's
-forwarding rules. The result of a real connection overrides conclusions from the objects. A step that could not be
-checked is reported as unchecked, and not as a fault.
+The steps are name resolution, endpoints, NetworkPolicies, the network path, the listening port, the Service's forwarding
+rules and large packets. The result of a real connection overrides conclusions from the objects. A step that could not
+be checked is reported as unchecked, and not as a fault.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Grade, listed, several, symptom, wrong
 from control.insight.why.fixes import advise_check
 from control.insight.why.observe.applications import hazards
-from control.insight.why.observe.network import connections, resolution, services
+from control.insight.why.observe.network import connections, packets, resolution, services
 from control.insight.why.observe.nodes import podnetwork
 from control.insight.why.observe.pods import listeners
 from control.insight.why.ranking import by_severity
@@ -94,6 +94,7 @@ class _Connection:
             yield services.no_local_endpoint(service, self._client).behind(self._unreachable())
             return
         families = families_of(service)
+        failures: list[Explanation] = []
         for family in families:
             failures = list(self._over(family, pods))
             is_second = family is not families[0]
@@ -102,6 +103,8 @@ class _Connection:
             )
             if failures:
                 break
+        if not failures:
+            yield from self._large_packets(pods)
         if untranslated := hazards.headless_port(service, pods):
             yield replace(untranslated, undecided=True)
         if len(service.spec.ports) > listeners.MAX_PORTS:
@@ -115,6 +118,13 @@ class _Connection:
         return Explanation(
             grade=Grade.FINE, state=state if self._complete else f"{state}, but not every step was checked"
         )
+
+    def _large_packets(self, endpoints: Sequence[Pod]) -> Iterator[Explanation]:
+        loss = packets.large_packets_lost(self._view, self._client, endpoints)
+        if isinstance(loss, Unchecked):
+            self._skip("large packets", loss)
+        elif loss is not None:
+            yield loss.behind(f"is unreliable from pod {self._client.name}")
 
     def _over(self, family: Family, endpoints: Sequence[Pod]) -> Iterator[Explanation]:
         """Check the Service's ports with the addresses of one family."""

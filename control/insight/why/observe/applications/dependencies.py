@@ -29,8 +29,11 @@ from steersman_common.nodes.inspections import PodLoad
 
 MAX_SERVICES: Final = 5  # the most addresses of one pod that are checked
 MIN_FAILURES: Final = 3  # many programs try an optional name once or twice
+# A list of peers often names pods that have not started yet, or that the StatefulSet may get later.
+AWAITED_PEERS: Final = ("no-such-replica", "pods-start-in-order", "dns-name-awaits-readiness")
 _CONNECTION: Final = re.compile(r"connect|refused|timed? ?out|reach|waiting for|^terminated$", re.IGNORECASE)
 _AWAITED: Final = re.compile(r"[Ww]aiting for (?P<host>[a-z][a-z0-9-]{0,62}\.[a-z0-9.-]{0,200}[a-z0-9])")
+_WAITED_FOR: Final = re.compile(r"[Ww]aiting for ([a-z]{1,63})\b")
 _REPLY: Final = re.compile(r"\b[45]0\d\b|auth|password|login", re.IGNORECASE)  # a server has refused a request
 _NUMBER: Final = re.compile(r"\d{1,64}")
 ECHO_LENGTH: Final = 32  # characters at the end of a server's error; fewer could be the same by chance
@@ -54,10 +57,9 @@ def confirmed(view: View, pod: Pod, error: str) -> Iterator[Explanation]:
     # Of the Services that exist, only a headless one loses its name together with its pods.
     headless = {entry.name for entry in view.list(Service, pod.namespace) if entry.headless}
     if not headless.isdisjoint(host.split(".")) if host else _CONNECTION.search(prose(error)):
-        said = errors.words(error)
-        by_address = (entry.name for entry in view.list(Service, pod.namespace) if entry.spec.cluster_ip in said)
-        named = dict(graph.services_in(view, pod.namespace, " ".join((*by_address, error))))
-        addresses = {address: field for address, field in _addresses(view, pod).items() if address[0] in named}
+        named = addressed(view, pod, error)
+        mentioned = {*named, *dict(graph.services_in(view, pod.namespace, error))}
+        addresses = {address: field for address, field in _addresses(view, pod).items() if address[0] in mentioned}
         addresses = addresses or dict.fromkeys(named.items())
         yield from _unreachable(
             view, pod, {_with_port(view, *address, error): addresses[address] for address in addresses}
@@ -65,6 +67,19 @@ def confirmed(view: View, pod: Pod, error: str) -> Iterator[Explanation]:
     if denial := permissions.logged_denial(view, pod, error):
         yield denial
     yield from (wrong("", *reason) for reason in configuration.mistakes(view, pod, error) if error)
+
+
+def addressed(view: View, pod: Pod, error: str) -> dict[graph.Key, str]:
+    """Return the Services whose address is in an error, with their ports.
+
+    A plain word counts only in the place of a host, because a Service can have the name "server" or "connection".
+    """
+    said = errors.words(error)
+    hosts = {*errors.subjects(error), *_WAITED_FOR.findall(error), *(word for word in said if not word.isalpha())}
+    names = {host.partition(".")[0] for host in hosts}
+    by_address = [entry.name for entry in view.list(Service, pod.namespace) if entry.spec.cluster_ip in said]
+    services = graph.services_in(view, pod.namespace, " ".join((*by_address, error)))
+    return {key: port for key, port in services if key.name in names or key.name in by_address}
 
 
 def _with_port(view: View, key: graph.Key, port: str, error: str) -> tuple[graph.Key, str]:
@@ -90,11 +105,30 @@ def tried(view: View, pod: Pod, container: Container) -> Iterator[Explanation]:
     return _unreachable(view, pod, addresses)
 
 
-def servers(view: View, pod: Pod) -> Iterator[tuple[Service, Pod]]:
-    """Yield the Services of its own namespace that a pod uses, each with one of its pods."""
+def retried(view: View, pod: Pod) -> Iterator[Explanation]:
+    """Yield the faults of the Services that a pod keeps looking up, although none of its addresses for them works."""
+    (load,) = view.nodes.pod_loads([pod])
+    if not isinstance(load, PodLoad) or not view.nodes.may_exec(pod):
+        return
+    for service, _ in graph.services_in(view, pod.namespace, " ".join(load.retried)):
+        addresses = {address: field for address, field in _addresses(view, pod).items() if address[0] == service}
+        faults = [fault for fault in _unreachable(view, pod, addresses) if fault.grade is Grade.WRONG]
+        if faults and len(faults) == len(addresses):
+            yield faults[0]
+
+
+def used_services(view: View, pod: Pod) -> Iterator[Service]:
+    """Yield the Services that a pod uses to reach other pods."""
     for _, namespace, name in list(dict.fromkeys(service for service, _ in _addresses(view, pod)))[:MAX_SERVICES]:
         service = view.get(Service, namespace, name)
-        if service is not None and namespace == pod.namespace and service.spec.selector and not selects(service, pod):
+        if service is not None and service.spec.selector and not selects(service, pod):
+            yield service
+
+
+def servers(view: View, pod: Pod) -> Iterator[tuple[Service, Pod]]:
+    """Yield the Services of its own namespace that a pod uses, each with one of its pods."""
+    for service in used_services(view, pod):
+        if service.namespace == pod.namespace:
             yield from ((service, server) for server in services.endpoints(view, service)[:1])
 
 
@@ -114,6 +148,7 @@ def source_of(view: View, pod: Pod, error: str) -> Source | None:
 def other_end(view: View, pod: Pod, error: str) -> list[Field]:
     """Return the settings outside a pod that bear on a failed request: those of the server, or of the way to it."""
     fields: list[Field] = []
+    is_about_connection = bool(_CONNECTION.search(prose(error)))
     for (_, namespace, name), _ in list(_addresses(view, pod))[:MAX_SERVICES]:
         service = view.get(Service, namespace, name)
         if service is None or namespace != pod.namespace or selects(service, pod):
@@ -125,10 +160,10 @@ def other_end(view: View, pod: Pod, error: str) -> list[Field]:
                     fields += (
                         field if field.kind else Field(f"spec.{field.path}", "Pod", server.name) for field in found
                     )
-        elif _CONNECTION.search(error) or errors.unresolved_host(error):
+        elif is_about_connection or errors.unresolved_host(error):
             paths = ["externalName", "clusterIP" if service.headless else "", "ports"]
             fields += (Field(f"spec.{path}", "Service", name) for path in paths)
-    return [*connections.egress_limits(view, pod), *fields] if _CONNECTION.search(error) else fields
+    return [*connections.egress_limits(view, pod), *fields] if is_about_connection else fields
 
 
 def _addresses(view: View, pod: Pod) -> dict[tuple[graph.Key, str], Field | None]:
@@ -196,17 +231,29 @@ def _denial(view: View, client: Pod, service: Service, number: str) -> Explanati
 
 
 def failed_lookups(view: View, pod: Pod, load: PodLoad) -> Explanation | None:
-    """Explain repeated failures. A host name may come from a Secret, so only callers who may exec see it."""
+    """Explain repeated failures. They are harm if they continue, and the name is meant for a Service.
+
+    A host name may come from a Secret, so only callers who may exec see it.
+    """
     state = "has failing DNS lookups"
     minimum = MIN_FAILURES if pod.ready else 1
     hosts = [host for host, count in (load.failed_lookups or {}).items() if count >= minimum]
     if not hosts:
         return None
+    mistaken = next((host for host in hosts if host in load.retried and _is_mistaken(view, pod, host)), "")
+    grade = Grade.DEGRADED if mistaken else Grade.NOTE
     if not view.nodes.may_exec(pod):
-        remedy = "to see the names, ask as a user who may create pods/exec"
-        return note(state, Cause("failed-lookups", "DNS lookups of pod {pod} keep failing", pod=pod.name), remedy)
-    fault = stale.in_lookup(view, pod, hosts[0]) or hostnames.unresolved(view, pod, hosts[0])
+        cause = Cause("failed-lookups", "DNS lookups of pod {pod} keep failing", pod=pod.name)
+        return replace(note(state, cause, "to see the names, ask as a user who may create pods/exec"), grade=grade)
+    host = mistaken or hosts[0]
+    fault = stale.in_lookup(view, pod, host) or hostnames.unresolved(view, pod, host)
     failing = Cause("failed-lookups", "lookups of {hosts} keep failing", hosts=listed(hosts))
     if fault is None:
         fault = wrong("", failing, "correct the host name, or check the node's DNS servers")
-    return replace(fault, grade=Grade.NOTE, state=state, error=f"'{hosts[0]}'", details=(context(failing),))
+    return replace(fault, grade=grade, state=state, error=f"'{host}'", details=(context(failing),))
+
+
+def _is_mistaken(view: View, pod: Pod, host: str) -> bool:
+    """Whether the cluster shows why a name that is meant for a Service does not resolve."""
+    fault = hostnames.unresolved(view, pod, host)
+    return fault is not None and fault.cause.code not in AWAITED_PEERS and hostnames.means_service(view, pod, host)

@@ -7,7 +7,7 @@ from dataclasses import replace
 from control.insight.health.relations import selects
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
-from control.insight.why.clues import graph
+from control.insight.why.clues import graph, spelling
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field, Grade, label, wrong
 from control.insight.why.fixes import Fix, advise_check, fix_spec
@@ -39,7 +39,33 @@ def unresolved(view: View, pod: Pod, host: str) -> Explanation | None:
     if place is None or not view.is_missing(Service, *place):
         return None
     remedy = "create it, or correct the host name. A Service in another namespace is NAME.NAMESPACE"
-    return replace(wrong("", missing.absence(view, "Service", *place), remedy), error=f"'{host}'")
+    cause = missing.absence(view, "Service", *place, similar=_near_names(view, pod, *place))
+    return replace(wrong("", cause, remedy), error=f"'{host}'")
+
+
+def means_service(view: View, pod: Pod, host: str) -> bool:
+    """Whether a host name is meant for a Service: one that has or had this name, or nearly, or in another namespace."""
+    place = place_of(view, host, pod.namespace)
+    if place is None:
+        return view.get(Service, pod.namespace, host.partition(".")[2]) is not None  # a pod's name, such as db-0.db
+    key = graph.key(view, "Service", *place)
+    return bool(
+        view.writes(*key)
+        or view.get(Service, *place)
+        or _near_names(view, pod, *place)
+        or missing.other_namespaces(view, key)
+    )
+
+
+def _near_names(view: View, client: Pod, namespace: str, name: str) -> list[str]:
+    """Return the Services whose names nearly match that of a missing one, the closest first."""
+    key = graph.key(view, "Service", namespace, name)
+    if view.writes(*key):  # it existed, so its name is right
+        return []
+    if typo := missing.meant(view, key):
+        return [typo]
+    others = (service for service in view.list(Service, namespace) if not selects(service, client))
+    return sorted((service.name for service in others if spelling.is_variant(name, service.name)), key=len)
 
 
 def unpublished(view: View, client: Pod, host: str) -> Explanation | None:

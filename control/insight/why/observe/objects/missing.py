@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from difflib import get_close_matches
 from typing import Final
@@ -84,16 +84,24 @@ def _required(view: View, holder: graph.Key) -> Iterator[graph.Use]:
             yield use
 
 
-def absence(view: View, kind: str, namespace: str, name: str) -> Cause:
-    """Say that an object does not exist, with a similar name or the namespaces that have it."""
+def absence(view: View, kind: str, namespace: str, name: str, similar: Sequence[str] | None = None) -> Cause:
+    """Say that an object does not exist, with a similar name or the namespaces that have it.
+
+    A caller that knows better which names are `similar` passes them.
+    """
     key = graph.key(view, kind, namespace, name)
     cause = Cause("not-found", "{object} does not exist in namespace {namespace}", object=key.ref, namespace=namespace)
-    if similar := _similar(view, key):
+    if similar := (_similar(view, key) if similar is None else similar):
         return cause.wrapped("{cause} (did you mean {similar}?)", similar=similar[0])
-    namespaces = [] if view.writes(*key) else view.list(Namespace)[:MAX_NAMESPACES]
-    if others := [entry.name for entry in namespaces if view.get(kind, entry.name, name)]:
+    if others := other_namespaces(view, key):
         return cause.wrapped("{cause}, only in {namespaces}", namespaces=listed(others))
     return cause
+
+
+def other_namespaces(view: View, key: graph.Key) -> list[str]:
+    """Return the namespaces in which the caller can read an object with the name of a missing one."""
+    namespaces = [] if view.writes(*key) else view.list(Namespace)[:MAX_NAMESPACES]
+    return [entry.name for entry in namespaces if view.get(key.kind, entry.name, key.name)]
 
 
 def _similar(view: View, key: graph.Key) -> list[str]:

@@ -16,6 +16,7 @@ from steersman_common.nodes.inspections import (
     ListSockets,
     Lookup,
     MeasureNode,
+    MeasurePaths,
     MeasurePod,
     Outcome,
     Resolution,
@@ -85,6 +86,7 @@ def client_and_service(client: dict[str, Any] | None = None, **spec: Any) -> Sce
         Resolve: resolution(Lookup.RESOLVED, "10.96.0.7"),
         ListSockets: Sockets((Socket("TCP", "0.0.0.0", 80),), {80: OK}),
         Connect: [OK, OK],
+        MeasurePaths: {"node-1": None},
     }
     return world
 

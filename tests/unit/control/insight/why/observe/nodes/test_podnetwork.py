@@ -10,9 +10,9 @@ from steersman.types import Node
 from steersman_common.checks.health import HOST_CHECK_FAILED, judge_nodes
 from steersman_common.nodes import conditionfields
 from steersman_common.nodes.conditionfields import FailedPath, PodNetworkProblem
-from steersman_common.nodes.inspections import Connect
+from steersman_common.nodes.inspections import Connect, MeasurePaths, PathFault
 from tests.unit.control.insight.why.situations import LOST, OK, OWNER, WEB, client_and_service, deployed, service
-from tests.unit.control.insight.why.world import Scene, node, pod
+from tests.unit.control.insight.why.world import Scene, node, pod, texts
 
 PROBLEM = {
     "type": "PodNetworkProblem",
@@ -109,3 +109,19 @@ def test_a_missing_kernel_feature_is_read_from_the_agents_event() -> None:
     world.put(node())
     world.event("Node", "node-1", HOST_CHECK_FAILED, "kernel: no SCTP. Fix: load it")
     assert "no SCTP" in world.why("Node", "node-1").answer
+
+
+def test_lost_large_packets_are_measured_without_waiting_for_a_condition() -> None:
+    world = client_and_service()
+    world.agents.replies[MeasurePaths] = {"node-1": PathFault("large packets are lost", "lower the MTU")}
+    answer = world.why("Service", "web", client="shell")
+    assert (answer.state, answer.cause, answer.remedy) == ("wrong", "large packets are lost", "lower the MTU")
+
+
+@pytest.mark.parametrize("reply", [None, {}], ids=["old agent", "no reply to pings"])
+def test_a_path_that_was_not_measured_is_reported_as_unchecked(reply: dict[str, PathFault] | None) -> None:
+    world = client_and_service()
+    world.agents.replies[MeasurePaths] = reply
+    answer = world.why("Service", "web", client="shell")
+    assert (answer.state, "not every step was checked" in answer.answer) == ("fine", True)
+    assert "large packets: not checked" in texts(answer)

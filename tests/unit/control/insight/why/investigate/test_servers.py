@@ -1,0 +1,87 @@
+"""The answer about a client that logs errors leads to the server that has a problem."""
+
+import pytest
+
+from control.insight.why.answer import overview
+from steersman_common.nodes.inspections import MeasurePaths, PathFault
+from tests.unit.control.insight.why.situations import env
+from tests.unit.control.insight.why.world import Scene, above_evidence, crashed, node, pod
+
+RELAYED = "redis.exceptions.ResponseError: MISCONF Errors writing the snapshot, so writes are disabled"
+READ_ONLY = "ERROR cannot open /data/temp.rdb for saving: Read-only file system"
+
+
+def with_server(error, *, server_log=READ_ONLY, namespace="default", state=None):
+    """A client that repeats an error, and a ready server that cannot write its files."""
+    world = Scene()
+    world.put(node())
+    world.put({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
+    spec = {"selector": {"app": "store"}, "ports": [{"port": 6379}], "clusterIP": "10.96.0.7"}
+    world.put(
+        {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "store", "namespace": namespace}, "spec": spec}
+    )
+    container = {"securityContext": {"readOnlyRootFilesystem": True}}
+    server = pod("store-0", ready=True, labels={"app": "store"}, container=container)
+    server["metadata"]["namespace"] = namespace
+    world.put(server)
+    settings = env(STORE=f"store.{namespace}:6379")
+    world.put(pod("client", state, on="node-2", ready=state is None, labels={"app": "client"}, container=settings))
+    world.logs |= {"client": [error] * 3, "store-0": [server_log] * 3}
+    return world
+
+
+@pytest.mark.parametrize("state", [None, crashed(1)], ids=["ready", "crashing"])
+@pytest.mark.parametrize("error", [RELAYED, "ERROR write to store:6379 was rejected"])
+def test_the_answer_has_the_servers_cause_and_the_command_that_explains_it(error, state):
+    world = with_server(error, state=state)
+    answer = world.why("Pod", "client")
+    assert (answer.state, answer.command) == ("wrong", "steer why pod/store-0 -n default")
+    assert world.why("Pod", "store-0").cause in above_evidence(answer)
+
+
+def test_the_list_shows_the_client_as_a_consequence_of_its_server():
+    (problem,) = overview.answer(with_server(RELAYED).view(), "", lambda: False).problems
+    assert "client" in [effect.object.name for effect in problem.problems]
+
+
+@pytest.mark.parametrize(
+    "error", ["ERROR cannot parse the template", "ERROR 503 response from http://mail.example.test"]
+)
+def test_an_unrelated_error_keeps_its_state_and_its_fix(error):
+    expected = with_server(error, server_log="saved").why("Pod", "client")
+    answer = with_server(error).why("Pod", "client")
+    assert (answer.state, answer.cause, answer.remedy) == (expected.state, expected.cause, expected.remedy)
+    assert "store-0" in above_evidence(answer)
+
+
+def test_a_healthy_server_is_not_mentioned():
+    answer = with_server(RELAYED, server_log="saved").why("Pod", "client")
+    assert (answer.state, "store-0" in above_evidence(answer)) == ("fine", False)
+
+
+def test_a_client_without_errors_is_fine():
+    assert with_server("request served").why("Pod", "client").state == "fine"
+
+
+def test_the_way_leads_through_a_server_that_is_a_client_itself():
+    world = with_server(RELAYED)
+    world.put(
+        "{apiVersion: v1, kind: Service, metadata: {name: api}, spec: {selector: {app: client}, ports: [port: 80]}}"
+    )
+    world.put(pod("front", ready=True, container=env(API="http://api")))
+    world.logs["front"] = ["ERROR status 500 from http://api/cart"] * 3
+    assert world.why("Pod", "front").command == "steer why pod/client -n default"
+
+
+def test_a_server_in_another_namespace_is_named_only_to_those_who_may_read_it():
+    world = with_server(RELAYED, namespace="data")
+    assert world.why("Pod", "client").command == "steer why pod/store-0 -n data"
+    world.forbidden_namespaces = {"data"}
+    assert b"store-0" not in world.why("Pod", "client").encode()
+
+
+def test_a_client_that_times_out_is_told_about_lost_large_packets():
+    world = with_server("wget: error: download timed out", server_log="saved")
+    world.agents.replies[MeasurePaths] = {"node-1": PathFault("large packets are lost", "lower the MTU")}
+    answer = world.why("Pod", "client")
+    assert (answer.state, answer.cause, answer.remedy) == ("wrong", "large packets are lost", "lower the MTU")
