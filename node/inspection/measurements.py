@@ -55,21 +55,30 @@ class Meter:
         services = tuple(name for name in used or () if name.endswith(".svc"))  # an older server reports its failures
         starts = [container.state.started_at for container in local.every() if isinstance(container.state, Running)]
         running_s = min(map(self._age_s, starts), default=age_s)
-        counts = (failed or {}) | (used or {})
-        retried = retried_names(server, ReportRequest(local.ip, running_s, domains), counts)
+        retried = None
+        if failed is not None:
+            retried = retried_names(server, ReportRequest(local.ip, running_s, domains), failed | (used or {}))
         return PodLoad(containers, failed, self.node(), services, retried=retried)
 
     def _age_s(self, time: str) -> float:
         return (self._clock.now() - parse_time(time)).total_seconds()
 
 
-def retried_names(server: tuple[str, int], run: ReportRequest, counts: Mapping[str, int]) -> tuple[str, ...]:
-    """Return the names that a pod has looked up repeatedly, and again lately. `run` covers its containers' run."""
+def retried_names(server: tuple[str, int], run: ReportRequest, counts: Mapping[str, int]) -> tuple[str, ...] | None:
+    """Return the names that a pod has looked up repeatedly, and again lately, or None if that is not known.
+
+    `run` covers the time since the last of its containers started.
+    """
     repeated = [name for name, count in counts.items() if count >= MIN_RETRIES]
     window_s = min(run.seconds - START_UP_S, RETRY_WINDOW_S)
-    if not repeated or window_s <= 0:
+    if window_s <= 0:
+        return None
+    if not repeated:
         return ()
     recent: set[str] = set()
     for services in (False, True):
-        recent.update(count_lookups(server, ReportRequest(run.client, window_s, run.searches, services)) or ())
+        report = count_lookups(server, ReportRequest(run.client, window_s, run.searches, services))
+        if report is None:
+            return None
+        recent.update(report)
     return tuple(name for name in repeated if name in recent)

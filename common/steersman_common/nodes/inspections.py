@@ -319,7 +319,8 @@ class PodLoad(Struct, frozen=True):
     node: NodeLoad = NodeLoad()
     services: tuple[str, ...] = ()  # the host names of the Services that the pod has looked up
     misplaced: tuple[MisplacedData, ...] = ()
-    retried: tuple[str, ...] = ()  # those of the failed names and Services that the pod still keeps looking up
+    # Those of the failed names and Services that the pod keeps looking up. None: not known, or it is still starting.
+    retried: tuple[str, ...] | None = None
 
 
 class ListKeptLogs(Struct, frozen=True, tag=True):

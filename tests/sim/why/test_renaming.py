@@ -63,6 +63,6 @@ def verdicts(simulate, mistake, rotation=None):
 @pytest.mark.parametrize("name", sample([*ALWAYS, *(name for name in MISTAKES if name not in ALWAYS)]))
 def test_renaming_keeps_the_state_and_the_code(simulate, name):
     expected = verdicts(simulate, MISTAKES[name])
-    assert "wrong" in {state for state, _, _ in expected}
+    assert {state for state, _, _ in expected} != {"fine"}
     for rotation in sample(ROUNDS):
         assert verdicts(simulate, MISTAKES[name], rotation) == expected, rotation

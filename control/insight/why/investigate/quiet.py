@@ -63,6 +63,8 @@ def _of_pod(view: View, pod: Pod, state: str) -> Iterator[Explanation]:
         output = view.read_log(pod.namespace, log) or ()
         reading = errors.read(output[-RECENT_LINES:], has_exited=False)
         logged = reading.errors
+        if reading.last_words not in logged:  # it has continued, perhaps without an optional host
+            logged = [line for line in logged if not dependencies.has_given_up(view, pod, line)]
         if not logged:
             continue
         remedy = advise_log("read its log", log, pod.namespace)

@@ -1,20 +1,20 @@
 """Leads from a client that logs errors to a server that is ready, but has a problem of its own.
 
-`dependencies.py` has the servers that cannot be reached. A server's problem is always mentioned. It changes the fix, and
-makes the client's errors a problem, only if the error comes from a server: it has that Service's address, or it has no
-address and reports a reply or a failed connection.
+`dependencies.py` has the servers that cannot be reached. A server's problem is always mentioned. It makes the client's
+errors a problem only if they come from a server: they have that Service's address, or they have no address and report a
+reply or a failed connection. For an error of unknown origin, the advice is conditional.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from control.insight.why.clues import errors, graph
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Grade, context, label
-from control.insight.why.fixes import advise_check
+from control.insight.why.fixes import Advice, Purpose, advise_check
 from control.insight.why.investigate import reasoning
 from control.insight.why.investigate.reasoning import Report
 from control.insight.why.observe.applications import dependencies
@@ -28,6 +28,21 @@ MAX_PODS: Final = 3  # examined for each Service
 MAX_DEPTH: Final = 2  # servers of servers
 
 Explain = Callable[[graph.Key, Document], Explanation]
+
+
+class ServerFault(NamedTuple):
+    """What is wrong with a pod behind a Service. It may be only a note about errors in its log."""
+
+    service: Service
+    pod: Pod
+    explanation: Explanation
+
+    @property
+    def is_problem(self) -> bool:
+        return self.explanation.grade <= Grade.DEGRADED
+
+    def advice(self, text: str) -> Advice:
+        return advise_check(text, "steer why pod/{}", self.pod.name, namespace=self.pod.namespace)
 
 
 def follow(view: View, problem: Explanation, explain: Explain) -> Explanation:
@@ -46,11 +61,16 @@ def follow(view: View, problem: Explanation, explain: Explain) -> Explanation:
         endpoints = [pod for service in sources for pod in services.endpoints(view, service)]
         if isinstance(loss := packets.large_packets_lost(view, client, endpoints), Explanation):
             return _caused_by_network(problem, loss)
-    for service in sorted(used, key=lambda service: service not in sources):
-        for server in services.endpoints(view, service)[:MAX_PODS]:
-            if fault := _fault_of(view, server, report, explain):
-                mentioned = _with_server(problem, service, server, fault)
-                return _led_to(view, mentioned, server, fault) if service in sources else mentioned
+    faults = [fault for service in used for fault in _faults(view, service, report, explain)]
+    if not faults:
+        return problem
+    fault = min(faults, key=lambda fault: (not fault.is_problem, fault.service not in sources))
+    problem = _mentioned(problem, fault)
+    if fault.is_problem and fault.service in sources:
+        return _caused_by_server(view, problem, client, fault)
+    if fault.service in sources or (fault.is_problem and not errors.names_address(report.telling)):
+        advice = fault.advice(f"if the error comes from Service {fault.service.name}, check its pod")
+        return replace(problem, remedy=advice) if _only_reads_log(problem) else problem
     return problem
 
 
@@ -61,28 +81,36 @@ def _may_come_from(view: View, report: Report, service: Service) -> bool:
     return is_remote and not errors.names_address(report.telling)
 
 
-def _fault_of(view: View, server: Pod, report: Report, explain: Explain) -> Explanation | None:
-    """Return a server's problem. A slow server explains only a failed connection, such as a timeout."""
-    document = view.get("Pod", server.namespace, server.name)
-    if document is None:
-        return None
-    fault = explain(graph.key(view, "Pod", server.namespace, server.name), document)
-    is_slow = fault.rule not in ("", "failed-lookups")
-    return fault if fault.grade <= Grade.DEGRADED and (report.lacks_connection or not is_slow) else None
+def _faults(view: View, service: Service, report: Report, explain: Explain) -> Iterator[ServerFault]:
+    """Yield the problems and repeated errors of a Service's pods. A slow server explains only a failed connection."""
+    for server in services.endpoints(view, service)[:MAX_PODS]:
+        document = view.get("Pod", server.namespace, server.name)
+        if document is None:
+            continue
+        explanation = explain(graph.key(view, "Pod", server.namespace, server.name), document)
+        is_slow = explanation.rule not in ("", "failed-lookups")
+        fault = ServerFault(service, server, explanation)
+        if (fault.is_problem or explanation.is_logged) and (report.lacks_connection or not is_slow):
+            yield fault
 
 
-def _with_server(problem: Explanation, service: Service, server: Pod, fault: Explanation) -> Explanation:
-    text = f"it uses Service {service.name}, whose pod {server.name} has a problem: {fault.cause}"
-    finding = Finding(text=f"Pod {server.name} {fault.state}", object=label("pod", server.name))
-    return replace(problem, details=(*problem.details, context(text)), findings=(finding, *problem.findings))
+def _mentioned(problem: Explanation, fault: ServerFault) -> Explanation:
+    name = fault.pod.name
+    state = "has a problem" if fault.is_problem else "logs errors too"
+    detail = context(f"it uses Service {fault.service.name}, whose pod {name} {state}: {fault.explanation.cause}")
+    finding = Finding(text=f"Pod {name} {fault.explanation.state}", object=label("pod", name))
+    return replace(problem, details=(*problem.details, detail), findings=(finding, *problem.findings))
 
 
-def _led_to(view: View, problem: Explanation, server: Pod, fault: Explanation) -> Explanation:
-    assert problem.pod is not None
-    remedy = advise_check("check the server first", "steer why pod/{}", server.name, namespace=server.namespace)
+def _only_reads_log(problem: Explanation) -> bool:
+    return isinstance(problem.remedy, Advice) and problem.remedy.purpose is Purpose.READ_LOG
+
+
+def _caused_by_server(view: View, problem: Explanation, client: Pod, fault: ServerFault) -> Explanation:
     origin = problem.origin
-    if server.namespace == problem.pod.namespace:
-        origin = fault.origin or pods.workload_ref(view, server)
+    if fault.pod.namespace == client.namespace:
+        origin = fault.explanation.origin or pods.workload_ref(view, fault.pod)
+    remedy = fault.advice("check the server first")
     return replace(problem, grade=_at_least_degraded(problem), remedy=remedy, origin=origin)
 
 

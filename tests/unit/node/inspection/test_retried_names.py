@@ -18,7 +18,7 @@ RESOLVES = RCODE.NOERROR
     [
         ({0: FAILS, 10: FAILS, 20: FAILS}, 25, ("db",)),
         ({0: RESOLVES, 10: RESOLVES, 20: RESOLVES}, 25, ("db.default.svc",)),
-        ({0: FAILS, 1: FAILS, 2: FAILS}, 5, ()),
+        ({0: FAILS, 1: FAILS, 2: FAILS}, 5, None),
         ({0: FAILS, 5: FAILS, 10: FAILS}, 25, ()),
         ({20: FAILS, 30: FAILS, 40: FAILS}, 90, ()),
         ({0: FAILS, 10: FAILS, 20: FAILS, 24: RESOLVES}, 25, ()),

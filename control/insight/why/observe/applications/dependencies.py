@@ -110,11 +110,21 @@ def retried(view: View, pod: Pod) -> Iterator[Explanation]:
     (load,) = view.nodes.pod_loads([pod])
     if not isinstance(load, PodLoad) or not view.nodes.may_exec(pod):
         return
-    for service, _ in graph.services_in(view, pod.namespace, " ".join(load.retried)):
+    for service, _ in graph.services_in(view, pod.namespace, " ".join(load.retried or ())):
         addresses = {address: field for address, field in _addresses(view, pod).items() if address[0] == service}
         faults = [fault for fault in _unreachable(view, pod, addresses) if fault.grade is Grade.WRONG]
         if faults and len(faults) == len(addresses):
             yield faults[0]
+
+
+def has_given_up(view: View, pod: Pod, error: str) -> bool:
+    """Whether an error is about a failed lookup, and the node has seen that the pod does not keep trying any name."""
+    if not errors.unresolved_host(error):
+        return False
+    (load,) = view.nodes.pod_loads([pod])
+    if not isinstance(load, PodLoad) or load.retried is None:
+        return False
+    return set(load.retried).isdisjoint(load.failed_lookups or ())
 
 
 def used_services(view: View, pod: Pod) -> Iterator[Service]:
@@ -240,7 +250,8 @@ def failed_lookups(view: View, pod: Pod, load: PodLoad) -> Explanation | None:
     hosts = [host for host, count in (load.failed_lookups or {}).items() if count >= minimum]
     if not hosts:
         return None
-    mistaken = next((host for host in hosts if host in load.retried and _is_mistaken(view, pod, host)), "")
+    continuing = [host for host in hosts if host in (load.retried or ())]
+    mistaken = next((host for host in continuing if _is_mistaken(view, pod, host)), "")
     grade = Grade.DEGRADED if mistaken else Grade.NOTE
     if not view.nodes.may_exec(pod):
         cause = Cause("failed-lookups", "DNS lookups of pod {pod} keep failing", pod=pod.name)
@@ -250,6 +261,8 @@ def failed_lookups(view: View, pod: Pod, load: PodLoad) -> Explanation | None:
     failing = Cause("failed-lookups", "lookups of {hosts} keep failing", hosts=listed(hosts))
     if fault is None:
         fault = wrong("", failing, "correct the host name, or check the node's DNS servers")
+    if mistaken and pod.ready and len(pod.spec.containers) == 1:  # a lookup does not show its container
+        fault = replace(fault, log=LogReference(pod=pod.name, container=pod.spec.containers[0].name))
     return replace(fault, grade=grade, state=state, error=f"'{host}'", details=(context(failing),))
 
 

@@ -44,14 +44,23 @@ def test_the_list_shows_the_client_as_a_consequence_of_its_server():
     assert "client" in [effect.object.name for effect in problem.problems]
 
 
-@pytest.mark.parametrize(
-    "error", ["ERROR cannot parse the template", "ERROR 503 response from http://mail.example.test"]
-)
-def test_an_unrelated_error_keeps_its_state_and_its_fix(error):
+def test_an_error_with_another_address_keeps_its_state_and_its_fix():
+    error = "ERROR 503 response from http://mail.example.test"
     expected = with_server(error, server_log="saved").why("Pod", "client")
     answer = with_server(error).why("Pod", "client")
     assert (answer.state, answer.cause, answer.remedy) == (expected.state, expected.cause, expected.remedy)
     assert "store-0" in above_evidence(answer)
+
+
+def test_an_error_of_unknown_origin_keeps_its_state_and_gets_conditional_advice():
+    answer = with_server("ERROR cannot store the order").why("Pod", "client")
+    assert (answer.state, answer.command) == ("fine", "steer why pod/store-0 -n default")
+    assert answer.fix.startswith("if the error comes from Service store")
+
+
+def test_a_server_that_only_repeats_errors_is_quoted_but_makes_no_problem():
+    answer = with_server(RELAYED, server_log="ERROR background saving failed").why("Pod", "client")
+    assert (answer.state, "background saving failed" in above_evidence(answer)) == ("fine", True)
 
 
 def test_a_healthy_server_is_not_mentioned():

@@ -169,3 +169,21 @@ def test_a_broken_service_is_not_blamed_because_its_name_is_a_word_of_the_error(
     world.put(pod("client", crashed(1)))
     world.logs["client"] = ["error: could not connect to server at 192.0.2.9:5432: connection refused"]
     assert world.why("Pod", "client").code != "selector-matches-nothing"
+
+
+@pytest.mark.parametrize(
+    ("last_line", "retried", "state"),
+    [("started", (), "fine"), ("started", None, "wrong"), ("nc: bad address 'cache'", (), "wrong")],
+    ids=["got over it", "not measured", "stuck at it"],
+)
+def test_a_logged_lookup_is_over_if_the_program_continues_without_trying_again(last_line, retried, state):
+    world = client_of("cache-service")
+    world.logs["client"] = [*["nc: bad address 'cache'"] * 3, last_line]
+    world.agents.replies[MeasurePod] = {"failed_lookups": {"cache": 3}, "retried": retried}
+    assert world.why("Pod", "client").state == state
+
+
+def test_the_answer_about_failing_lookups_refers_to_the_log():
+    world = client_of("database-service")
+    fails_to_resolve(world, "database")
+    assert world.why("Pod", "client").log.pod == "client"
