@@ -39,11 +39,12 @@ def unresolved(cron_job: CronJob, jobs: Iterable[Job]) -> FailedRun | None:
         parse_time(run.created)
     except (msgspec.DecodeError, ValueError):
         return None
-    is_inherited = run.created < cron_job.metadata.creation_timestamp  # from an exported manifest or a backup
-    return None if is_inherited or _is_superseded(run, cron_job, jobs) else run
+    return None if _is_outdated(run, cron_job, jobs) else run
 
 
-def _is_superseded(run: FailedRun, cron_job: CronJob, jobs: Iterable[Job]) -> bool:
+def _is_outdated(run: FailedRun, cron_job: CronJob, jobs: Iterable[Job]) -> bool:
+    if run.created < cron_job.metadata.creation_timestamp:  # from an exported manifest or a backup
+        return True
     if (cron_job.status.last_successful_time or "") > run.created:
         return True
     return any(job.status.finished and job.metadata.creation_timestamp > run.created for job in jobs)
@@ -55,7 +56,7 @@ def update(cron_job: CronJob, jobs: Iterable[Job], expired: Iterable[Job], now: 
     runs = [unresolved(cron_job, jobs)]
     for job in expired:
         run = _failed_run(job)
-        if run is not None and not _is_superseded(run, cron_job, jobs):
+        if run is not None and not _is_outdated(run, cron_job, jobs):
             runs.append(run)
     plausible = [run for run in runs if run is not None and not is_future(run.created, now)]
     last = max(plausible, key=lambda run: (run.created, run.job), default=None)
