@@ -22,7 +22,15 @@ from steersman_common.backups.savedobjects import mappings
 
 MAX_WRITES: Final = 1000  # of one change; planning the undo of a larger one would delay the answer
 ACCOUNTING: Final = ("ipaddresses.networking.k8s.io", "resourcequotas")  # written together with other objects
-DELETING_FIELDS: Final = ("metadata.ownerReferences", "metadata.finalizers", "spec.taints")
+AUTOSCALERS: Final = "horizontalpodautoscalers.autoscaling"
+DELETING_FIELDS: Final = (
+    "metadata.ownerReferences",
+    "metadata.finalizers",
+    "spec.taints",
+    "spec.ttlSecondsAfterFinished",
+    "spec.successfulJobsHistoryLimit",
+    "spec.failedJobsHistoryLimit",
+)
 SCALING_FIELDS: Final = (
     "spec.replicas",
     "spec.minReplicas",
@@ -105,23 +113,31 @@ def _may_delete_claim(view: View, entry: Inverse, timeline: Timeline) -> bool:
     resource = timeline.resource
     document = timeline.now
     if step.action == "create" or document is None:
-        return False
+        return entry.document is not None and _scales_claims_away(view, timeline, entry.document)
     if resource.qualified in (CLAIMS, VOLUMES, TRASH):
         return True
     if any("volumeClaimTemplate" in mapping for mapping in mappings(document.get("spec"))):
         return True  # the claims of ephemeral volumes go with their pods
-    if resource.is_custom:  # its operator decides, and may own claims without an owner reference
-        return not _has_no_claims(view, timeline.namespace)
+    if resource.is_custom:  # its operator decides, and may manage claims in any namespace
+        return not _has_no_claims(view)
     if step.action == "delete" or any(path.startswith(DELETING_FIELDS) for path in step.fields):
         return not resource.namespaced or _may_own_claim(view, timeline.namespace, document["metadata"]["uid"])
-    if resource.kind == "HorizontalPodAutoscaler":
-        target = document["spec"]["scaleTargetRef"]
-        if target["kind"] != "StatefulSet":
-            return False
-        stateful_set = view.get("apps/v1/StatefulSet", timeline.namespace, target["name"])
-        return stateful_set is None or _deletes_claims_when_scaled(stateful_set)
-    is_scaled = any(path.startswith(SCALING_FIELDS) for path in step.fields)
-    return is_scaled and any(map(_deletes_claims_when_scaled, (document, entry.document or document)))
+    if resource.qualified != AUTOSCALERS and not any(path.startswith(SCALING_FIELDS) for path in step.fields):
+        return False
+    return any(_scales_claims_away(view, timeline, version) for version in (document, entry.document or document))
+
+
+def _scales_claims_away(view: View, timeline: Timeline, document: Document) -> bool:
+    """Whether an object is, or autoscales, a StatefulSet that deletes claims when it is scaled down."""
+    if timeline.resource.qualified == "statefulsets.apps":
+        return _deletes_claims_when_scaled(document)
+    if timeline.resource.qualified != AUTOSCALERS:
+        return False
+    target = document["spec"]["scaleTargetRef"]
+    if target["kind"] != "StatefulSet":
+        return False
+    stateful_set = view.get("apps/v1/StatefulSet", timeline.namespace, target["name"])
+    return stateful_set is None or _deletes_claims_when_scaled(stateful_set)
 
 
 def _deletes_claims_when_scaled(workload: Document) -> bool:
@@ -129,8 +145,8 @@ def _deletes_claims_when_scaled(workload: Document) -> bool:
     return policy.get("whenScaled") == "Delete"
 
 
-def _has_no_claims(view: View, namespace: str) -> bool:
-    return view.may_list("PersistentVolumeClaim", namespace) and not view.list("PersistentVolumeClaim", namespace)
+def _has_no_claims(view: View) -> bool:
+    return view.may_list("PersistentVolumeClaim", "") and not view.list("PersistentVolumeClaim", "")
 
 
 def _may_own_claim(view: View, namespace: str, uid: str) -> bool:

@@ -23,6 +23,11 @@ def stateful_set(replicas, when_scaled):
     return manifest("StatefulSet", "db", api_version="apps/v1", spec=spec)
 
 
+def job(time_to_live):
+    spec = {"template": {"spec": {"containers": []}}, "ttlSecondsAfterFinished": time_to_live}
+    return manifest("Job", "import", api_version="batch/v1", spec=spec)
+
+
 def after_change(*same_command, before=(), afterwards=()):
     """A pod crashes after a command that has changed its ConfigMap, and has written other objects."""
     world = Scene()
@@ -66,6 +71,7 @@ def test_the_advice_counts_the_objects_of_a_large_change():
             id="owner-of-owner",
         ),
         pytest.param(lambda: after_change(stateful_set(3, "Delete"), before=[stateful_set(1, "Delete")]), id="scale"),
+        pytest.param(lambda: after_change(job(86400), before=[job(60), claim("import")]), id="time-to-live"),
     ],
 )
 def test_an_undo_that_deletes_a_claim_is_not_advised(change):
@@ -85,6 +91,16 @@ def test_an_undo_whose_effects_the_user_cannot_see_is_not_advised(hidden):
     world.forbidden = {hidden}
     assert_suspected_without_undo(world)
     assert "secrets" not in world.why("Pod", "web").hidden
+
+
+@pytest.mark.parametrize(("when_scaled", "is_advised"), [("Delete", False), ("Retain", True)])
+def test_an_autoscaler_is_not_restored_if_its_limit_may_delete_claims(when_scaled, is_advised):
+    world = Scene()
+    world.put(stateful_set(5, when_scaled))
+    spec = {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db"}, "maxReplicas": 2}
+    world.put(manifest("HorizontalPodAutoscaler", "db", api_version="autoscaling/v2", spec=spec))
+    world.delete("HorizontalPodAutoscaler", "db")
+    assert ("undo" in world.why("HorizontalPodAutoscaler", "db").remedy) == is_advised
 
 
 def test_an_undo_with_a_conflict_is_not_advised():
