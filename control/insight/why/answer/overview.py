@@ -309,11 +309,15 @@ def _finding(problem: Answer, text: str) -> Finding:
     return Finding(text=text, object=place, findings=problem.findings)
 
 
+def _distance_from_cause(entry: Symptom) -> tuple[int, ...]:
+    """A degraded server can be the cause of a client that fails completely, so both grades rank alike at first."""
+    grade = entry.explanation.grade
+    return max(grade, Grade.DEGRADED), entry.explanation.is_symptom, entry.key.ref != entry.origin, grade
+
+
 def _problem(view: View, group: Sequence[Symptom]) -> Answer:
     """Merge the symptoms of one origin into an answer: the root cause, with the other symptoms as its findings."""
-    root = min(
-        group, key=lambda entry: (entry.explanation.grade, entry.explanation.is_symptom, entry.key.ref != entry.origin)
-    )
+    root = min(group, key=_distance_from_cause)
     effects = [symptom.answer(view) for symptom in group if symptom is not root]
     consequences = (_finding(effect, effect.problem) for effect in effects)
     return replace(

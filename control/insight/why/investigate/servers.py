@@ -1,8 +1,8 @@
 """Leads from a client that logs errors to a server that is ready, but has a problem of its own.
 
 `dependencies.py` has the servers that cannot be reached. A server's problem is always mentioned. It makes the client's
-errors a problem only if they come from a server: they have that Service's address, or they have no address and report a
-reply or a failed connection. For an error of unknown origin, the advice is conditional.
+errors a problem only if they have the address of that server's Service. For an error of unknown origin, the advice is
+conditional.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ def follow(view: View, problem: Explanation, explain: Explain) -> Explanation:
         return problem
     fault = min(faults, key=lambda fault: (not fault.is_problem, fault.service not in sources))
     problem = _mentioned(problem, fault)
-    if fault.is_problem and fault.service in sources:
+    if fault.is_problem and _comes_from(view, report, fault.service):
         return _caused_by_server(view, problem, client, fault)
     if fault.service in sources or (fault.is_problem and not errors.names_address(report.telling)):
         advice = fault.advice(f"if the error comes from Service {fault.service.name}, check its pod")
@@ -74,9 +74,14 @@ def follow(view: View, problem: Explanation, explain: Explain) -> Explanation:
     return problem
 
 
+def _comes_from(view: View, report: Report, service: Service) -> bool:
+    key = graph.key(view, "Service", service.namespace, service.name)
+    return key in dependencies.addressed(view, report.pod, report.telling)
+
+
 def _may_come_from(view: View, report: Report, service: Service) -> bool:
-    if named := dependencies.addressed(view, report.pod, report.telling):
-        return graph.key(view, "Service", service.namespace, service.name) in named
+    if dependencies.addressed(view, report.pod, report.telling):
+        return _comes_from(view, report, service)
     is_remote = report.lacks_connection or errors.is_relayed(report.telling)
     return is_remote and not errors.names_address(report.telling)
 

@@ -7,8 +7,8 @@ from steersman_common.nodes.inspections import MeasurePaths, PathFault
 from tests.unit.control.insight.why.situations import env
 from tests.unit.control.insight.why.world import Scene, above_evidence, crashed, node, pod
 
-RELAYED = "redis.exceptions.ResponseError: MISCONF Errors writing the snapshot, so writes are disabled"
 READ_ONLY = "ERROR cannot open /data/temp.rdb for saving: Read-only file system"
+RELAYED = "redis.exceptions.ResponseError: store:6379 has disabled writes after an error with its snapshot"
 
 
 def with_server(error, *, server_log=READ_ONLY, namespace="default", state=None):
@@ -39,8 +39,9 @@ def test_the_answer_has_the_servers_cause_and_the_command_that_explains_it(error
     assert world.why("Pod", "store-0").cause in above_evidence(answer)
 
 
-def test_the_list_shows_the_client_as_a_consequence_of_its_server():
-    (problem,) = overview.answer(with_server(RELAYED).view(), "", lambda: False).problems
+@pytest.mark.parametrize("state", [None, crashed(1)], ids=["ready", "crashing"])
+def test_the_list_shows_the_client_as_a_consequence_of_its_server(state):
+    (problem,) = overview.answer(with_server(RELAYED, state=state).view(), "", lambda: False).problems
     assert "client" in [effect.object.name for effect in problem.problems]
 
 
@@ -52,8 +53,17 @@ def test_an_error_with_another_address_keeps_its_state_and_its_fix():
     assert "store-0" in above_evidence(answer)
 
 
-def test_an_error_of_unknown_origin_keeps_its_state_and_gets_conditional_advice():
-    answer = with_server("ERROR cannot store the order").why("Pod", "client")
+@pytest.mark.parametrize(
+    "error",
+    [
+        "ERROR cannot store the order",
+        "ERROR sqlite3.OperationalError: no such table: users",
+        "ERROR 401 Unauthorized from the payment provider",
+        "redis.exceptions.ResponseError: MISCONF Errors writing the snapshot, so writes are disabled",
+    ],
+)
+def test_an_error_of_unknown_origin_keeps_its_state_and_gets_conditional_advice(error):
+    answer = with_server(error).why("Pod", "client")
     assert (answer.state, answer.command) == ("fine", "steer why pod/store-0 -n default")
     assert answer.fix.startswith("if the error comes from Service store")
 
@@ -83,7 +93,7 @@ def test_the_way_leads_through_a_server_that_is_a_client_itself():
 
 
 def test_a_server_in_another_namespace_is_named_only_to_those_who_may_read_it():
-    world = with_server(RELAYED, namespace="data")
+    world = with_server(RELAYED.replace("store:", "store.data:"), namespace="data")
     assert world.why("Pod", "client").command == "steer why pod/store-0 -n data"
     world.forbidden_namespaces = {"data"}
     assert b"store-0" not in world.why("Pod", "client").encode()
