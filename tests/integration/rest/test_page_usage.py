@@ -26,7 +26,8 @@ TRAFFIC = "/ui/api/traffic?namespace=default&name=shop"
 
 @pytest.fixture
 async def cluster(tmp_path: Path, request: pytest.FixtureRequest) -> AsyncIterator[InProcessCluster]:
-    async with InProcessCluster(tmp_path, getattr(request, "param", 1)) as members:
+    # The tests' nodes have no agents, and must stay Ready however long a page takes to load.
+    async with InProcessCluster(tmp_path, getattr(request, "param", 1), node_lease_s=3600) as members:
         yield members
 
 
