@@ -179,6 +179,7 @@ groups:
   # For the alerts that are not about an object's health. One cause must not fill a page with its symptoms.
   - name: symptoms
     rules:
+      # As for the node alerts, the conditions stand in while health is missing.
       - record: node:kube_node_status_condition:failing
         expr: |
           group by (node) (
@@ -188,6 +189,13 @@ groups:
               ),
               "node", "", "name"
             )
+            or (
+              last_over_time(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[1m]) == 0
+              or last_over_time(
+                kube_node_status_condition{job="kube-state-metrics", condition=~"(Memory|Disk|PID)Pressure", status="true"}[1m]
+              ) == 1
+            )
+              unless on (job) steersman_object_health_dropped_series{job="kube-state-metrics"} == 0
           )
       - record: namespace_pod:kube_pod_info:not_ready
         expr: |
