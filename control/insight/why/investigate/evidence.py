@@ -66,7 +66,12 @@ def investigate(view: View, subject: Key, problem: Explanation, depth: int = 0) 
         return _with_evidence(view, subject, _with_report(problem, report))
 
     def follow(lead: Explanation) -> Explanation:
-        return investigate(view, subject, lead if lead.pod or lead.is_symptom else replace(lead, pod=pod), depth + 1)
+        fault = investigate(view, subject, lead if lead.pod or lead.is_symptom else replace(lead, pod=pod), depth + 1)
+        if lead.pod is not None and lead.pod.key != pod.key and fault.cause.code != lead.cause.code:
+            return replace(
+                fault, cause=reasoning.of_server(fault.cause, lead.pod)
+            )  # only the lead had named the server
+        return fault
 
     if named := next(reasoning.named_faults(view, report, problem), None):
         return _caused_by(problem, follow(named), report)
@@ -115,8 +120,10 @@ def _slowed(problem: Explanation, hints: Sequence[Explanation]) -> Explanation:
 
 
 def _caused_by(problem: Explanation, fault: Explanation, report: Report) -> Explanation:
-    has_own_log = any(detail.kind == "log" for detail in fault.details)  # two excerpts would read as one
+    has_own_log = any(detail.kind == "log" for detail in fault.details)  # two excerpts would fill the screen
     quotes = reasoning.quotes(report.errors) if has_own_log else report.details
+    if has_own_log and fault.pod is not None and fault.pod.key != report.pod.key:
+        quotes += reasoning.quotes([f"(from pod {fault.pod.name})"])
     return replace(
         fault.behind(problem.state, Finding(text=str(problem.cause)), *problem.findings),
         grade=problem.grade if problem.grade is not Grade.WAITING else min(problem.grade, fault.grade),
@@ -284,7 +291,7 @@ def _remedy(
         if working and all(other.key == edit.key for other in suspects):
             template = working["spec"]["template"] | {"$patch": "replace"}
             template["metadata"]["labels"].pop(POD_TEMPLATE_HASH, None)
-            text = remedy.text if isinstance(remedy, Fix) and not is_vague else "correct the last change"
+            text = remedy.text if isinstance(remedy, Fix) and not is_vague else "correct that change"
             text += ", or restore the previous template, whose pod still works"
             return in_namespace(Fix(text, target, {"spec": {"template": template}}), edit.key.namespace)
     if edit.verb == "deleted" and (in_git := restore_in_git(view.writes(*edit.key))):

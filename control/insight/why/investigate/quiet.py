@@ -7,7 +7,7 @@ keeps trying the broken dependency.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from typing import Final
 
@@ -18,7 +18,7 @@ from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Grade, symptom
 from control.insight.why.fixes import advise_log
 from control.insight.why.investigate import evidence, reasoning
-from control.insight.why.observe.applications import dependencies, stale
+from control.insight.why.observe.applications import dependencies, hazards, stale
 from control.insight.why.observe.pods import pods
 from control.insight.why.ranking import by_severity
 from control.insight.why.wording import NOT_KNOWN
@@ -42,7 +42,9 @@ def request_logs(view: View, subject: Key) -> None:
 def examine(view: View, subject: Key, state: str) -> Explanation | None:
     """Return the worst symptom in the ready pods of an object, whose own `state` is fine."""
     request_logs(view, subject)
-    doubts = (doubt for pod in _ready_pods(view, subject) for doubt in _of_pod(view, pod, state))
+    document = view.get(subject.kind, subject.namespace, subject.name)
+    ignored = hazards.ignored_rules(document) if document else set()
+    doubts = (doubt for pod in _ready_pods(view, subject) for doubt in _of_pod(view, pod, state, ignored))
     return next(iter(by_severity(doubts)), None)
 
 
@@ -57,13 +59,16 @@ def _logs(pod: Pod) -> list[LogReference]:
     return [LogReference(pod=pod.name, container=container.name) for container in pod.spec.containers]
 
 
-def _of_pod(view: View, pod: Pod, state: str) -> Iterator[Explanation]:
+def _of_pod(view: View, pod: Pod, state: str, ignored: Collection[str]) -> Iterator[Explanation]:
     is_cut_off = any(dependencies.suspected(view, pod))
     for log in _logs(pod):
         output = view.read_log(pod.namespace, log) or ()
         reading = errors.read(output[-RECENT_LINES:], has_exited=False)
         logged = reading.errors
-        if reading.last_words not in logged:  # it has continued, perhaps without an optional host
+        if "failed-lookups" in ignored:
+            logged = [line for line in logged if not errors.unresolved_host(line)]
+        is_stuck = reading.is_repeated and reading.last_words in logged
+        if not is_stuck:  # it may have continued without an optional host
             logged = [line for line in logged if not dependencies.has_given_up(view, pod, line)]
         if not logged:
             continue

@@ -153,11 +153,15 @@ def by_settings(view: View, report: Report, exit_code: int | None = None) -> Exp
     failure = programs.Failure(view, pod, report.container, report.telling, exit_code)
     fault = programs.explain(failure, is_own=source is None and not errors.is_relayed(report.telling))
     if fault is None and source is not None:
-        of_server = programs.explain(programs.Failure(view, source.pod, source.container, source.error), is_own=True)
-        if of_server is not None:
-            cause = of_server.cause.wrapped("its server, pod {pod}, fails: {cause}", pod=source.pod.name)
-            fault = replace(of_server, cause=cause, fields=())
+        fault = programs.explain(programs.Failure(view, source.pod, source.container, source.error), is_own=True)
+        if fault is not None:
+            fault = replace(fault, cause=of_server(fault.cause, source.pod), fields=())
     return fault and replace(fault, remedy=in_namespace(fault.remedy, pod.namespace))
+
+
+def of_server(cause: Cause, server: Pod) -> Cause:
+    """Word the cause of a server's failure for an answer about its client."""
+    return cause.wrapped("its server, pod {pod}, fails: {cause}", pod=server.name)
 
 
 def with_source(view: View, report: Report, problem: Explanation) -> Explanation:

@@ -54,9 +54,13 @@ FLAP_WINDOW_S: Final = 600
 MAX_WRITES: Final = 40  # the most versions of a pod that are decoded
 
 
+def ignored_rules(document: Document) -> set[str]:
+    return set((document["metadata"].get("annotations") or {}).get(IGNORE, "").replace(",", " ").split())
+
+
 def examine(view: View, document: Document) -> Iterator[Explanation]:
     """Yield each hazard of a built-in object once, also if several pods have it."""
-    skipped = set((document["metadata"].get("annotations") or {}).get(IGNORE, "").replace(",", " ").split())
+    skipped = ignored_rules(document)
     hazards = of_pods(view, pods.running(view, document))
     name = document["metadata"]["name"]
     match document["kind"]:

@@ -104,3 +104,13 @@ def test_a_client_that_times_out_is_told_about_lost_large_packets():
     world.agents.replies[MeasurePaths] = {"node-1": PathFault("large packets are lost", "lower the MTU")}
     answer = world.why("Pod", "client")
     assert (answer.state, answer.cause, answer.remedy) == ("wrong", "large packets are lost", "lower the MTU")
+
+
+@pytest.mark.parametrize("state", [None, crashed(1)], ids=["ready", "crashing"])
+def test_the_error_of_a_crashing_server_is_not_stated_as_the_clients(state):
+    world = with_server("error: connection to store:6379 refused", server_log="FATAL: cannot parse config", state=state)
+    world.put(pod("store-0", crashed(1), labels={"app": "store"}))
+    answer = world.why("Pod", "client")
+    assert answer.cause.startswith("its server, pod store-0, fails: ")
+    log = [detail.text for detail in answer.details if detail.kind == "log"]
+    assert log[-2:] == ["(from pod store-0)", "FATAL: cannot parse config"]

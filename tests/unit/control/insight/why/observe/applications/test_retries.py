@@ -187,3 +187,21 @@ def test_the_answer_about_failing_lookups_refers_to_the_log():
     world = client_of("database-service")
     fails_to_resolve(world, "database")
     assert world.why("Pod", "client").log.pod == "client"
+
+
+@pytest.mark.parametrize("host", ["jaeger", "cache2"])
+def test_one_failed_lookup_is_over_even_if_the_program_logs_nothing_afterwards(host):
+    world = client_of("cache")
+    world.logs["client"] = [f"wget: bad address '{host}'"]
+    world.agents.replies[MeasurePod] = {"failed_lookups": {host: 1}, "retried": ()}
+    assert world.why("Pod", "client").state == "fine"
+
+
+@pytest.mark.parametrize("host", ["telemetry.example.test", "statsd"])
+def test_ignored_lookups_are_no_problem_in_the_log_either(host):
+    world = client_of("database", container=env(URL=f"http://{host}"))
+    world.logs["client"] = [f"wget: bad address '{host}'"] * 5
+    fails_to_resolve(world, host)
+    assert world.why("Pod", "client").state == "wrong"
+    world.change("Pod", "client", metadata={"annotations": {IGNORE: "failed-lookups"}})
+    assert world.why("Pod", "client").state == "fine"
