@@ -113,7 +113,8 @@ def _may_delete_claim(view: View, entry: Inverse, timeline: Timeline) -> bool:
     resource = timeline.resource
     document = timeline.now
     if step.action == "create" or document is None:
-        return entry.document is not None and _scales_claims_away(view, timeline, entry.document)
+        may_scale = entry.document is not None and _scales_claims_away(view, timeline, entry.document)
+        return may_scale and not _has_no_claims(view, timeline.namespace)
     if resource.qualified in (CLAIMS, VOLUMES, TRASH):
         return True
     if any("volumeClaimTemplate" in mapping for mapping in mappings(document.get("spec"))):
@@ -121,21 +122,25 @@ def _may_delete_claim(view: View, entry: Inverse, timeline: Timeline) -> bool:
     if resource.is_custom:  # its operator decides, and may manage claims in any namespace
         return not _has_no_claims(view)
     if step.action == "delete" or any(path.startswith(DELETING_FIELDS) for path in step.fields):
-        return not resource.namespaced or _may_own_claim(view, timeline.namespace, document["metadata"]["uid"])
+        may_own_claim = not resource.namespaced or _may_own_claim(view, timeline.namespace, document["metadata"]["uid"])
+        if may_own_claim or step.action == "delete":
+            return may_own_claim
     if resource.qualified != AUTOSCALERS and not any(path.startswith(SCALING_FIELDS) for path in step.fields):
         return False
     return any(_scales_claims_away(view, timeline, version) for version in (document, entry.document or document))
 
 
 def _scales_claims_away(view: View, timeline: Timeline, document: Document) -> bool:
-    """Whether an object is, or autoscales, a StatefulSet that deletes claims when it is scaled down."""
+    """Whether an object is, or autoscales, a workload that may delete claims when it is scaled down."""
     if timeline.resource.qualified == "statefulsets.apps":
         return _deletes_claims_when_scaled(document)
     if timeline.resource.qualified != AUTOSCALERS:
         return False
     target = document["spec"]["scaleTargetRef"]
-    if target["kind"] != "StatefulSet":
+    if target["kind"] in ("Deployment", "ReplicaSet", "ReplicationController"):
         return False
+    if target["kind"] != "StatefulSet":  # a custom resource, whose operator decides
+        return not _has_no_claims(view)
     stateful_set = view.get("apps/v1/StatefulSet", timeline.namespace, target["name"])
     return stateful_set is None or _deletes_claims_when_scaled(stateful_set)
 
@@ -145,8 +150,8 @@ def _deletes_claims_when_scaled(workload: Document) -> bool:
     return policy.get("whenScaled") == "Delete"
 
 
-def _has_no_claims(view: View) -> bool:
-    return view.may_list("PersistentVolumeClaim", "") and not view.list("PersistentVolumeClaim", "")
+def _has_no_claims(view: View, namespace: str = "") -> bool:
+    return view.may_list("PersistentVolumeClaim", namespace) and not view.list("PersistentVolumeClaim", namespace)
 
 
 def _may_own_claim(view: View, namespace: str, uid: str) -> bool:

@@ -310,9 +310,12 @@ def _finding(problem: Answer, text: str) -> Finding:
 
 
 def _distance_from_cause(entry: Symptom) -> tuple[int, ...]:
-    """A degraded server can be the cause of a client that fails completely, so both grades rank alike at first."""
+    """A degraded server can be the cause of a client that fails completely, so a degraded origin ranks like a failure."""
+    is_origin = entry.key.ref == entry.origin
     grade = entry.explanation.grade
-    return max(grade, Grade.DEGRADED), entry.explanation.is_symptom, entry.key.ref != entry.origin, grade
+    if is_origin and grade is Grade.DEGRADED:
+        grade = Grade.WRONG
+    return grade, entry.explanation.is_symptom, not is_origin
 
 
 def _problem(view: View, group: Sequence[Symptom]) -> Answer:

@@ -35,6 +35,7 @@ from steersman_common.text.shell import shell_command
 from steersman_common.wellknown import POD_TEMPLATE_HASH
 
 MAX_DEPTH: Final = 3  # dependencies of dependencies
+SUSPICIONS: Final = ("recent-change", "differs-from-replica")  # codes that name a suspect, and no failure
 MAX_SETTINGS: Final = 4  # shown below a cause; a longer list would point at nothing
 MAX_CHANGES: Final = 20  # listed in an answer, which must stay readable
 
@@ -67,7 +68,9 @@ def investigate(view: View, subject: Key, problem: Explanation, depth: int = 0) 
 
     def follow(lead: Explanation) -> Explanation:
         fault = investigate(view, subject, lead if lead.pod or lead.is_symptom else replace(lead, pod=pod), depth + 1)
-        if lead.pod is not None and lead.pod.key != pod.key and fault.cause.code != lead.cause.code:
+        if lead.pod is None or lead.pod.key == pod.key or fault.pod is None or fault.pod.key != lead.pod.key:
+            return fault
+        if fault.cause.code not in (lead.cause.code, *SUSPICIONS):
             return replace(
                 fault, cause=reasoning.of_server(fault.cause, lead.pod)
             )  # only the lead had named the server
@@ -122,8 +125,8 @@ def _slowed(problem: Explanation, hints: Sequence[Explanation]) -> Explanation:
 def _caused_by(problem: Explanation, fault: Explanation, report: Report) -> Explanation:
     has_own_log = any(detail.kind == "log" for detail in fault.details)  # two excerpts would fill the screen
     quotes = reasoning.quotes(report.errors) if has_own_log else report.details
-    if has_own_log and fault.pod is not None and fault.pod.key != report.pod.key:
-        quotes += reasoning.quotes([f"(from pod {fault.pod.name})"])
+    if has_own_log and fault.log is not None and fault.log.pod != report.pod.name:
+        quotes += reasoning.quotes([f"(from pod {fault.log.pod})"])
     return replace(
         fault.behind(problem.state, Finding(text=str(problem.cause)), *problem.findings),
         grade=problem.grade if problem.grade is not Grade.WAITING else min(problem.grade, fault.grade),

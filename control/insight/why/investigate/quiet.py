@@ -7,18 +7,19 @@ keeps trying the broken dependency.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
 from control.insight.why.cause import Cause, with_quote
-from control.insight.why.clues import errors, graph
+from control.insight.why.clues import errors, graph, ignored
+from control.insight.why.clues.entries import Level, entries
 from control.insight.why.clues.graph import Key
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Grade, symptom
 from control.insight.why.fixes import advise_log
 from control.insight.why.investigate import evidence, reasoning
-from control.insight.why.observe.applications import dependencies, hazards, stale
+from control.insight.why.observe.applications import dependencies, stale
 from control.insight.why.observe.pods import pods
 from control.insight.why.ranking import by_severity
 from control.insight.why.wording import NOT_KNOWN
@@ -42,9 +43,7 @@ def request_logs(view: View, subject: Key) -> None:
 def examine(view: View, subject: Key, state: str) -> Explanation | None:
     """Return the worst symptom in the ready pods of an object, whose own `state` is fine."""
     request_logs(view, subject)
-    document = view.get(subject.kind, subject.namespace, subject.name)
-    ignored = hazards.ignored_rules(document) if document else set()
-    doubts = (doubt for pod in _ready_pods(view, subject) for doubt in _of_pod(view, pod, state, ignored))
+    doubts = (doubt for pod in _ready_pods(view, subject) for doubt in _of_pod(view, pod, state))
     return next(iter(by_severity(doubts)), None)
 
 
@@ -59,15 +58,13 @@ def _logs(pod: Pod) -> list[LogReference]:
     return [LogReference(pod=pod.name, container=container.name) for container in pod.spec.containers]
 
 
-def _of_pod(view: View, pod: Pod, state: str, ignored: Collection[str]) -> Iterator[Explanation]:
+def _of_pod(view: View, pod: Pod, state: str) -> Iterator[Explanation]:
     is_cut_off = any(dependencies.suspected(view, pod))
     for log in _logs(pod):
-        output = view.read_log(pod.namespace, log) or ()
-        reading = errors.read(output[-RECENT_LINES:], has_exited=False)
+        output = ignored.without_intended_lookups(view, pod, (view.read_log(pod.namespace, log) or ())[-RECENT_LINES:])
+        reading = errors.read(output, has_exited=False)
         logged = reading.errors
-        if "failed-lookups" in ignored:
-            logged = [line for line in logged if not errors.unresolved_host(line)]
-        is_stuck = reading.is_repeated and reading.last_words in logged
+        is_stuck = reading.last_words in logged and (reading.is_repeated or entries(output)[-1].level >= Level.FATAL)
         if not is_stuck:  # it may have continued without an optional host
             logged = [line for line in logged if not dependencies.has_given_up(view, pod, line)]
         if not logged:

@@ -20,7 +20,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from control.insight.why.cause import Cause, with_quote
-from control.insight.why.clues import errors
+from control.insight.why.clues import errors, ignored
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import NOT_STARTED, Explanation, Grade, context
 from control.insight.why.fixes import advise_log, in_namespace
@@ -100,6 +100,7 @@ def report_of(view: View, pod: Pod, problem: Explanation) -> Report:
     has_exited = problem.exit_code is not None
     reading = None
     if output is not None:
+        output = ignored.without_intended_lookups(view, pod, output)
         reading = errors.read(output, has_exited=has_exited, healthy=_healthy_log(view, pod, container))
     if has_exited and problem.error:  # from the runtime, or the program's termination message
         own = errors.read(problem.error.splitlines(), has_exited=True)
@@ -180,7 +181,8 @@ def with_source(view: View, report: Report, problem: Explanation) -> Explanation
 def leads(view: View, report: Report) -> tuple[list[Explanation], list[Explanation]]:
     """Return the faults of the pod's dependencies, and the hazards that may well be harmless."""
     observed = list(hazards.of_pods(view, [report.pod], failing=True))
-    lookups = [lead for lead in observed if lead.rule == "failed-lookups"]
+    is_intended = ignored.has_intended_lookups(view, report.pod)
+    lookups = [lead for lead in observed if lead.rule == "failed-lookups" and not is_intended]
     hints = [lead for lead in observed if lead.rule not in ("failed-lookups", *hazards.OF_BUSY_NODES)]
     return [*dependencies.suspected(view, report.pod), *lookups], hints
 

@@ -15,6 +15,7 @@ from control.insight.health.services import has_address_as_name
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.clues import graph
+from control.insight.why.clues.ignored import IGNORE, rules_of
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field, Grade, listed, note, wrong
 from control.insight.why.fixes import Fix, Remedy, advise, fix_spec
@@ -33,7 +34,6 @@ from steersman_common.nodes.inspections import ContainerLoad, MisplacedData, Nod
 from steersman_common.pods.references import claim_name, claim_names
 from steersman_common.wellknown import APP_INSTANCE_LABEL
 
-IGNORE: Final = "steersman.io/why-ignore"  # an annotation with the names of hazards, separated by commas
 HARMFUL: Final = (
     "cpu-throttled",
     "data-outside-claim",
@@ -54,13 +54,9 @@ FLAP_WINDOW_S: Final = 600
 MAX_WRITES: Final = 40  # the most versions of a pod that are decoded
 
 
-def ignored_rules(document: Document) -> set[str]:
-    return set((document["metadata"].get("annotations") or {}).get(IGNORE, "").replace(",", " ").split())
-
-
 def examine(view: View, document: Document) -> Iterator[Explanation]:
     """Yield each hazard of a built-in object once, also if several pods have it."""
-    skipped = ignored_rules(document)
+    skipped = rules_of(document)
     hazards = of_pods(view, pods.running(view, document))
     name = document["metadata"]["name"]
     match document["kind"]:

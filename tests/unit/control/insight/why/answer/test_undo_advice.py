@@ -97,6 +97,7 @@ def test_an_undo_whose_effects_the_user_cannot_see_is_not_advised(hidden):
 def test_an_autoscaler_is_not_restored_if_its_limit_may_delete_claims(when_scaled, is_advised):
     world = Scene()
     world.put(stateful_set(5, when_scaled))
+    world.put(claim())
     spec = {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db"}, "maxReplicas": 2}
     world.put(manifest("HorizontalPodAutoscaler", "db", api_version="autoscaling/v2", spec=spec))
     world.delete("HorizontalPodAutoscaler", "db")
@@ -125,3 +126,27 @@ def test_a_deleted_object_is_not_restored_at_the_cost_of_a_claim(subject):
     world.put(pod(ready=True, container=READS_SETTINGS))
     world.delete("ConfigMap", "app", ALICE, world.put(claim()))
     assert "undo" not in str(world.why(*subject))
+
+
+def test_a_harmless_change_of_finalizers_does_not_hide_a_scale_down():
+    larger = stateful_set(3, "Delete")
+    larger["metadata"]["finalizers"] = ["example.com/keep"]
+    assert_suspected_without_undo(after_change(larger, before=[stateful_set(1, "Delete"), claim()]))
+
+
+def test_an_autoscaler_of_a_custom_resource_is_not_reverted_while_claims_exist():
+    def autoscaler(limit):
+        spec = {
+            "scaleTargetRef": {"apiVersion": "example.com/v1", "kind": "Cluster", "name": "db"},
+            "maxReplicas": limit,
+        }
+        return manifest("HorizontalPodAutoscaler", "db", api_version="autoscaling/v2", spec=spec)
+
+    assert_suspected_without_undo(after_change(autoscaler(5), before=[autoscaler(1), claim()]))
+
+
+def test_a_deleted_stateful_set_is_restored_if_its_namespace_has_no_claims():
+    world = Scene()
+    world.put(stateful_set(1, "Delete"))
+    world.delete("StatefulSet", "db")
+    assert "undo" in world.why("StatefulSet", "db").remedy

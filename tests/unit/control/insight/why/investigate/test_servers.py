@@ -114,3 +114,28 @@ def test_the_error_of_a_crashing_server_is_not_stated_as_the_clients(state):
     assert answer.cause.startswith("its server, pod store-0, fails: ")
     log = [detail.text for detail in answer.details if detail.kind == "log"]
     assert log[-2:] == ["(from pod store-0)", "FATAL: cannot parse config"]
+
+
+def test_a_chain_of_crashes_names_the_last_server_once_and_labels_each_log():
+    world = with_server("error: connection to store:6379 refused", server_log="FATAL: bad config", state=crashed(1))
+    world.put(pod("store-0", crashed(1), labels={"app": "store"}))
+    world.put(
+        "{apiVersion: v1, kind: Service, metadata: {name: api}, spec: {selector: {app: client}, ports: [port: 80]}}"
+    )
+    world.put(pod("front", crashed(1), container=env(API="http://api")))
+    world.logs["front"] = ["error: connection to api:80 refused"]
+    answer = world.why("Pod", "front")
+    assert (answer.cause.count("fails: "), "pod store-0" in answer.cause) == (1, True)
+    labels = [detail.text for detail in answer.details if detail.text.startswith("(from pod")]
+    assert labels == ["(from pod client)", "(from pod store-0)"]
+
+
+def test_a_server_that_is_ready_between_crashes_heads_the_list():
+    world = with_server(RELAYED, server_log="bye")
+    server = pod("store-0", ready=True, labels={"app": "store"})
+    server["status"]["containerStatuses"][0] |= crashed(1) | {
+        "state": server["status"]["containerStatuses"][0]["state"]
+    }
+    world.put(server)
+    (problem,) = overview.answer(world.view(), "", lambda: False).problems
+    assert problem.object.name == "store-0"

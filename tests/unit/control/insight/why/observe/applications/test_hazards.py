@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from control.insight.why.answer import overview
-from control.insight.why.observe.applications.hazards import IGNORE
+from control.insight.why.clues.ignored import IGNORE
 from steersman._mergepatch import merge_patch
 from steersman_common.nodes.inspections import CountBackends
 from tests.unit.control.insight.why import world as objects

@@ -3,7 +3,7 @@
 import pytest
 
 from control.insight.why.answer import overview
-from control.insight.why.observe.applications.hazards import IGNORE
+from control.insight.why.clues.ignored import IGNORE
 from steersman_common.nodes.inspections import MeasurePod
 from tests.unit.control.insight.why.situations import env
 from tests.unit.control.insight.why.world import Scene, crashed, node, pod
@@ -205,3 +205,20 @@ def test_ignored_lookups_are_no_problem_in_the_log_either(host):
     assert world.why("Pod", "client").state == "wrong"
     world.change("Pod", "client", metadata={"annotations": {IGNORE: "failed-lookups"}})
     assert world.why("Pod", "client").state == "fine"
+
+
+def test_an_ignored_lookup_explains_no_other_error():
+    world = client_of("api", selects="client")
+    world.logs["client"] = ["ERROR cannot store the order", "wget: bad address 'statsd'"] * 5
+    fails_to_resolve(world, "statsd")
+    world.change("Pod", "client", metadata={"annotations": {IGNORE: "failed-lookups"}})
+    answer = world.why("Pod", "client")
+    assert ("cannot store the order" in answer.cause, "statsd" in answer.cause) == (True, False)
+    assert listing(world).state == "fine"
+
+
+def test_a_single_lookup_that_the_program_calls_fatal_is_a_problem():
+    world = client_of("cache")
+    world.logs["client"] = ["FATAL: getaddrinfo ENOTFOUND cache2"]
+    world.agents.replies[MeasurePod] = {"failed_lookups": {"cache2": 1}, "retried": ()}
+    assert world.why("Pod", "client").state == "wrong"
