@@ -68,13 +68,7 @@ def investigate(view: View, subject: Key, problem: Explanation, depth: int = 0) 
 
     def follow(lead: Explanation) -> Explanation:
         fault = investigate(view, subject, lead if lead.pod or lead.is_symptom else replace(lead, pod=pod), depth + 1)
-        if lead.pod is None or lead.pod.key == pod.key or fault.pod is None or fault.pod.key != lead.pod.key:
-            return fault
-        if fault.cause.code not in (lead.cause.code, *SUSPICIONS):
-            return replace(
-                fault, cause=reasoning.of_server(fault.cause, lead.pod)
-            )  # only the lead had named the server
-        return fault
+        return _naming_server(fault, lead, pod)
 
     if named := next(reasoning.named_faults(view, report, problem), None):
         return _caused_by(problem, follow(named), report)
@@ -96,6 +90,18 @@ def investigate(view: View, subject: Key, problem: Explanation, depth: int = 0) 
     elif problem.is_symptom and problem.may_be_cause and problem.exit_code is None and problem.grade is Grade.WRONG:
         problem = replace(problem, remedy=reworded(problem.remedy, "correct the error in its log, or else {}"))
     return _with_evidence(view, subject, problem, [follow(lead) for lead in faults[:2]])
+
+
+def _naming_server(fault: Explanation, lead: Explanation, client: Pod) -> Explanation:
+    """Name the server again if the cause that was found for a lead has replaced the one that named it."""
+    server = lead.pod
+    if server is None or server.key == client.key:
+        return fault
+    if fault.pod is None or fault.pod.key != server.key:  # a server of that server is named already
+        return fault
+    if fault.cause.code in (lead.cause.code, *SUSPICIONS):
+        return fault
+    return replace(fault, cause=reasoning.of_server(fault.cause, server))
 
 
 def with_refusals(view: View, problem: Explanation) -> Explanation:

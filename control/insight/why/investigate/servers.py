@@ -56,7 +56,9 @@ def follow(view: View, problem: Explanation, explain: Explain) -> Explanation:
     report = reasoning.report_of(view, client, problem)
     if not report.telling:
         return problem
-    sources = [service for service in used if _may_come_from(view, report, service)]
+    addressed = dependencies.addressed(view, client, report.telling)
+    named = [service for service in used if graph.key(view, "Service", service.namespace, service.name) in addressed]
+    sources = used if not addressed and _is_from_unnamed_server(report) else named
     if report.lacks_connection:
         endpoints = [pod for service in sources for pod in services.endpoints(view, service)]
         if isinstance(loss := packets.large_packets_lost(view, client, endpoints), Explanation):
@@ -66,7 +68,7 @@ def follow(view: View, problem: Explanation, explain: Explain) -> Explanation:
         return problem
     fault = min(faults, key=lambda fault: (not fault.is_problem, fault.service not in sources))
     problem = _mentioned(problem, fault)
-    if fault.is_problem and _comes_from(view, report, fault.service):
+    if fault.is_problem and fault.service in named:
         return _caused_by_server(view, problem, client, fault)
     if fault.service in sources or (fault.is_problem and not errors.names_address(report.telling)):
         advice = fault.advice(f"if the error comes from Service {fault.service.name}, check its pod")
@@ -74,14 +76,7 @@ def follow(view: View, problem: Explanation, explain: Explain) -> Explanation:
     return problem
 
 
-def _comes_from(view: View, report: Report, service: Service) -> bool:
-    key = graph.key(view, "Service", service.namespace, service.name)
-    return key in dependencies.addressed(view, report.pod, report.telling)
-
-
-def _may_come_from(view: View, report: Report, service: Service) -> bool:
-    if dependencies.addressed(view, report.pod, report.telling):
-        return _comes_from(view, report, service)
+def _is_from_unnamed_server(report: Report) -> bool:
     is_remote = report.lacks_connection or errors.is_relayed(report.telling)
     return is_remote and not errors.names_address(report.telling)
 
