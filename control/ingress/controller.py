@@ -44,7 +44,6 @@ from control.sessions.follower import Sleep
 from control.sessions.published import ProxyHostDocument, ProxyPortsDocument, document
 from control.sessions.shared import Mark
 from control.views.expiredwarnings import on_warning_expired
-from control.views.ingresses import IngressWithPorts
 from control.views.kinds import EventAge
 from control.watchdog import WATCHDOG
 from control.watchdog.cache import GuardedCache
@@ -52,7 +51,7 @@ from steersman import ApiError, AsyncClient, Cache
 from steersman._reconciliation.events import EventRecorder, reference
 from steersman.clock import Clock, rfc3339
 from steersman.types import ConfigMap, ObjectMeta, Service
-from steersman.types.ingress import IngressClass
+from steersman.types.ingress import Ingress, IngressClass
 from steersman.types.networking import PodPeer
 from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts, Route
 from steersman_common import foreign
@@ -99,7 +98,7 @@ class IngressController:
         self._events = EventRecorder(client, ACTOR, clock)
         self._changed = asyncio.Event()
         self._nodes_changed = EarliestTimer(self._changed.set)
-        self._ingresses: Cache[IngressWithPorts] = GuardedCache(client, IngressWithPorts)
+        self._ingresses: Cache[Ingress] = GuardedCache(client, Ingress)
         self._classes: Cache[IngressClass] = GuardedCache(client, IngressClass)
         self._warnings: Cache[EventAge] = GuardedCache(client, EventAge, fields="type=Warning")
         self._gateways = GatewayObjects(client, self._changed.set, sleep)

@@ -9,7 +9,6 @@ from typing import Final, NamedTuple
 from control.controllers.framework import statusconflicts
 from control.ingress.reports import Report
 from control.ingress.takenports import STATUS_ERROR, TakenPort
-from control.views.ingresses import IngressWithPorts
 from steersman import AsyncClient, Cache
 from steersman.clock import Clock
 from steersman.document import Document
@@ -50,13 +49,13 @@ class _Entry(NamedTuple):
 class IngressAddresses:
     """Keeps the addresses in the status of Ingresses up to date, unless another controller keeps undoing that."""
 
-    def __init__(self, client: AsyncClient, ingresses: Cache[IngressWithPorts], clock: Clock) -> None:
+    def __init__(self, client: AsyncClient, ingresses: Cache[Ingress], clock: Clock) -> None:
         self._client = client
         self._conflicts = statusconflicts.StatusConflicts(ingresses, _listed, clock)
         self._foreign: set[tuple[str, str]] = set()  # the UIDs and versions whose addresses others have written
 
     def write_for(
-        self, ingress: IngressWithPorts, addresses: Sequence[str], taken: Sequence[TakenPort] = ()
+        self, ingress: Ingress, addresses: Sequence[str], taken: Sequence[TakenPort] = ()
     ) -> StatusWrite | None:
         """Return the write that gives an Ingress these addresses and their taken ports, if one is due."""
         entries = [
@@ -71,7 +70,7 @@ class IngressAddresses:
         request = self._client.patch_request(Ingress, ingress.name, patch, ingress.namespace, subresource="status")
         return StatusWrite(ingress, request)
 
-    async def withdrawals(self, unserved: Iterable[IngressWithPorts]) -> list[StatusWrite]:
+    async def withdrawals(self, unserved: Iterable[Ingress]) -> list[StatusWrite]:
         """Return the writes that remove our addresses from Ingresses that the proxies do not serve. Raises ApiError.
 
         Another controller can have the same addresses, so only the field managers show who wrote them.
@@ -87,17 +86,17 @@ class IngressAddresses:
         self._foreign = foreign
         return writes
 
-    async def _is_only_writer(self, ingress: IngressWithPorts) -> bool:
+    async def _is_only_writer(self, ingress: Ingress) -> bool:
         document = await or_none(
             self._client.get("Ingress", ingress.name, ingress.namespace)
         )  # views lack managedFields
         return document is not None and address_writers(document) == {ACTOR}
 
-    def has_foreign_address(self, ingress: IngressWithPorts) -> bool:
+    def has_foreign_address(self, ingress: Ingress) -> bool:
         """Whether another controller has replaced the addresses since the last write."""
         return bool(ingress.status.load_balancer.ingress) and self._conflicts.overwritten(ingress) is not None
 
-    def reports(self, ingresses: Iterable[IngressWithPorts]) -> Iterator[Report]:
+    def reports(self, ingresses: Iterable[Ingress]) -> Iterator[Report]:
         message = (
             f"{statusconflicts.CAUSE}, so the status of this Ingress is left to that controller. Steersman's proxies "
             "still serve it. Give it that controller's ingressClassName, or stop that controller and recreate the Ingress"
@@ -107,7 +106,7 @@ class IngressAddresses:
                 yield Report(ingress, OTHER_CONTROLLER, message)
 
 
-def _listed(ingress: IngressWithPorts) -> list[_Entry]:
+def _listed(ingress: Ingress) -> list[_Entry]:
     return [_Entry(entry.ip, [port.port for port in entry.ports]) for entry in ingress.status.load_balancer.ingress]
 
 

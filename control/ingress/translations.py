@@ -9,18 +9,18 @@ from typing import NamedTuple
 from control.ingress import ingresses
 from control.ingress.ingresses import TranslatedIngress
 from control.ingress.nginx.globalsettings import DEFAULT_SETTINGS, GlobalSettings
-from control.views.ingresses import IngressWithPorts
 from control.watchdog import SET_ASIDE, WATCHDOG, Attempt, SetAsideError, StalledError
 from steersman._reconciliation.events import EventRecorder, reference
+from steersman.types.ingress import Ingress
 from steersman_common.components.ingressclass import ACTOR
 
 log = logging.getLogger(__name__)
 
-TranslatedIngresses = list[tuple[IngressWithPorts, TranslatedIngress]]
+TranslatedIngresses = list[tuple[Ingress, TranslatedIngress]]
 
 
 class _Entry(NamedTuple):
-    ingress: IngressWithPorts
+    ingress: Ingress
     settings: GlobalSettings
     regex_hosts: frozenset[str]
     translation: TranslatedIngress
@@ -38,7 +38,7 @@ class Translations:
         self._settings = DEFAULT_SETTINGS
         self._entries: dict[str, _Entry] = {}
 
-    def update(self, served: Iterable[IngressWithPorts], settings: GlobalSettings) -> TranslatedIngresses:
+    def update(self, served: Iterable[Ingress], settings: GlobalSettings) -> TranslatedIngresses:
         """Return the served Ingresses with their translations, oldest first."""
         if settings != self._settings:
             self._settings = settings
@@ -58,7 +58,7 @@ class Translations:
         ordered = sorted(self._entries.items(), key=lambda item: (item[1].ingress.metadata.creation_timestamp, item[0]))
         return [(entry.ingress, entry.translation) for _, entry in ordered]
 
-    def _translate(self, ingress: IngressWithPorts, regex_hosts: frozenset[str]) -> _Entry | None:
+    def _translate(self, ingress: Ingress, regex_hosts: frozenset[str]) -> _Entry | None:
         try:
             # The generation would miss annotation changes.
             attempt = Attempt(ACTOR, ingress.uid, ingress.metadata.resource_version)

@@ -1345,13 +1345,14 @@ steersman.types.ingress.IngressClass.KIND: value
 steersman.types.ingress.IngressClass.NAMESPACED: value
 steersman.types.ingress.IngressClass.PLURAL: value
 steersman.types.ingress.IngressClassSpec: class View (controller='')
+steersman.types.ingress.IngressPortStatus: 'class View (port=0, error='''')'
 steersman.types.ingress.IngressRule: 'class View (host='''', http=None)'
 steersman.types.ingress.IngressServiceBackend: 'class View (name='''', port=...)'
 steersman.types.ingress.IngressSpec: 'class View (ingress_class_name='''', default_backend=None, tls=(), rules=())'
 steersman.types.ingress.IngressStatus: class View (load_balancer=...)
 steersman.types.ingress.IngressTLS: 'class View (hosts=(), secret_name='''')'
 steersman.types.ingress.KubeObject: steersman.types.meta.KubeObject
-steersman.types.ingress.LoadBalancerIngress: 'class View (ip='''', hostname='''')'
+steersman.types.ingress.LoadBalancerIngress: 'class View (ip='''', hostname='''', ports=())'
 steersman.types.ingress.LoadBalancerStatus: class View (ingress=())
 steersman.types.ingress.ServiceBackendPort: 'class View (name='''', number=0)'
 steersman.types.ingress.View: steersman.types.meta.View

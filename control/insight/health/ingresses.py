@@ -15,7 +15,6 @@ from control.insight.health.cluster import Cluster
 from control.insight.health.result import HEALTHY, Health, Reason, unknown, waiting, worst, wrong
 from control.insight.health.services import of_backend, port_of
 from control.insight.ref import Ref
-from control.views.ingresses import IngressWithPorts
 from steersman.types import Event, Secret, Service
 from steersman.types.ingress import Ingress, IngressClass, IngressServiceBackend
 from steersman_common.components.ingressclass import Rule, class_of
@@ -52,7 +51,7 @@ def _parts(ingress: Ingress, cluster: Cluster) -> Iterator[Health]:
         return
     if name := unusable_password_secret(ingress, cluster):
         yield wrong(Reason.NOT_SERVED, f"Secret {name} does not exist, or has no key auth")
-    for port in taken_ports(ingress, cluster):
+    for port in taken_ports(ingress):
         if port in ports_used_by(ingress):
             yield wrong(Reason.NOT_SERVED, f"a Service has taken port {port}, and gets the requests")
     if event := whole_refusal(ingress, cluster):
@@ -155,13 +154,10 @@ def unusable_password_secret(ingress: Ingress, cluster: Cluster) -> str:
     return "" if is_map or "auth" in secret.data else name
 
 
-def taken_ports(ingress: Ingress, cluster: Cluster) -> dict[int, list[str]]:
+def taken_ports(ingress: Ingress) -> dict[int, list[str]]:
     """Return the ports whose visitors go to a Service, each with the Ingress's addresses at which they do."""
-    with_ports = cluster.objects.get(IngressWithPorts, ingress.namespace, ingress.name)
-    if with_ports is None:
-        return {}
     taken: dict[int, list[str]] = {}
-    for entry in with_ports.status.load_balancer.ingress:
+    for entry in ingress.status.load_balancer.ingress:
         for port in entry.ports:
             if port.error == STATUS_ERROR:
                 taken.setdefault(port.port, []).append(entry.ip)

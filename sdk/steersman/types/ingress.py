@@ -54,9 +54,17 @@ class IngressSpec(View, frozen=True):
     rules: tuple[IngressRule, ...] = ()
 
 
+class IngressPortStatus(View, frozen=True):
+    """A port at one of an Ingress's addresses."""
+
+    port: int = 0
+    error: str = ""
+
+
 class LoadBalancerIngress(View, frozen=True):
     ip: str = ""
     hostname: str = ""
+    ports: tuple[IngressPortStatus, ...] = ()
 
 
 class LoadBalancerStatus(View, frozen=True):

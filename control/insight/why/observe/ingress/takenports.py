@@ -15,7 +15,7 @@ from control.ingress.takenports import ports_used_by
 from control.insight.health.ingresses import taken_ports
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
-from control.insight.why.cluster.view import View, cluster_of
+from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, listed, wrong
 from control.insight.why.fixes import fix_spec
 from control.insight.why.observe.network.portusers import exposed_services
@@ -32,7 +32,7 @@ PARTLY_UNREACHABLE: Final = "is unreachable at some addresses"
 def of_ingress(view: View, ingress: Ingress) -> Iterator[Explanation]:
     """Explain each port that an Ingress needs, and that is taken."""
     needed = ports_used_by(ingress)
-    taken = taken_ports(ingress, cluster_of(view))
+    taken = taken_ports(ingress)
     for port in needed:
         if addresses := taken.get(port):
             state = _state(ingress, addresses)
@@ -43,7 +43,7 @@ def of_ingress(view: View, ingress: Ingress) -> Iterator[Explanation]:
 
 def of_ingress_url(view: View, ingress: Ingress, url: Url) -> Iterator[Explanation]:
     """Explain a URL whose port is taken. A host name may resolve to any address of the Ingress."""
-    addresses = taken_ports(ingress, cluster_of(view)).get(url.port, [])
+    addresses = taken_ports(ingress).get(url.port, [])
     if url.host in addresses:
         yield explain(view, ingress.namespace, url.port, [url.host])
     elif addresses and all(entry.ip != url.host for entry in ingress.status.load_balancer.ingress):
