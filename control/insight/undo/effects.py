@@ -113,8 +113,11 @@ def _may_delete_claim(view: View, entry: Inverse, timeline: Timeline) -> bool:
     resource = timeline.resource
     document = timeline.now
     if step.action == "create" or document is None:
-        may_scale = entry.document is not None and _scales_claims_away(view, timeline, entry.document)
-        return may_scale and not _has_no_claims(view, timeline.namespace)
+        if entry.document is None or not _scales_claims_away(view, timeline, entry.document):
+            return False
+        if resource.qualified == AUTOSCALERS and entry.document["spec"]["scaleTargetRef"]["kind"] != "StatefulSet":
+            return True  # the claims of a custom resource may be in any namespace
+        return not _has_no_claims(view, timeline.namespace)
     if resource.qualified in (CLAIMS, VOLUMES, TRASH):
         return True
     if any("volumeClaimTemplate" in mapping for mapping in mappings(document.get("spec"))):

@@ -102,13 +102,17 @@ class Reading(NamedTuple):
     excerpt: Sequence[str] = ()
 
 
-def read(lines: Sequence[str], *, has_exited: bool, healthy: Sequence[str] = ()) -> Reading:
-    """Read a log. `healthy` is the log of a replica that works.
+def read(
+    lines: Sequence[str], *, has_exited: bool, healthy: Sequence[str] = (), skips_lookups: bool = False
+) -> Reading:
+    """Read a log. `healthy` is the log of a replica that works. `skips_lookups` leaves out failed lookups.
 
     >>> read(["no such file: cache", "rebuilding it", "fatal: bad licence", "fatal: aborting"], has_exited=True).errors[0]
     'fatal: bad licence'
     """
     log = entries(lines)
+    if skips_lookups:
+        log = [entry for entry in log if not unresolved_host(entry.message)]
     if not log:
         return Reading()
     routine = {_shape(entry) for entry in entries(healthy)}

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Final
 
-from control.insight.why.clues import errors, graph
+from control.insight.why.clues import graph
 from control.insight.why.cluster.view import View
 from steersman.document import Document, annotations_of
 from steersman.types import Pod
@@ -17,17 +16,15 @@ def rules_of(document: Document) -> set[str]:
     return set(annotations_of(document).get(IGNORE, "").replace(",", " ").split())
 
 
+def ignores_lookups(view: View, key: graph.Key) -> bool:
+    document = view.get(key.kind, key.namespace, key.name)
+    return document is not None and "failed-lookups" in rules_of(document)
+
+
 def has_intended_lookups(view: View, pod: Pod) -> bool:
     """Whether a pod is ready, and it or its workload says that its failing lookups are intended."""
     if not pod.ready:
         return False
     key = graph.key(view, "Pod", pod.namespace, pod.name)
     workload, _ = graph.template_of(view, key)
-    documents = (view.get(owner.kind, owner.namespace, owner.name) for owner in (key, workload))
-    return any(document and "failed-lookups" in rules_of(document) for document in documents)
-
-
-def without_intended_lookups(view: View, pod: Pod, lines: Sequence[str]) -> Sequence[str]:
-    if not has_intended_lookups(view, pod):
-        return lines
-    return [line for line in lines if not errors.unresolved_host(line)]
+    return ignores_lookups(view, key) or ignores_lookups(view, workload)

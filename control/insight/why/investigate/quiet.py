@@ -43,7 +43,7 @@ def request_logs(view: View, subject: Key) -> None:
 def examine(view: View, subject: Key, state: str) -> Explanation | None:
     """Return the worst symptom in the ready pods of an object, whose own `state` is fine."""
     request_logs(view, subject)
-    doubts = (doubt for pod in _ready_pods(view, subject) for doubt in _of_pod(view, pod, state))
+    doubts = (doubt for pod in _ready_pods(view, subject) for doubt in _of_pod(view, subject, pod, state))
     return next(iter(by_severity(doubts)), None)
 
 
@@ -58,11 +58,12 @@ def _logs(pod: Pod) -> list[LogReference]:
     return [LogReference(pod=pod.name, container=container.name) for container in pod.spec.containers]
 
 
-def _of_pod(view: View, pod: Pod, state: str) -> Iterator[Explanation]:
+def _of_pod(view: View, subject: Key, pod: Pod, state: str) -> Iterator[Explanation]:
+    is_intended = ignored.ignores_lookups(view, subject) or ignored.has_intended_lookups(view, pod)
     is_cut_off = any(dependencies.suspected(view, pod))
     for log in _logs(pod):
-        output = ignored.without_intended_lookups(view, pod, (view.read_log(pod.namespace, log) or ())[-RECENT_LINES:])
-        reading = errors.read(output, has_exited=False)
+        output = (view.read_log(pod.namespace, log) or ())[-RECENT_LINES:]
+        reading = errors.read(output, has_exited=False, skips_lookups=is_intended)
         logged = reading.errors
         is_stuck = reading.last_words in logged and (reading.is_repeated or entries(output)[-1].level >= Level.FATAL)
         if not is_stuck:  # it may have continued without an optional host

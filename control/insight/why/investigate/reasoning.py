@@ -100,8 +100,9 @@ def report_of(view: View, pod: Pod, problem: Explanation) -> Report:
     has_exited = problem.exit_code is not None
     reading = None
     if output is not None:
-        output = ignored.without_intended_lookups(view, pod, output)
-        reading = errors.read(output, has_exited=has_exited, healthy=_healthy_log(view, pod, container))
+        is_intended = ignored.has_intended_lookups(view, pod)
+        healthy = _healthy_log(view, pod, container)
+        reading = errors.read(output, has_exited=has_exited, healthy=healthy, skips_lookups=is_intended)
     if has_exited and problem.error:  # from the runtime, or the program's termination message
         own = errors.read(problem.error.splitlines(), has_exited=True)
         logged = reading.errors if reading else ()

@@ -150,3 +150,14 @@ def test_a_deleted_stateful_set_is_restored_if_its_namespace_has_no_claims():
     world.put(stateful_set(1, "Delete"))
     world.delete("StatefulSet", "db")
     assert "undo" in world.why("StatefulSet", "db").remedy
+
+
+def test_an_autoscaler_of_a_custom_resource_is_not_restored_while_another_namespace_has_claims():
+    world = Scene()
+    elsewhere = claim()
+    elsewhere["metadata"]["namespace"] = "data"
+    world.put(elsewhere)
+    spec = {"scaleTargetRef": {"apiVersion": "example.com/v1", "kind": "Cluster", "name": "db"}, "maxReplicas": 1}
+    world.put(manifest("HorizontalPodAutoscaler", "db", api_version="autoscaling/v2", spec=spec))
+    world.delete("HorizontalPodAutoscaler", "db")
+    assert "undo" not in world.why("HorizontalPodAutoscaler", "db").remedy

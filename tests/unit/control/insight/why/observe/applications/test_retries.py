@@ -222,3 +222,20 @@ def test_a_single_lookup_that_the_program_calls_fatal_is_a_problem():
     world.logs["client"] = ["FATAL: getaddrinfo ENOTFOUND cache2"]
     world.agents.replies[MeasurePod] = {"failed_lookups": {"cache2": 1}, "retried": ()}
     assert world.why("Pod", "client").state == "wrong"
+
+
+def test_the_line_after_an_ignored_traceback_is_no_error():
+    world = client_of("database")
+    traceback = ["Traceback (most recent call last):", '  File "app.py", line 1', "OSError: bad address 'statsd'"]
+    world.logs["client"] = [*traceback, "request served"] * 5
+    world.change("Pod", "client", metadata={"annotations": {IGNORE: "failed-lookups"}})
+    assert "logs errors" not in world.why("Pod", "client").answer
+
+
+def test_a_service_can_ignore_the_lookups_of_its_pods():
+    world = client_of("api", selects="client")
+    world.logs["client"] = ["wget: bad address 'statsd'"] * 5
+    fails_to_resolve(world, "statsd")
+    assert world.why("Service", "api").state == "wrong"
+    world.change("Service", "api", metadata={"annotations": {IGNORE: "failed-lookups"}})
+    assert world.why("Service", "api").state == "fine"
