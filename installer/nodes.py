@@ -14,8 +14,8 @@ from net.selftest import ICMP, ICMP_HEADER_BYTES, echo_request, is_reply
 from steersman import Client
 from steersman.clock import SystemClock
 from steersman.types import Node
-from steersman_cli.volumes.listing import list_volumes
 from steersman_common.network.ipfamilies import family_of
+from steersman_storage.volumes.listing import list_volumes
 
 PING_WAITS_S: Final = (0.2, 0.5, 1, 2)  # kernels answer pings, so a busy host is no slower
 

@@ -30,6 +30,7 @@ import steersman
 import steersman_cli
 import steersman_common
 import steersman_servers
+import steersman_storage
 from installer.host import CommandError, InstallError, run
 from installer.hostfacts import PYTHONS
 from steersman.version import VERSION
@@ -129,7 +130,8 @@ class Release(NamedTuple):
 def _own_code() -> dict[str, Path]:
     """Steersman's packages in the running installation or checkout, by their paths in site-packages."""
     servers = {f"steersman_servers/{name}": steersman_servers.HOME / name for name in SERVER_PACKAGES}
-    client = {package.__name__: Path(package.__path__[0]) for package in (steersman, steersman_cli, steersman_common)}
+    packages = (steersman, steersman_cli, steersman_common, steersman_storage)
+    client = {package.__name__: Path(package.__path__[0]) for package in packages}
     return client | servers
 
 

@@ -39,16 +39,16 @@ from steersman.clock import SystemClock, SystemEntropy
 from steersman.config import ClusterConfig
 from steersman.transport import GrpcTransport
 from steersman.types import Node
-from steersman_cli.backup import catalog
-from steersman_cli.backup.catalog import Backup
-from steersman_cli.backup.claims import VolumeRestorer
-from steersman_cli.backup.restic import Restic
-from steersman_cli.backup.restore import Outcome, Restorer
-from steersman_cli.backup.selection import of_kind
-from steersman_cli.images.cluster_registry import ClusterRegistry
-from steersman_cli.volumes.transfer import Progress
 from steersman_common.backups import snapshots
 from steersman_common.network.ipfamilies import host_port
+from steersman_storage.backup import catalog
+from steersman_storage.backup.catalog import Backup
+from steersman_storage.backup.claims import VolumeRestorer
+from steersman_storage.backup.restic import Restic
+from steersman_storage.backup.restore import Outcome, Restorer
+from steersman_storage.backup.selection import of_kind
+from steersman_storage.images.cluster_registry import ClusterRegistry
+from steersman_storage.volumes.transfer import Progress
 
 KUBELET_PORT: Final = 10250
 

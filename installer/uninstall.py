@@ -24,8 +24,8 @@ from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.commands.admin.drain import drain_node
-from steersman_cli.errors import OperationError
 from steersman_common.volumes import failover
+from steersman_storage.errors import OperationError
 
 
 class Effect(StrEnum):

@@ -18,10 +18,10 @@ from lab.images import BuiltImage, File
 from lab.topology import LAB_REGISTRY, REGISTRY_PORT, LabError, Topology
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
-from steersman_cli.images import retries
-from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_common.images.manifests import STAND_IN
 from steersman_common.images.reference import Reference, parse
+from steersman_storage.images import retries
+from steersman_storage.images.cluster_registry import ClusterRegistry
 
 REGISTRY_START_S = 30.0  # allows for a busy machine; the registry normally answers in under a second
 BUSYBOX_TAGS = ("latest", "1.36")

@@ -15,9 +15,9 @@ from lab.topology import RAFT_PORT, Host, LabError, Topology
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman_cli.machine.progress import Progress
-from steersman_cli.volumes import removal
-from steersman_cli.volumes.listing import list_volumes
 from steersman_common.volumes import failover
+from steersman_storage.volumes import removal
+from steersman_storage.volumes.listing import list_volumes
 
 CATCH_UP_S = 0.2  # interval between checks of a member that is catching up
 

@@ -9,8 +9,8 @@ from control.ca.files import PkiFolder
 from control.store import recovery
 from lab.topology import RAFT_PORT, LabError, Topology
 from steersman.clock import SystemClock, SystemEntropy
-from steersman_cli.backup import catalog
 from steersman_common.backups import snapshots
+from steersman_storage.backup import catalog
 
 PKI, STATE = catalog.PKI, catalog.STATE
 

@@ -56,7 +56,18 @@ PROGRAMS: Final = (
     "node.main, node.agent.agent, net.dns.process",
     "lab.commands, steersman_cli.main, steersman_cli.outline.tree, steersman_cli.framework.progress",
 )
-SOURCES: Final = ("sdk/steersman", "common", "cli", "control", "node", "net", "lab", "installer", "monitoring")
+SOURCES: Final = (
+    "sdk/steersman",
+    "common",
+    "storage",
+    "cli",
+    "control",
+    "node",
+    "net",
+    "lab",
+    "installer",
+    "monitoring",
+)
 
 
 def say(message: str) -> None:

@@ -113,7 +113,7 @@ class StubsBuildHook(BuildHookInterface[Any]):
         root = here if (here / "proto").is_dir() else here.parent  # a source archive has its own copies
         if self.target_name == "wheel" and version == "standard":
             build_data["force_include"] |= moved_module_stubs(here)
-            for part in ("cli", "common"):
+            for part in ("cli", "common", "storage"):
                 build_data["force_include"][str(root / part / f"steersman_{part}")] = f"steersman_{part}"
             build_data["force_include"][str(root / "cli" / "pytest_steersman")] = "pytest_steersman"
         generate_sdk(root, here)

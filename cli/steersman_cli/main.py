@@ -325,8 +325,8 @@ def _try_sudo(error: Exception, words: list[str]) -> Exception:
 
 
 def _report_failure(error: Exception) -> int:
-    from steersman_cli.errors import OperationError  # noqa: PLC0415 - not needed unless something failed
     from steersman_cli.framework.errors import print_errors  # noqa: PLC0415
+    from steersman_storage.errors import OperationError  # noqa: PLC0415 - not needed unless something failed
 
     if isinstance(error, ModuleNotFoundError) and (package := (error.name or "").partition(".")[0]) in NOT_IN_LIGHT:
         error = click.ClickException(f"this command needs the Python package {package}: run `pip install {package}`")

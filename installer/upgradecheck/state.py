@@ -16,10 +16,10 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import KubeObject, Node
-from steersman_cli.machine import nodepages
 from steersman_common.cluster import versions
 from steersman_common.network.ipfamilies import host_of
 from steersman_common.notfound import ignoring
+from steersman_storage import nodepages
 
 K = TypeVar("K", bound=KubeObject)
 PAGE_SIZE: Final = 500

@@ -25,10 +25,10 @@ from steersman.document import Document
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.machine.progress import Progress
-from steersman_cli.volumes import recovery
-from steersman_cli.volumes.listing import list_volumes
 from steersman_common.volumes import local as localvolumes
 from steersman_common.volumes.listing import MISSING
+from steersman_storage.volumes import recovery
+from steersman_storage.volumes.listing import list_volumes
 
 NAME: Final = "lost-disk"
 ROWS: Final = 1000

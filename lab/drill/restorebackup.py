@@ -17,13 +17,13 @@ from lab.topology import LabError, Topology
 from steersman import Client, streams
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Pod
-from steersman_cli.backup import catalog, verification
-from steersman_cli.backup.claims import VolumeRestorer
-from steersman_cli.backup.create import Creator
-from steersman_cli.backup.restic import BackupError, Restic
-from steersman_cli.backup.restore import Restorer
-from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.machine.progress import Progress
+from steersman_storage.backup import catalog, verification
+from steersman_storage.backup.claims import VolumeRestorer
+from steersman_storage.backup.create import Creator
+from steersman_storage.backup.restic import BackupError, Restic
+from steersman_storage.backup.restore import Restorer
+from steersman_storage.images.cluster_registry import ClusterRegistry
 
 NAME: Final = "restore-backup"
 MAX_FREEZE_S: Final = 60

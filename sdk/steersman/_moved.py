@@ -49,23 +49,22 @@ _IN_COMMON = {
 _IN_CLI = (
     "compose",
     *(f"compose.{name}" for name in _COMPOSE),
-    "images.archives",
     "images.buildah",
-    "images.cluster_registry",
-    "images.transfer",
     "otlp",
     "packages",
     "packages.charts",
     "packages.repositories",
 )
+_IN_STORAGE = ("images.archives", "images.cluster_registry", "images.transfer")
 MOVED = {
     **{f"steersman.{name}": f"steersman_common.{target}" for name, target in _IN_COMMON.items()},
     **{f"steersman.{name}": f"steersman_cli.{name}" for name in _IN_CLI},
+    **{f"steersman.{name}": f"steersman_storage.{name}" for name in _IN_STORAGE},
     "steersman.cli": "steersman_cli",
     "steersman.cli.__main__": "steersman_cli.__main__",
     "steersman.cli.main": "steersman_cli.main",
     "steersman.debian": "steersman_cli.machine.debian",
-    "steersman.images.registry": "steersman_cli.images.cluster_registry",
+    "steersman.images.registry": "steersman_storage.images.cluster_registry",
 }
 RENAMED = {
     "steersman.images.registry": {"Registry": "ClusterRegistry", "Held": "StoredImage", "SILENT_S": "READ_TIMEOUT_S"},

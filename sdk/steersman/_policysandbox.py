@@ -120,7 +120,8 @@ def _readable_paths() -> list[Path]:
     """
     prefixes = (sys.prefix, sys.base_prefix)
     modules = [path for path in map(Path, sys.path) if any(map(path.is_relative_to, prefixes))]
-    specs = map(find_spec, ("steersman", "steersman_common", "steersman_cli"))  # see `steersman._moved`
+    own = ("steersman", "steersman_common", "steersman_storage", "steersman_cli")  # see `steersman._moved`
+    specs = map(find_spec, own)
     packages = [Path(spec.origin).parent for spec in specs if spec and spec.origin]
     return [*modules, *packages, Path(sys.base_prefix, "lib"), *map(Path, SYSTEM_PATHS)]
 

@@ -123,7 +123,18 @@ def _probe(index: int, line: int) -> ast.stmt:
 def main(command: list[str]) -> int:
     """Run the command, write .coverage, and return the command's exit code."""
     gc.disable()  # the syntax trees have no cycles
-    directories = ("cli", "common", "control", "installer", "lab", "monitoring", "net", "node", "sdk/steersman")
+    directories = (
+        "cli",
+        "common",
+        "control",
+        "installer",
+        "lab",
+        "monitoring",
+        "net",
+        "node",
+        "sdk/steersman",
+        "storage",
+    )
     sources = [ROOT / file for file in source_files(*(f"{name}/*.py" for name in directories))]
     BACKUP_DIRECTORY.mkdir(parents=True, exist_ok=True)  # the only directory that the members of all labs can write to
     with tempfile.NamedTemporaryFile(prefix="coverage-", dir=BACKUP_DIRECTORY) as hits:

@@ -1,6 +1,6 @@
 """The commands of `./check lint`."""
 
-CLIENT = ("sdk/steersman", "common/steersman_common", "cli/steersman_cli")
+CLIENT = ("sdk/steersman", "common/steersman_common", "storage/steersman_storage", "cli/steersman_cli")
 CHECKED = (
     *CLIENT,
     "cli/pytest_steersman",

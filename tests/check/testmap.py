@@ -9,6 +9,13 @@ from typing import Final
 
 _CLI = "cli/steersman_cli"
 _COMMON = "common/steersman_common"
+_STORAGE = "storage/steersman_storage"
+_IMAGES = (
+    "integration/images",
+    "integration/api/test_images.py",
+    "integration/api/test_image_platforms.py",
+    "e2e/images/test_images.py",
+)
 _STEER = "kubectl/test_steer.py"
 _POD_LIFECYCLE = ("e2e/workloads/test_containers.py", "e2e/workloads/test_jobs.py")
 
@@ -153,7 +160,6 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     "cli/pytest_steersman/": ("integration/testcluster",),
     f"{_CLI}/": ("sim/cli",),
     f"{_CLI}/main.py": (_STEER, "e2e/clients/test_completion.py", "e2e/clients/test_refusals.py"),
-    f"{_CLI}/backup/": ("integration/backup", "e2e/backups/test_backup.py::test_the_drill_restores_its_rows"),
     f"{_CLI}/commands/access/": ("integration/users",),
     f"{_CLI}/commands/admin/": ("integration/cluster", "integration/rest/test_volume_commands.py"),
     f"{_CLI}/commands/admin/backup": ("integration/backup",),
@@ -173,20 +179,19 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     f"{_CLI}/compose/": ("e2e/compose/test_compose.py", "e2e/compose/test_compose_samples.py"),
     f"{_CLI}/doctor/": ("integration/doctor", "e2e/insight/test_doctor.py"),
     f"{_CLI}/formats/": (_STEER,),
-    f"{_CLI}/updates.py": ("sim/cli/test_concurrent_writers.py",),
     f"{_CLI}/framework/": (_STEER, "e2e/clients/test_completion.py"),
     f"{_CLI}/framework/gitwarnings.py": ("integration/testcluster/test_git_warnings.py",),
-    f"{_CLI}/images/": (
-        "integration/images",
-        "integration/api/test_images.py",
-        "integration/api/test_image_platforms.py",
-        "e2e/images/test_images.py",
-    ),
+    f"{_CLI}/images/": _IMAGES,
     f"{_CLI}/machine/": ("integration/install", "integration/doctor/test_machine.py"),
     f"{_CLI}/migration/": ("integration/backup/test_migration.py",),
     f"{_CLI}/otlp": ("integration/clients/test_otlp.py",),
     f"{_CLI}/packages/": ("integration/packages", "e2e/clients/test_packages.py"),
-    f"{_CLI}/volumes/": ("integration/rest/test_volume_commands.py", "e2e/volumes/test_interrupted_move.py"),
+    # Storage operations.
+    f"{_STORAGE}/": ("sim/cli",),
+    f"{_STORAGE}/backup/": ("integration/backup", "e2e/backups/test_backup.py::test_the_drill_restores_its_rows"),
+    f"{_STORAGE}/images/": _IMAGES,
+    f"{_STORAGE}/updates.py": ("sim/cli/test_concurrent_writers.py",),
+    f"{_STORAGE}/volumes/": ("integration/rest/test_volume_commands.py", "e2e/volumes/test_interrupted_move.py"),
     # Libraries.
     f"{_COMMON}/": (
         "sim/controllers",

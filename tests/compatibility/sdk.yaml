@@ -196,10 +196,10 @@ steersman.compose: module
 steersman.compose.builds: module
 steersman.compose.builds.ApiError: steersman.errors.ApiError
 steersman.compose.builds.ClusterConfig: steersman.config.ClusterConfig
-steersman.compose.builds.ClusterRegistry: steersman_cli.images.cluster_registry.ClusterRegistry
+steersman.compose.builds.ClusterRegistry: steersman_storage.images.cluster_registry.ClusterRegistry
 steersman.compose.builds.Project: steersman_cli.compose.project.Project
 steersman.compose.builds.Publisher: steersman_cli.images.building.publishing.Publisher
-steersman.compose.builds.Registry: steersman_cli.images.cluster_registry.ClusterRegistry
+steersman.compose.builds.Registry: steersman_storage.images.cluster_registry.ClusterRegistry
 steersman.compose.builds.Request: steersman_cli.images.dockerfile.request.Request
 steersman.compose.builds.build_images: '(project, cluster, services, *, rebuild=False, say, anew=False)'
 steersman.compose.builds.digests: '(project, cluster)'
@@ -495,7 +495,7 @@ steersman.images.buildah.Buildah.push_to_cluster: (name)
 steersman.images.buildah.Buildah.remove: (name)
 steersman.images.buildah.Buildah.take: (name)
 steersman.images.buildah.ClusterConfig: steersman.config.ClusterConfig
-steersman.images.buildah.ClusterRegistry: steersman_cli.images.cluster_registry.ClusterRegistry
+steersman.images.buildah.ClusterRegistry: steersman_storage.images.cluster_registry.ClusterRegistry
 steersman.images.buildah.LocalImage: steersman_cli.images.localimage.LocalImage
 steersman.images.buildah.REGISTRIES: value
 steersman.images.buildah.Reference: steersman_common.images.reference.Reference
@@ -527,7 +527,7 @@ steersman.images.cluster_registry.MANIFESTS: value
 steersman.images.cluster_registry.READ_TIMEOUT_S: value
 steersman.images.cluster_registry.Reference: steersman_common.images.reference.Reference
 steersman.images.cluster_registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''')'
-steersman.images.cluster_registry.TagHistory: steersman_cli.images.history.TagHistory
+steersman.images.cluster_registry.TagHistory: steersman_storage.images.history.TagHistory
 steersman.images.cluster_registry.parse: steersman_common.images.reference.parse
 steersman.images.cluster_registry.server_of: steersman.kubeconfig.server_of
 steersman.images.packing: module
@@ -582,19 +582,19 @@ steersman.images.registry.Registry.roll_back: '(image, digest)'
 steersman.images.registry.Registry.stored_name: (image)
 steersman.images.registry.SILENT_S: value
 steersman.images.registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''')'
-steersman.images.registry.TagHistory: steersman_cli.images.history.TagHistory
+steersman.images.registry.TagHistory: steersman_storage.images.history.TagHistory
 steersman.images.registry.parse: steersman_common.images.reference.parse
 steersman.images.registry.server_of: steersman.kubeconfig.server_of
 steersman.images.transfer: module
-steersman.images.transfer.Archive: steersman_cli.images.archives.Archive
-steersman.images.transfer.ArchiveError: steersman_cli.images.archives.ArchiveError
-steersman.images.transfer.ArchiveWriter: steersman_cli.images.archives.ArchiveWriter
-steersman.images.transfer.ClusterRegistry: steersman_cli.images.cluster_registry.ClusterRegistry
+steersman.images.transfer.Archive: steersman_storage.images.archives.Archive
+steersman.images.transfer.ArchiveError: steersman_storage.images.archives.ArchiveError
+steersman.images.transfer.ArchiveWriter: steersman_storage.images.archives.ArchiveWriter
+steersman.images.transfer.ClusterRegistry: steersman_storage.images.cluster_registry.ClusterRegistry
 steersman.images.transfer.INDEXES: value
 steersman.images.transfer.IO: typing.IO
-steersman.images.transfer.Image: steersman_cli.images.archives.Image
+steersman.images.transfer.Image: steersman_storage.images.archives.Image
 steersman.images.transfer.Reference: steersman_common.images.reference.Reference
-steersman.images.transfer.Registry: steersman_cli.images.cluster_registry.ClusterRegistry
+steersman.images.transfer.Registry: steersman_storage.images.cluster_registry.ClusterRegistry
 steersman.images.transfer.load: '(archive, registry, names, say)'
 steersman.images.transfer.renamed_names: steersman.deprecation.renamed_names
 steersman.images.transfer.save: '(registry, names, out, say)'

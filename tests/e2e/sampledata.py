@@ -13,12 +13,12 @@ from uuid import uuid4
 from lab.drill.applications import BUSYBOX, stateful_set
 from steersman.client import AsyncClient
 from steersman.document import Document
-from steersman_cli.volumes import transfer
-from steersman_cli.volumes.listing import list_volumes
-from steersman_cli.volumes.recovery import CLAIMS, VOLUMES
 from steersman_common.volumes import local
 from steersman_common.volumes.lineage import LINEAGE
 from steersman_common.volumes.listing import Volume
+from steersman_storage.volumes import transfer
+from steersman_storage.volumes.listing import list_volumes
+from steersman_storage.volumes.recovery import CLAIMS, VOLUMES
 from tests.e2e.raised import Lab, eventually
 from tests.support.restic import create_repository
 

@@ -76,7 +76,7 @@ for way in "$whole" "$(echo "$work"/steersman-*.tar.gz)" "git+file://$checkout" 
 done
 
 say "Switching between the client, the light and the full installation"
-base="steersman steersman_cli steersman_common"
+base="steersman steersman_cli steersman_common steersman_storage"
 servers="$base steersman_root.pth steersman_servers"
 for way in "$client:$base" "$light:$base steersman_servers" "$whole:$servers" "$checkout/sdk:$base" "$checkout:$servers" "$client:$base"; do
   install "${way%:*}" --no-compile

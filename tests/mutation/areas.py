@@ -67,7 +67,7 @@ OTHER_TESTS: Final = (
     f"{_UNIT}/api/webhooks/test_admission.py",
     f"{_UNIT}/insight/why/observe/storage/test_copies.py",
     f"{_UNIT}/sessions/test_localvolumes.py",
-    "tests/unit/cli/test_volumes.py",
+    "tests/unit/storage/volumes/test_volumes.py",
     "tests/unit/test_configuration_files.py",
     "tests/sim/controllers",
     "tests/sim/raft",

@@ -34,8 +34,8 @@ from lab.drill.applications import pod
 from lab.topology import STATE_ROOT, Host
 from steersman import ApiError, Client
 from steersman.version import VERSION
-from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_common.images.reference import parse
+from steersman_storage.images.cluster_registry import ClusterRegistry
 from tests.provisioning.plays import PLAY_S, RELEASE, ROOT, Site, build_release
 from tests.provisioning.upgrade_load import Applications
 from tests.support.releases import RELEASES, releases_since

@@ -76,7 +76,7 @@ def test_wheels_install_only_top_level_names_that_contain_steersman(wheels: dict
         name: {file.split("/")[0] for file in wheel.namelist() if ".dist-info/" not in file}
         for name, wheel in wheels.items()
     }
-    client = {"pytest_steersman", "steersman", "steersman_cli", "steersman_common"}
+    client = {"pytest_steersman", "steersman", "steersman_cli", "steersman_common", "steersman_storage"}
     light = client | {"steersman_servers"}
     assert top_level_names == {"full": light | {"steersman_root.pth"}, "light": light, "client": client}
 
@@ -135,7 +135,7 @@ def test_the_full_wheel_has_all_entry_points_and_data_files(wheels: dict[str, Zi
     files = set(wheels["full"].namelist())
     modules = (find_spec(entry.partition(":")[0]).origin for entry in steersman_servers.ENTRIES.values())
     packages = {
-        f"steersman_servers/{Path(module).relative_to(ROOT)}".removeprefix("steersman_servers/cli/")
+        f"steersman_servers/{Path(module).relative_to(ROOT)}".removeprefix("steersman_servers/storage/")
         for module in modules
     }
     generated = {"steersman/v1/objects_pb2.py", "steersman_servers/control/registry/schemas.json.gz"}

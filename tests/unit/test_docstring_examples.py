@@ -15,6 +15,7 @@ PACKAGES = (
     "steersman",
     "steersman_cli",
     "steersman_common",
+    "steersman_storage",
 )
 
 

@@ -29,6 +29,7 @@ SOURCE_DIRECTORIES = (
     "bench",
     "cli",
     "common",
+    "storage",
     "control",
     "examples",
     "installer",

@@ -12,10 +12,10 @@ from steersman.document import Document
 from steersman.types import Pod
 from steersman_cli.compose._colocation import placement_claims
 from steersman_cli.compose._states import POLL_S
-from steersman_cli.updates import update_object
 from steersman_common.notfound import ignoring
 from steersman_common.pods.references import claim_names
 from steersman_common.wellknown import CLAIM_FINALIZER
+from steersman_storage.updates import update_object
 
 
 def is_user(pod: Pod, claim: str) -> bool:

@@ -21,10 +21,10 @@ from steersman_cli.compose._inspection import INSPECTS
 from steersman_cli.compose._states import POLL_S, STOPPED, Service
 from steersman_cli.compose.convert import PROJECT, SERVICE
 from steersman_cli.compose.project import Project
-from steersman_cli.updates import update_object
 from steersman_common.notfound import ignoring, or_none
 from steersman_common.pods import exits
 from steersman_common.text.shell import shell_command
+from steersman_storage.updates import update_object
 
 MANAGER_NAME: Final = "steer-compose"  # the label MANAGED_BY of a namespace that a project created
 IN_EVERY_NAMESPACE: Final = frozenset(("serviceaccount/default", "configmap/kube-root-ca.crt"))

@@ -14,10 +14,10 @@ from steersman_cli.compose.project import Project
 from steersman_cli.images import targets
 from steersman_cli.images.building import builders
 from steersman_cli.images.building.publishing import Publisher
-from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.images.dockerfile.request import Request
 from steersman_common.images.reference import parse
 from steersman_common.notfound import ignoring
+from steersman_storage.images.cluster_registry import ClusterRegistry
 
 
 @renamed_parameters(anew="rebuild")

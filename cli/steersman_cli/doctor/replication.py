@@ -9,10 +9,10 @@ from typing import Final
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.types import Node
-from steersman_cli.machine import nodepages
 from steersman_common.checks.findings import Finding, ok, warning
 from steersman_common.volumes import failover
 from steersman_common.volumes.classes import class_name
+from steersman_storage import nodepages
 
 CHECK: Final = "replication"
 NODE_TIMEOUT_S: Final = 5.0

@@ -15,7 +15,6 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from steersman_cli.images import targets
-from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.images.dockerfile.parser import Stage
 from steersman_cli.images.dockerfile.parser import parse as parse_dockerfile
 from steersman_cli.images.dockerfile.request import Request
@@ -29,6 +28,7 @@ from steersman_common.images.reference import ImageNameError, Reference, parse
 from steersman_common.images.remote import RemoteImage
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
+from steersman_storage.images.cluster_registry import ClusterRegistry
 
 
 class StandIn(NamedTuple):

@@ -24,14 +24,14 @@ from steersman.deprecation import renamed
 from steersman.kubeconfig import server_of
 from steersman_cli import https
 from steersman_cli.images import bases as image_bases
-from steersman_cli.images import room
-from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.images.localimage import LocalImage
 from steersman_cli.machine import debian
 from steersman_common.images import manifests, reference
 from steersman_common.images.reference import Reference
 from steersman_common.process import scratch
 from steersman_common.text import shell
+from steersman_storage.images import room
+from steersman_storage.images.cluster_registry import ClusterRegistry
 
 # Containers of a build share the host's network and need no runtime; Docker's format keeps HEALTHCHECK.
 BUILD = ("build", "--isolation", "chroot", "--format", "docker", "--layers")

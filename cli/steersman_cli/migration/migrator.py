@@ -21,22 +21,22 @@ from steersman.clock import SystemClock, SystemEntropy
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.types import Node
-from steersman_cli.backup.restic import BackupError
-from steersman_cli.backup.writer import ObjectWriter
 from steersman_cli.migration import planner, reader, selection, stopping
 from steersman_cli.migration.inventory import CLAIM, Inventory, labels_of, name, namespace, title, uid
 from steersman_cli.migration.plan import COMPLETED, DATA_NODE, EXCLUDED, MIGRATED_FROM, Copy, Level, Plan
 from steersman_cli.migration.reader import Contents, Reader
 from steersman_cli.migration.source import MigrationError, Source
-from steersman_cli.volumes import transfer, verification
-from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
-from steersman_cli.volumes.transfer import Progress, format_size
 from steersman_common.notfound import or_none
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import data as volumedata
 from steersman_common.volumes import local
 from steersman_common.volumes.builder import build_volume, request_of
 from steersman_common.volumes.local import FINGERPRINT
+from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.writer import ObjectWriter
+from steersman_storage.volumes import transfer, verification
+from steersman_storage.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_storage.volumes.transfer import Progress, format_size
 
 BYTES_PER_INODE: Final = 4096  # in a disk image
 POLL_S: Final = 1.0

@@ -7,8 +7,6 @@ from typing import Final
 
 from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
-from steersman_cli.backup import helm
-from steersman_cli.backup.writer import ObjectWriter, is_blank_default_account
 from steersman_cli.migration import k3s, network, selection, stopping, storage, workloads
 from steersman_cli.migration.inventory import CLAIM, Inventory, labels_of, namespace, pod_template, title, uid
 from steersman_cli.migration.plan import (
@@ -22,12 +20,14 @@ from steersman_cli.migration.plan import (
     Plan,
 )
 from steersman_cli.migration.source import MigrationError
-from steersman_cli.volumes.recovery import VOLUMES
 from steersman_common.backups import savedobjects as objects
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.notfound import or_none
 from steersman_common.volumes import local
 from steersman_common.wellknown import ARCH_LABEL, NAMESPACE_NAME_LABEL, SERVICE_ACCOUNT_TOKEN_TYPE
+from steersman_storage.backup import helm
+from steersman_storage.backup.writer import ObjectWriter, is_blank_default_account
+from steersman_storage.volumes.recovery import VOLUMES
 
 TARGET_KINDS: Final = (
     "v1/Namespace",

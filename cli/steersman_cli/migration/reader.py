@@ -19,9 +19,9 @@ from steersman.clock import SystemClock, SystemEntropy
 from steersman.document import Document
 from steersman_cli.migration.inventory import READER_LABEL, Inventory, mounts_of, name, namespace, title
 from steersman_cli.migration.source import TIMEOUT_S, MigrationError, Source, kubectl_error
-from steersman_cli.volumes.transfer import CHUNK
 from steersman_common.backups.savedobjects import field_values
 from steersman_common.volumes import archives as volumearchives
+from steersman_storage.volumes.transfer import CHUNK
 
 DEFAULT_IMAGE: Final = "docker.io/library/debian:13-slim"
 IMAGE_ADVICE: Final = "--image must name an image with bash, GNU tar and GNU find that the source can pull"

@@ -15,12 +15,12 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.simulation import simulate
 from steersman.types import Node
-from steersman_cli.backup.writer import ObjectWriter, with_warnings
 from steersman_cli.migration.inventory import CLAIM, claims_of, key, name, namespace, pod_template, uid
 from steersman_cli.migration.plan import Level, Plan
-from steersman_cli.volumes import placement
 from steersman_common.backups.savedobjects import core_kind, is_history
 from steersman_common.volumes.builder import Settings, build_volume, request_of
+from steersman_storage.backup.writer import ObjectWriter, with_warnings
+from steersman_storage.volumes import placement
 
 ON_ANY_NODE = Settings(parent="/simulated", is_shared=True)
 NO_NODE = Node.from_dict({"metadata": {"name": ""}})

@@ -9,8 +9,6 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from steersman.document import Document, annotations_of
-from steersman_cli.backup import helm
-from steersman_cli.backup.writer import is_blank_default_account
 from steersman_cli.migration.inventory import CLAIM, Inventory, key, labels_of, name, namespace, uid, volumes_of
 from steersman_cli.migration.plan import COMPLETED, EXCLUDED, MIGRATED_FROM, Level, Options, Plan
 from steersman_cli.migration.source import MigrationError
@@ -24,6 +22,8 @@ from steersman_common.wellknown import (
     HELM_RELEASE_NAMESPACE,
     RANCHER_OWNER_KIND,
 )
+from steersman_storage.backup import helm
+from steersman_storage.backup.writer import is_blank_default_account
 
 SYSTEM_NAMESPACES: Final = ("kube-system", "kube-public", "kube-node-lease")
 COMPONENT_NAMESPACE: Final = re.compile(

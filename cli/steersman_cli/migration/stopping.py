@@ -30,8 +30,8 @@ from steersman_cli.migration.inventory import (
     uid,
 )
 from steersman_cli.migration.source import FIELD_MANAGER, MigrationError, Source
-from steersman_cli.volumes.transfer import Progress
 from steersman_common.backups.savedobjects import controller_of, core_kind, is_history
+from steersman_storage.volumes.transfer import Progress
 
 FieldPath = Sequence[str]
 

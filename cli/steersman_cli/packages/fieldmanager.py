@@ -9,7 +9,7 @@ from typing import Any
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman_cli.updates import update_object
+from steersman_storage.updates import update_object
 
 FIELD_MANAGER = "helm"
 _EARLIER_MANAGER = re.compile(r"[Pp]ython[\d.]*(\.exe)?")  # Steersman 0.2 ran the library in its own process

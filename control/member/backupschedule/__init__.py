@@ -6,6 +6,6 @@ scheduler.py    stores the schedule, and starts its backups
 recoveries.py   runs the recoveries of dead nodes, which read the schedule's repository
 process.py      starts and stops the child process
 
-The child process (`steersman_cli.backup.scheduled`) checks the repository, or makes, verifies and prunes a backup,
+The child process (`steersman_storage.backup.scheduled`) checks the repository, or makes, verifies and prunes a backup,
 or recovers a node.
 """

@@ -1,4 +1,4 @@
-"""Runs the recoveries of dead nodes in the leader, each in a child process (`steersman_cli.backup.noderecovery`).
+"""Runs the recoveries of dead nodes in the leader, each in a child process (`steersman_storage.backup.noderecovery`).
 
 A recovery continues without its client. It exists only in this member's memory, and ends with the leadership. The
 client then starts it again, because every step can be repeated.

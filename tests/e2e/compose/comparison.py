@@ -23,8 +23,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.images import MANIFEST_TYPE, File, build, busybox_files
-from steersman_cli.images.archives import ArchiveWriter
 from steersman_common.images.reference import parse
+from steersman_storage.images.archives import ArchiveWriter
 from tests.e2e import dockerengine, labs
 from tests.e2e.raised import Lab
 from tests.support.copies import quick_steer

@@ -18,8 +18,8 @@ from lab import cluster as labs
 from lab import hosts
 from lab.topology import RAFT_PORT, Host
 from steersman.types import Node
-from steersman_cli.machine import nodepages
 from steersman_common.volumes.local import DEFAULT_PARENT, SHARED_PATH
+from steersman_storage import nodepages
 from tests.e2e.cluster.ageing.events import DAY, Events, faketime, set_clock
 from tests.e2e.datahistories.cluster import SmallDiskLab
 from tests.e2e.raised import eventually

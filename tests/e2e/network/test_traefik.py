@@ -20,10 +20,10 @@ import yaml
 from lab import images
 from steersman.types import Service
 from steersman.types.ingress import Ingress
-from steersman_cli.images.archives import ArchiveWriter
 from steersman_common.components import switches
 from steersman_common.images.reference import parse
 from steersman_common.notfound import ignoring
+from steersman_storage.images.archives import ArchiveWriter
 from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually
 from tests.support import addons

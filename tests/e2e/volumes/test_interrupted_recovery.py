@@ -19,8 +19,8 @@ import pytest
 from steersman.client import AsyncClient
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.backup.noderecovery import job, planning, survey
-from steersman_cli.backup.restic import Restic
+from steersman_storage.backup.noderecovery import job, planning, survey
+from steersman_storage.backup.restic import Restic
 from tests.e2e.raised import Lab, eventually, own_topology
 from tests.e2e.sampledata import database, repository_flags
 from tests.interruptions import Scenario, interrupt_each_step

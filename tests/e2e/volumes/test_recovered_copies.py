@@ -15,11 +15,11 @@ from lab.restrictions import BACKUP_DIRECTORY
 from steersman.client import AsyncClient
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.backup import switching
-from steersman_cli.backup.noderecovery import job
-from steersman_cli.backup.restic import Restic
-from steersman_cli.volumes.recovery import VolumeError
 from steersman_common.volumes.data import SWAPPING
+from steersman_storage.backup import switching
+from steersman_storage.backup.noderecovery import job
+from steersman_storage.backup.restic import Restic
+from steersman_storage.volumes.recovery import VolumeError
 from tests.e2e.advice import follow
 from tests.e2e.raised import Lab, eventually, own_topology
 from tests.e2e.sampledata import database

@@ -15,12 +15,13 @@ import pytest
 from lab import images as made
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
-from steersman_cli.images import bases, copying, retries, transfer
-from steersman_cli.images.archives import ArchiveWriter, opened
-from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.images import bases, copying
 from steersman_common.images.manifests import STAND_IN
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import parse
+from steersman_storage.images import retries, transfer
+from steersman_storage.images.archives import ArchiveWriter, opened
+from steersman_storage.images.cluster_registry import ClusterRegistry
 from tests.integration.registries import MockRegistry, docker_registry, index_of, noisy_image
 from tests.support.patience import until, wait_until
 

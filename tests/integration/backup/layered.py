@@ -20,10 +20,10 @@ from node.volumes import staging
 from node.volumes.transfer import changes
 from steersman.clock import rfc3339
 from steersman.errors import ApiError
-from steersman_cli.backup import catalog, incremental, layers, pruning, smallarchives
-from steersman_cli.backup.restic import Restic
-from steersman_cli.volumes import transfer
 from steersman_common.backups.retention import Retention
+from steersman_storage.backup import catalog, incremental, layers, pruning, smallarchives
+from steersman_storage.backup.restic import Restic
+from steersman_storage.volumes import transfer
 from tests.integration.backup.manifests import NOW, OBJECTS
 from tests.integration.volumes.transfers import Frame, TransferHost
 from tests.support.patience import wait_until

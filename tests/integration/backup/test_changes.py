@@ -18,8 +18,8 @@ from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, loopdevices, ownership, provisioned
 from node.volumes.transfer import changes, volumecopy
-from steersman_cli.backup.restic import Restic
 from steersman_common.volumes import local, stamps
+from steersman_storage.backup.restic import Restic
 from tests.integration.backup.layered import Volume, describe
 from tests.integration.volumes.transfers import TransferHost
 

@@ -11,19 +11,19 @@ import msgspec
 import pytest
 
 from steersman.errors import ApiError
-from steersman_cli.backup import catalog, erasure, listing, pruning
-from steersman_cli.backup.choice import choose
-from steersman_cli.backup.claims import VolumeRestorer
-from steersman_cli.backup.history import History, lineage_tag
-from steersman_cli.backup.restic import BackupError, Restic
-from steersman_cli.backup.sources import Sources
 from steersman_common.backups.retention import Retention
 from steersman_common.backups.savedcopies import Holder
 from steersman_common.gate.pruning import Facts, Prune
 from steersman_common.volumes import local
 from steersman_common.volumes.lineage import LINEAGE
+from steersman_storage.backup import catalog, erasure, listing, pruning
+from steersman_storage.backup.choice import choose
+from steersman_storage.backup.claims import VolumeRestorer
+from steersman_storage.backup.history import History, lineage_tag
+from steersman_storage.backup.restic import BackupError, Restic
+from steersman_storage.backup.sources import Sources
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
-from tests.unit.cli.backup.documents import volume
+from tests.unit.storage.backup.documents import volume
 
 NO_VOLUMES = Mock(get=AsyncMock(side_effect=ApiError("NotFound", "no such volume")))
 

@@ -17,8 +17,8 @@ from unittest.mock import Mock
 import pytest
 
 from node.volumes.transfer import volumecopy
-from steersman_cli.backup import catalog, layers, verification
-from steersman_cli.backup.restic import BackupError, LockedError, Restic
+from steersman_storage.backup import catalog, layers, verification
+from steersman_storage.backup.restic import BackupError, LockedError, Restic
 from tests.integration.backup.layered import Volume, describe
 from tests.integration.volumes.transfers import Frame, TransferHost
 

@@ -18,11 +18,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from steersman_cli.backup import catalog, pruning, restore
-from steersman_cli.backup import scheduled as job
-from steersman_cli.backup.holders import Storage
-from steersman_cli.backup.restic import PASSWORD_VARIABLES, BackupError, Restic
 from steersman_common.backups.retention import Retention
+from steersman_storage.backup import catalog, pruning, restore
+from steersman_storage.backup import scheduled as job
+from steersman_storage.backup.holders import Storage
+from steersman_storage.backup.restic import PASSWORD_VARIABLES, BackupError, Restic
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
 from tests.interruptions import Scenario, interrupt_each_step, run
 

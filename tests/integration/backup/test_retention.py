@@ -11,9 +11,9 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from steersman.clock import rfc3339
-from steersman_cli.backup import catalog, expiry, pruning
-from steersman_cli.backup.restic import Restic
 from steersman_common.backups.retention import Retention
+from steersman_storage.backup import catalog, expiry, pruning
+from steersman_storage.backup.restic import Restic
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
 from tests.support.restic import write_file
 

@@ -12,11 +12,11 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from steersman.types import Node
-from steersman_cli.backup import catalog, erasure, room
-from steersman_cli.backup.restic import BackupError, NoSpaceError, Restic
 from steersman_common.nodes import conditionfields
 from steersman_common.volumes import mountpoints
 from steersman_common.volumes.room import DiskFloor, DiskFloors, Space, disk_id
+from steersman_storage.backup import catalog, erasure, room
+from steersman_storage.backup.restic import BackupError, NoSpaceError, Restic
 from tests.support.restic import create_repository
 
 MIB = 1 << 20

@@ -13,11 +13,11 @@ from unittest.mock import Mock
 import pytest
 
 from steersman.clock import rfc3339
-from steersman_cli.backup import ledger, pruning, rotation, turns, verification
-from steersman_cli.backup.restic import Restic
-from steersman_cli.backup.turns import DAY, TURNS
-from steersman_cli.backup.verification import Verification
 from steersman_common.backups.retention import Retention
+from steersman_storage.backup import ledger, pruning, rotation, turns, verification
+from steersman_storage.backup.restic import Restic
+from steersman_storage.backup.turns import DAY, TURNS
+from steersman_storage.backup.verification import Verification
 from tests.integration.backup.manifests import NOW, PROGRESS
 from tests.integration.backup.twovolumes import (
     corrupt,

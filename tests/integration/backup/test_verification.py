@@ -9,11 +9,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from steersman_cli.backup import catalog, pruning, verification
-from steersman_cli.backup.catalog import DamagedError
-from steersman_cli.backup.history import History
-from steersman_cli.backup.restic import BackupError, Restic
 from steersman_common.backups.retention import Retention
+from steersman_storage.backup import catalog, pruning, verification
+from steersman_storage.backup.catalog import DamagedError
+from steersman_storage.backup.history import History
+from steersman_storage.backup.restic import BackupError, Restic
 from tests.integration.backup.manifests import NOW, PROGRESS
 from tests.integration.backup.twovolumes import (
     corrupt,
@@ -91,7 +91,7 @@ def test_a_network_failure_changes_no_record(
 @pytest.mark.slow
 def test_damage_that_cannot_be_recorded_is_reported(restic: Restic, monkeypatch: pytest.MonkeyPatch) -> None:
     backup_id = save(restic, 1)
-    monkeypatch.setattr("steersman_cli.backup.restic.LOCK_WAIT_S", 0)
+    monkeypatch.setattr("steersman_storage.backup.restic.LOCK_WAIT_S", 0)
     restic = replace(restic, warn=Mock())
     with restic.read_lock(catalog.open_backup(restic, backup_id).snapshots["orders.tar"], "orders.tar", 60):
         verification.record_damage(restic, backup_id, ["orders.tar"])

@@ -10,10 +10,10 @@ from pathlib import Path
 
 from click.testing import CliRunner, Result
 
-from steersman_cli.backup import catalog
-from steersman_cli.backup.history import History
-from steersman_cli.backup.restic import Restic
 from steersman_cli.commands.admin.backup import backup as backup_command
+from steersman_storage.backup import catalog
+from steersman_storage.backup.history import History
+from steersman_storage.backup.restic import Restic
 from tests.integration.backup.manifests import OBJECTS, PROGRESS, manifest_of
 
 SIZES = {"orders": 300_000, "users": 100_000}

@@ -32,10 +32,10 @@ from installer.host import InstallError
 from installer.peers import Peer
 from installer.units import MEMBER
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.backup import catalog
-from steersman_cli.backup.restic import Restic
-from steersman_cli.backup.restore import Outcome
 from steersman_common.backups import snapshots
+from steersman_storage.backup import catalog
+from steersman_storage.backup.restic import Restic
+from steersman_storage.backup.restore import Outcome
 from tests.integration.installer.machine import ADDRESS, NAME, OTHERS, FakeClient, Machine, Model
 from tests.interruptions import Result, Scenario, interrupt_each_step
 from tests.interruptions.steps import INJECTED, Injector

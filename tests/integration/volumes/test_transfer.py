@@ -24,11 +24,11 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import archives, freezer, freezing, inventory, loopdevices, replaced, shared, staging
 from node.volumes.transfer import export, volumecopy
 from steersman.types import Node, Pod
-from steersman_cli.volumes.recovery import affinity
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.listing import compare
 from steersman_common.volumes.local import LAYOUT
 from steersman_common.volumes.room import Space
+from steersman_storage.volumes.recovery import affinity
 from tests.integration.volumes.transfers import Frame, Peer, Start, TransferHost
 from tests.support.patience import wait_until
 

@@ -20,11 +20,11 @@ from steersman_cli.commands.insight import dashboardactions as dashboard
 from steersman_cli.commands.insight.fix import apply_fix
 from steersman_cli.compose._removal import Remover
 from steersman_cli.compose.convert import PROJECT, SERVICE
-from steersman_cli.errors import OperationError
 from steersman_cli.framework.session import Session
-from steersman_cli.updates import update_object
-from steersman_cli.volumes import recovery
 from steersman_common.volumes.listing import Volume
+from steersman_storage.errors import OperationError
+from steersman_storage.updates import update_object
+from steersman_storage.volumes import recovery
 from tests.sim.undo.world import CLAIM, definition, manifest, workload
 
 CONTAINERS = {"containers": [{"name": "app", "image": "app:1", "args": ["a"], "env": [{"name": "A", "value": "1"}]}]}

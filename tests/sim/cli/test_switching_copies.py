@@ -6,10 +6,10 @@ import shlex
 import pytest
 
 from steersman.document import annotations_of
-from steersman_cli.machine import nodepages
-from steersman_cli.volumes import placement
 from steersman_common.volumes import local
 from steersman_common.volumes.data import HELD
+from steersman_storage import nodepages
+from steersman_storage.volumes import placement
 from tests.e2e.advice import advised
 from tests.sim.controllers.volumes import claim
 

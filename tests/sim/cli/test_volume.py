@@ -7,8 +7,8 @@ from unittest.mock import AsyncMock
 import pytest
 
 from steersman.client import AsyncClient
-from steersman_cli.machine import nodepages
 from steersman_common.volumes.data import RESTORING
+from steersman_storage import nodepages
 from tests.e2e.advice import advised
 from tests.sim.controllers.volumes import claim
 

@@ -13,19 +13,19 @@ import pytest
 
 from control.controllers.storage import trash as controller
 from steersman import ApiError
-from steersman_cli.backup.catalog import Manifest
-from steersman_cli.backup.claims import VolumeRestorer
-from steersman_cli.backup.restic import BackupError
-from steersman_cli.backup.restore import Restorer
 from steersman_cli.commands.apps.package import claims as package_claims
-from steersman_cli.machine import nodepages
-from steersman_cli.volumes import listing, recovery, removal, trash, verification
-from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_common.volumes import listing as volumelisting
 from steersman_common.volumes import local
 from steersman_common.volumes.data import RESTORING, data_id, volume_state
 from steersman_common.volumes.local import ADOPTED
 from steersman_common.volumes.trash import AGE, ERASING, PERIOD, TRASHED, TrashedVolume
+from steersman_storage import nodepages
+from steersman_storage.backup.catalog import Manifest
+from steersman_storage.backup.claims import VolumeRestorer
+from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.restore import Restorer
+from steersman_storage.volumes import listing, recovery, removal, trash, verification
+from steersman_storage.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class
 
 SHARED = {"parameters": {"shared": "true", "path": "/shared"}}

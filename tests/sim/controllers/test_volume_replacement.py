@@ -12,13 +12,13 @@ import pytest
 
 from steersman import ApiError
 from steersman.types import Node
-from steersman_cli.backup import switching
-from steersman_cli.volumes import placement, recovery, replacement
-from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
-from steersman_cli.volumes.replacement import POLICY
 from steersman_common.notfound import ignoring
 from steersman_common.volumes import listing, local
 from steersman_common.wellknown import VOLUME_FINALIZER
+from steersman_storage.backup import switching
+from steersman_storage.volumes import placement, recovery, replacement
+from steersman_storage.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_storage.volumes.replacement import POLICY
 from tests.sim.controllers.volumes import claim, nodes, storage_class
 
 OWN_FINALIZER = "example.com/audit"

@@ -13,7 +13,6 @@ from control.sessions.localvolumes import LocalVolumeReports
 from steersman import ApiError
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
-from steersman_cli.volumes import recovery
 from steersman_common.volumes import listing as volumelisting
 from steersman_common.volumes.local import (
     ACTUAL_CAPACITY,
@@ -27,6 +26,7 @@ from steersman_common.volumes.local import (
     name_on_node,
 )
 from steersman_common.volumes.trash import PERIOD
+from steersman_storage.volumes import recovery
 from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class
 
 BACKOFF_S = 12.0  # longer than a refused pod waits

@@ -28,7 +28,7 @@ from steersman.document import Document
 from steersman.simulation import Simulation as Copy
 from steersman.v1 import simulation_pb2 as pb
 from steersman_cli.commands.admin.drain import drain_node
-from steersman_cli.errors import OperationError
+from steersman_storage.errors import OperationError
 from tests.support.seeds import seeds
 
 ADMIN = Caller("admin", frozenset((MASTERS,)))

@@ -10,7 +10,19 @@ from tests.check.steps import DOCUMENT_TESTS
 from tests.check.testmap import TESTS
 
 FILES = source_files()
-PRODUCT = ("ansible/", "cli/", "common/", "control/", "installer/", "lab/", "monitoring/", "net/", "node/", "sdk/")
+PRODUCT = (
+    "ansible/",
+    "cli/",
+    "common/",
+    "control/",
+    "installer/",
+    "lab/",
+    "monitoring/",
+    "net/",
+    "node/",
+    "sdk/",
+    "storage/",
+)
 TARGETS = {f"tests/{test}" for tests in TESTS.values() for test in tests}
 ADVICE = "correct tests/check/testmap.py"
 

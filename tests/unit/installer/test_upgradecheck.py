@@ -164,7 +164,7 @@ async def test_errors_stop_only_the_beginning_of_an_upgrade(monkeypatch):
 
     _, client = new_cluster()
     monkeypatch.setattr(type(client), "cluster_status", old_status)
-    monkeypatch.setattr("steersman_cli.machine.nodepages.read", no_page)
+    monkeypatch.setattr("steersman_storage.nodepages.read", no_page)
     await bootstrap.ensure(client, "10.96.0.0/16", "10.96.0.10")
     await client.create(app(os={"name": "windows"}))
     assert await stops(0, start=True)

@@ -10,6 +10,7 @@ PACKAGES = (
     "cli/steersman_cli",
     "common/steersman_common",
     "sdk/steersman",
+    "storage/steersman_storage",
     "control",
     "installer",
     "lab",

@@ -7,11 +7,11 @@ import pytest
 
 from tests.unit.source.modules import modules
 
-DATA_CODE = re.compile(r"node\.volumes\.|steersman_cli\.(backup|volumes|migration)\.")
+DATA_CODE = re.compile(r"node\.volumes\.|steersman_storage\.(backup|volumes)\.|steersman_cli\.migration\.")
 DESTRUCTIVE = re.compile(r"rm|-delete|forget|prune|wipefs|blkdiscard|mkfs\..*|rmtree")
 
 # The modules that ask the gate before they act.
-GATED = {"node.volumes.erasure", "steersman_cli.backup.erasure"}
+GATED = {"node.volumes.erasure", "steersman_storage.backup.erasure"}
 # The other modules that may use such a call, and what they use it on.
 NOT_ON_USER_DATA = {
     "node.volumes.deletion": "what `erasure` and `staging` give it",
@@ -21,7 +21,7 @@ NOT_ON_USER_DATA = {
     "node.volumes.diskimage": "a new, temporary image",
     "node.volumes.transfer.volumecopy": "its own probe for reflinks",
     "node.volumes.volumes": "the emptyDir volumes of a deleted pod",
-    "steersman_cli.backup.scheduled": "its own temporary directory",
+    "steersman_storage.backup.scheduled": "its own temporary directory",
 }
 
 

@@ -53,7 +53,7 @@ def test_a_class_is_imported_by_its_old_name(monkeypatch):
 
 
 def test_a_moved_module_warns_and_keeps_its_released_names(monkeypatch) -> None:
-    from steersman_cli.images import cluster_registry
+    from steersman_storage.images import cluster_registry
 
     monkeypatch.delitem(sys.modules, "steersman.images.registry", raising=False)
     with pytest.warns(DeprecationWarning, match=r"use steersman\.images\.cluster_registry instead"):

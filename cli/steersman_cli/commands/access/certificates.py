@@ -17,7 +17,7 @@ from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.manifests import files_option, recursive_option
 from steersman_cli.framework.options import ignored_option
 from steersman_cli.framework.session import Session, Target
-from steersman_cli.updates import APPROVAL
+from steersman_storage.updates import APPROVAL
 
 RESOURCE: Final = "certificatesigningrequests"
 # For each verb: the condition to add, and the condition that conflicts with it.

@@ -20,14 +20,6 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman.config import ConfigError
 from steersman.errors import ApiError
-from steersman_cli.backup import catalog, ledger, listing, pruning, room, verification
-from steersman_cli.backup import restore as restoring
-from steersman_cli.backup.claims import VolumeRestorer
-from steersman_cli.backup.create import Creator
-from steersman_cli.backup.history import History
-from steersman_cli.backup.holders import Storage
-from steersman_cli.backup.restic import BackupError, Restic
-from steersman_cli.backup.selection import label
 from steersman_cli.commands.admin.backupretention import retention_of, retention_options
 from steersman_cli.commands.admin.backupschedule import schedule
 from steersman_cli.framework.options import dry_run_flag, option_group
@@ -43,10 +35,18 @@ from steersman_cli.framework.output import (
 from steersman_cli.framework.progress import TransferProgress, on_interrupt, transfer_progress
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
-from steersman_cli.images.cluster_registry import ClusterRegistry
-from steersman_cli.volumes.transfer import format_size
 from steersman_common.gate.pruning import DELETED_PERIOD_S
 from steersman_common.text.shell import shell_command
+from steersman_storage.backup import catalog, ledger, listing, pruning, room, verification
+from steersman_storage.backup import restore as restoring
+from steersman_storage.backup.claims import VolumeRestorer
+from steersman_storage.backup.create import Creator
+from steersman_storage.backup.history import History
+from steersman_storage.backup.holders import Storage
+from steersman_storage.backup.restic import BackupError, Restic
+from steersman_storage.backup.selection import label
+from steersman_storage.images.cluster_registry import ClusterRegistry
+from steersman_storage.volumes.transfer import format_size
 
 CLAIMS_TIMEOUT_S: Final = 15.0  # how long `prune` waits for the cluster
 DNS_LABEL: Final = r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?"

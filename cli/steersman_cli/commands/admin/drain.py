@@ -19,8 +19,8 @@ from steersman_cli.framework.options import chunk_size_option, dry_run_option
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import GRACE_PERIOD, WHOLE_SECONDS, optional_timeout
-from steersman_cli.updates import update_object
 from steersman_common.notfound import or_none
+from steersman_storage.updates import update_object
 
 RETRY_S = 1.0  # delay between attempts to evict a pod that a disruption budget protects
 

@@ -13,8 +13,6 @@ import click
 from steersman import ApiError, AsyncClient
 from steersman import config as configuration
 from steersman.document import Document
-from steersman_cli.backup import helm
-from steersman_cli.backup.restic import BackupError
 from steersman_cli.framework.confirmation import confirm, yes_option
 from steersman_cli.framework.options import dry_run_flag
 from steersman_cli.framework.output import print_line
@@ -27,10 +25,12 @@ from steersman_cli.migration.inventory import name, namespace, title, volumes_of
 from steersman_cli.migration.migrator import Migrator
 from steersman_cli.migration.plan import Level, Options, Plan
 from steersman_cli.migration.source import MigrationError, Source
-from steersman_cli.volumes.recovery import VolumeError
-from steersman_cli.volumes.transfer import Progress, format_size
 from steersman_common.backups.savedobjects import display_name
 from steersman_common.text.shell import shell_command
+from steersman_storage.backup import helm
+from steersman_storage.backup.restic import BackupError
+from steersman_storage.volumes.recovery import VolumeError
+from steersman_storage.volumes.transfer import Progress, format_size
 
 HEADINGS: Final = {
     Level.TRANSLATED: "Translated",

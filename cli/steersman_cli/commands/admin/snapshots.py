@@ -21,13 +21,13 @@ from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.backup.room import floor_for
 from steersman_cli.framework.confirmation import yes_option
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_rows
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
 from steersman_common.backups import snapshots
 from steersman_common.text.shell import shell_command
+from steersman_storage.backup.room import floor_for
 
 STATUS_TIMEOUT_S = 3.0  # per member, because a lost member never answers
 

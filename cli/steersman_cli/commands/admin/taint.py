@@ -13,7 +13,7 @@ from steersman_cli.commands.objects.get import selector_option
 from steersman_cli.commands.objects.selection import all_option
 from steersman_cli.commands.objects.writes import WriteOptions, write_options
 from steersman_cli.framework.session import Session
-from steersman_cli.updates import Update
+from steersman_storage.updates import Update
 
 EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 

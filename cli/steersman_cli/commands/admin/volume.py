@@ -25,7 +25,12 @@ from steersman_cli.framework.output import (
 from steersman_cli.framework.progress import on_interrupt, transfer_progress
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import BYTES
-from steersman_cli.volumes import (
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes.copies import UNCLAIMED, copies_of
+from steersman_common.volumes.data import data_id
+from steersman_common.volumes.listing import MISSING, Listing, Volume
+from steersman_common.volumes.trash import NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE
+from steersman_storage.volumes import (
     adoption,
     erasure,
     hints,
@@ -37,12 +42,7 @@ from steersman_cli.volumes import (
     trash,
     verification,
 )
-from steersman_cli.volumes.listing import list_trash, list_volumes
-from steersman_common.text.shell import shell_command
-from steersman_common.volumes.copies import UNCLAIMED, copies_of
-from steersman_common.volumes.data import data_id
-from steersman_common.volumes.listing import MISSING, Listing, Volume
-from steersman_common.volumes.trash import NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE
+from steersman_storage.volumes.listing import list_trash, list_volumes
 
 NO_HINT: Final = "the flag that deletes volumes"  # default of --override-hint: the message then names all such flags
 

@@ -23,16 +23,17 @@ from steersman_cli.framework.output import (
 )
 from steersman_cli.framework.process import program
 from steersman_cli.framework.session import Session
-from steersman_cli.images import archives, buildah, copying, history, reach, targets, transfer
+from steersman_cli.images import buildah, copying, reach, targets
 from steersman_cli.images.building import builders
 from steersman_cli.images.building.publishing import Publisher
-from steersman_cli.images.cluster_registry import ClusterRegistry, StoredImage
 from steersman_cli.images.dockerfile.request import Request
-from steersman_cli.images.room import ScratchRoom
 from steersman_common.images import namespaces
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import ImageNameError, Reference, parse
 from steersman_common.text.shell import shell_command
+from steersman_storage.images import archives, history, transfer
+from steersman_storage.images.cluster_registry import ClusterRegistry, StoredImage
+from steersman_storage.images.room import ScratchRoom
 
 
 class _ImageName(click.ParamType):  # type: ignore[type-arg]  # not generic in older releases of click

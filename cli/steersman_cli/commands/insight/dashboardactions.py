@@ -31,10 +31,10 @@ from steersman_cli.framework.errors import with_context
 from steersman_cli.framework.manifests import parse_manifests
 from steersman_cli.framework.merging import EditConflictError, apply_edit
 from steersman_cli.framework.session import Session, label_of
-from steersman_cli.updates import Change, Update, update_object
 from steersman_common.backups.savedobjects import controller_of
 from steersman_common.managers import Manager, manager_of
 from steersman_common.text.shell import shell_command
+from steersman_storage.updates import Change, Update, update_object
 
 DRAIN_TIMEOUT_S: Final = 120.0  # a browser waits for the answer; a drain that takes longer can be repeated
 COMPOSE_TIMEOUT_S: Final = 120.0  # a browser waits for this answer too, and the action can be repeated

@@ -31,11 +31,11 @@ from steersman_cli.commands.insight.dashboardcommands import Run, arguments_of, 
 from steersman_cli.commands.insight.fix import outcome
 from steersman_cli.commands.insight.undo import with_time_to_simulate
 from steersman_cli.commands.insight.whatif import forecast_rows
-from steersman_cli.errors import OperationError
 from steersman_cli.framework.errors import message_of
 from steersman_cli.framework.onechange import CommandTransport
 from steersman_cli.framework.session import Session
 from steersman_common.text.shell import shell_command
+from steersman_storage.errors import OperationError
 
 LIST_TIMEOUT_S: Final = 60.0  # a backup repository can be slow
 MAX_RUNS: Final = 8  # commands that are running, or whose output is kept

@@ -20,11 +20,11 @@ from steersman_cli.framework.confirmation import confirm
 from steersman_cli.framework.onechange import CommandTransport
 from steersman_cli.framework.output import aligned, print_line, print_warnings
 from steersman_cli.framework.session import Session, label_of
-from steersman_cli.updates import update_object
 from steersman_common import valuetraps
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
 from steersman_common.text.terminal import printable
+from steersman_storage.updates import update_object
 
 RESTART_NEEDED: Final = "Running pods keep the old value until you restart them:"
 DELETION_TIMEOUT_S: Final = 120.0  # after the pod's grace period

@@ -21,14 +21,14 @@ from steersman.undoing import CONFIRM_ALL, Undoing
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.insight.changes import change_named
 from steersman_cli.commands.workloads import changed_tags
-from steersman_cli.errors import OperationError
 from steersman_cli.framework.confirmation import ask, has_terminal, yes_option
 from steersman_cli.framework.options import dry_run_flag
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_warnings
 from steersman_cli.framework.session import Session, label_of
-from steersman_cli.volumes.verification import await_confirmation
 from steersman_common.text.shell import shell_command
 from steersman_common.text.terminal import printable
+from steersman_storage.errors import OperationError
+from steersman_storage.volumes.verification import await_confirmation
 
 TIMEOUT_S: Final = 90.0
 POLL_S: Final = 0.2

@@ -18,10 +18,10 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.simulation import Simulation, simulate
 from steersman.v1 import simulation_pb2 as pb
-from steersman_cli.errors import OperationError
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.output import DATA_FORMATS, aligned, format_option, print_data, print_line
 from steersman_cli.framework.session import Session, label_of
+from steersman_storage.errors import OperationError
 
 R = TypeVar("R")
 Thing = pb.Forecast.Thing

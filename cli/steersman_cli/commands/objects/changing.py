@@ -17,7 +17,7 @@ from steersman.errors import ApiError
 from steersman_cli.commands.objects.selection import local_documents, select_objects
 from steersman_cli.commands.objects.writes import WriteOptions, run_all
 from steersman_cli.framework.session import Session, Target
-from steersman_cli.updates import Update
+from steersman_storage.updates import Update
 
 # Edits a document in place. With --local, it gets no client.
 ObjectChange = Callable[[AsyncClient | None, Document], Awaitable[None]]

@@ -15,7 +15,7 @@ from steersman_cli.commands.objects.changing import change_selected, resource_ve
 from steersman_cli.commands.objects.selection import local_option, selection_options, split_changes
 from steersman_cli.commands.objects.writes import WriteOptions, write_options
 from steersman_cli.framework.session import Session
-from steersman_cli.updates import Update
+from steersman_storage.updates import Update
 
 _LABEL_VALUE: Final = re.compile(r"(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?")
 

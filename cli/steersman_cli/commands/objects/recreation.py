@@ -23,11 +23,11 @@ from steersman_cli.commands.objects.writes import WriteOptions, run_all, send_wr
 from steersman_cli.framework.manifests import Manifest, targets_of
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import Session, Target
-from steersman_cli.volumes.recovery import CLAIMS
 from steersman_common.backups import savedobjects
 from steersman_common.backups.savedobjects import core_kind, display_name
 from steersman_common.notfound import ignoring
 from steersman_common.pods.references import claim_names
+from steersman_storage.volumes.recovery import CLAIMS
 
 CLAIM: Final = "PersistentVolumeClaim"
 POD_NEEDS: Final = {

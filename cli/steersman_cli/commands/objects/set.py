@@ -22,7 +22,7 @@ from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.options import list_option, parse_pairs
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session
-from steersman_cli.updates import Update
+from steersman_storage.updates import Update
 
 _INVALID_VARIABLE_CHARACTER: Final = re.compile(r"[^A-Za-z0-9_]")
 containers_option = click.option(

@@ -14,15 +14,15 @@ from steersman.client import AsyncClient, encode
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
-from steersman_cli.errors import OperationError
 from steersman_cli.formats.documents import managed_fields_option, output_option, print_documents
 from steersman_cli.framework.errors import print_errors, with_context
 from steersman_cli.framework.options import F, dry_run_option, option_group
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import FIELD_MANAGER, Session, Target, label_of
-from steersman_cli.updates import Change, Update, update_object
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.text.gojson import go_json
+from steersman_storage.errors import OperationError
+from steersman_storage.updates import Change, Update, update_object
 
 VALIDATIONS: Final = {"strict": "STRICT", "warn": "WARN", "ignore": "IGNORE", "true": "STRICT", "false": "IGNORE"}
 validate_option = click.option(

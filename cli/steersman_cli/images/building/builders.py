@@ -19,7 +19,6 @@ from steersman_cli.images import bases, buildah
 from steersman_cli.images.buildah import BuildError
 from steersman_cli.images.building import foreign
 from steersman_cli.images.building.docker import Docker
-from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.images.dockerfile import files, parser
 from steersman_cli.images.dockerfile.features import Tool, version_in
 from steersman_cli.images.dockerfile.parser import Stage
@@ -28,11 +27,12 @@ from steersman_cli.images.dockerfile.rewriting import GENERATED_CONTEXT, Rewrite
 from steersman_cli.images.dockerfile.variables import Evaluator
 from steersman_cli.images.ignore import Patterns
 from steersman_cli.images.localimage import LocalImage
-from steersman_cli.images.room import ScratchRoom
 from steersman_cli.machine.offline import offline
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import Reference, parse
 from steersman_common.process.scratch import scratch_directory
+from steersman_storage.images.cluster_registry import ClusterRegistry
+from steersman_storage.images.room import ScratchRoom
 
 PROGRAMS = ("docker", "buildah", "podman")  # in the order of preference
 OLDEST_DOCKER = (23,)  # the first version with named build contexts

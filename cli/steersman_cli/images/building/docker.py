@@ -23,21 +23,22 @@ from typing import IO, Any
 
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
-from steersman_cli.images import archives, bases, stored, transfer
+from steersman_cli.images import bases
 from steersman_cli.images.buildah import BuildError
-from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.images.dockerfile import parser
 from steersman_cli.images.dockerfile.parser import Stage
 from steersman_cli.images.dockerfile.request import Request
 from steersman_cli.images.dockerfile.variables import Evaluator
 from steersman_cli.images.localimage import LocalImage
-from steersman_cli.images.room import ScratchRoom
 from steersman_common.images import manifests as image_manifests
 from steersman_common.images import platforms
 from steersman_common.images.errors import RegistryError
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import ImageNameError, Reference, parse
 from steersman_common.process.scratch import scratch_directory
+from steersman_storage.images import archives, stored, transfer
+from steersman_storage.images.cluster_registry import ClusterRegistry
+from steersman_storage.images.room import ScratchRoom
 
 BASES = "steersman.invalid/base"  # a domain that never resolves
 

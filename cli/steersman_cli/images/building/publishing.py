@@ -17,11 +17,11 @@ from steersman.clock import SystemEntropy
 from steersman_cli.images import reach, targets
 from steersman_cli.images.building import foreign
 from steersman_cli.images.building.builders import Builder
-from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.images.dockerfile.request import Request
 from steersman_common.images import manifests
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import Reference, parse
+from steersman_storage.images.cluster_registry import ClusterRegistry
 
 
 @dataclass(frozen=True, slots=True)

@@ -49,7 +49,9 @@ def test_every_question_is_skipped_by_yes_and_former_names_are_hidden() -> None:
 
 def test_only_one_module_asks_questions() -> None:
     root = Path(__file__).parents[4]
-    files = [file for part in ("cli", "lab", "installer", "monitoring") for file in (root / part).rglob("*.py")]
+    files = [
+        file for part in ("cli", "storage", "lab", "installer", "monitoring") for file in (root / part).rglob("*.py")
+    ]
     assert [file.name for file in files if "click.confirm" in file.read_text()] == ["confirmation.py"]
 
 

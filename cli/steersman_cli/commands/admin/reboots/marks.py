@@ -13,8 +13,8 @@ from typing import Final
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman_cli.commands.admin.drain import mark_unschedulable
-from steersman_cli.updates import update_object
 from steersman_common.nodes.nodelabels import EXCLUDED
+from steersman_storage.updates import update_object
 
 MANAGER: Final = "steer-reboot"
 # Until the host's turn is over: how many ready pods each of its workloads had before, as JSON.

@@ -14,9 +14,9 @@ from steersman_cli.compose.builds import build_images
 from steersman_cli.framework.output import format_option, print_outcome
 from steersman_cli.images import copying, targets
 from steersman_cli.images.buildah import BuildError
-from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import parse
+from steersman_storage.images.cluster_registry import ClusterRegistry
 
 
 def build_services(invocation: Invocation, services: Sequence[str], *, rebuild: bool) -> list[str]:

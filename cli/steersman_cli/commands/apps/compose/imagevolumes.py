@@ -21,8 +21,8 @@ from steersman_cli.compose.convert import IMAGE_DIGEST_ANNOTATION, Conversion, i
 from steersman_cli.compose.project import Project
 from steersman_cli.compose.running import START_TIMEOUT_S
 from steersman_cli.framework.output import print_warnings
-from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_common.images.reference import parse
+from steersman_storage.images.cluster_registry import ClusterRegistry
 
 
 def converted(

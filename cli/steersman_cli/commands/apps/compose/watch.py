@@ -20,8 +20,8 @@ from steersman_cli.compose import _imagevolumes, _transfer
 from steersman_cli.compose._watching import Rule
 from steersman_cli.compose.containers import command_in
 from steersman_cli.compose.running import START_TIMEOUT_S, StartError, UpOptions
-from steersman_cli.errors import OperationError
 from steersman_cli.framework.output import json_option, print_line, print_warnings
+from steersman_storage.errors import OperationError
 
 SCAN_S: Final = 0.5  # interval between scans; changes within one interval are handled together
 

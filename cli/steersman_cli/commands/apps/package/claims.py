@@ -20,9 +20,6 @@ from steersman.v1.objects_pb2 import WatchEvent
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import FIELD_MANAGER
 from steersman_cli.packages.helm import Release
-from steersman_cli.volumes import trash, verification
-from steersman_cli.volumes.listing import list_trash
-from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_common.backups.savedobjects import core_kind
 from steersman_common.notfound import or_none
 from steersman_common.volumes.data import belongs_to, data_id
@@ -30,6 +27,9 @@ from steersman_common.volumes.listing import Volume
 from steersman_common.volumes.local import DATA_MISSING, DATA_UNCONFIRMED
 from steersman_common.volumes.trash import RESTORED_CLAIM, TrashedVolume
 from steersman_common.wellknown import HELM_RELEASE_NAME, HELM_RELEASE_NAMESPACE, MANAGED_BY_LABEL
+from steersman_storage.volumes import trash, verification
+from steersman_storage.volumes.listing import list_trash
+from steersman_storage.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 
 IGNORE_ADVICE: Final = "To roll back without that data, add --ignore-missing-data"
 # If `steer` owned a restored claim's other fields, a later upgrade of its labels or size would conflict.

@@ -1,0 +1,89 @@
+"""Saves the cluster's own images in a backup, and puts them back."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Callable, Iterator, Mapping
+from itertools import chain
+from pathlib import Path
+from typing import IO, Final, cast
+
+from steersman_common.images.reference import Reference, parse
+from steersman_common.process.scratch import scratch_directory
+from steersman_storage.backup import catalog
+from steersman_storage.backup.catalog import Backup, Manifest, Omission
+from steersman_storage.backup.restic import BackupError, Restic
+from steersman_storage.images import archives, transfer
+from steersman_storage.images.cluster_registry import ClusterRegistry
+from steersman_storage.images.room import ScratchRoom
+from steersman_storage.volumes.transfer import Progress
+
+FILE: Final = "images.tar"
+ALL: Final = "the cluster's images"  # the subject of a manifest's failure that affects all images
+
+
+def save(registry: ClusterRegistry, restic: Restic, manifest: Manifest, progress: Progress) -> None:
+    """Add all images to a backup. Raises ApiError, BackupError."""
+    names = []
+    for image in registry.list():
+        name = parse(f"{image.name}:{image.tag}")
+        if image.missing:
+            manifest.failed.append(
+                Omission(f"image {name.familiar}", "its contents are missing; see `steer image list`")
+            )
+        else:
+            names.append(name)
+    if names:
+        progress.begin(f"saving {len(names)} image{'s' * (len(names) != 1)}")
+        with catalog.writing(restic, manifest, FILE, progress) as writer:
+            transfer.save(registry, names, cast("IO[bytes]", writer), lambda _message: None)
+        manifest.images, manifest.image_names = writer.part, [str(name) for name in names]
+
+
+def restore(
+    registry: ClusterRegistry, backup: Backup, target: Callable[[Reference], Reference | None], progress: Progress
+) -> Iterator[str]:
+    """Restore the images that the cluster lacks, and yield their names. Raises ApiError, BackupError.
+
+    `target` gives the name under which to restore an image, or None to leave it out.
+    """
+    present = {str(parse(f"{image.name}:{image.tag}")) for image in registry.list() if not image.missing}
+    sources = chain([backup], backup.older(FILE) if backup.is_default else ())
+    first = next((source for source in sources if all(entry.what != ALL for entry in source.manifest.failed)), None)
+    if first is None:
+        raise BackupError(
+            f"backup {backup.manifest.id} failed to save them: restore an older backup, or push them again"
+        )
+    unsaved = [entry.what.removeprefix("image ") for entry in first.manifest.failed if entry.what.startswith("image ")]
+    targets = {str(image): target(image) for image in map(parse, (*first.manifest.image_names, *unsaved))}
+    lacking = {name: new for name, new in targets.items() if new is not None and str(new) not in present}
+    for source in chain([first], sources):
+        needed = {name: lacking.pop(name) for name in source.manifest.image_names if name in lacking}
+        if needed and source is not backup:
+            progress.warn(f"using the older backup {source.manifest.id} for the images {', '.join(needed)}")
+        yield from _load(registry, source, needed, progress)
+        if not lacking:
+            return
+    raise BackupError(
+        f"backup {backup.manifest.id} failed to save {', '.join(lacking)}: restore an older backup, or push them again"
+    )
+
+
+def _load(registry: ClusterRegistry, backup: Backup, needed: Mapping[str, Reference], progress: Progress) -> list[str]:
+    part = backup.manifest.images
+    if not needed or part is None:
+        return []
+    progress.begin(f"restoring {len(needed)} image{'s' * (len(needed) != 1)}", part.size)
+    room = ScratchRoom(registry.nodes)
+    with tempfile.TemporaryDirectory(dir=scratch_directory()) as directory:
+        path = Path(directory, FILE)
+        with path.open("wb") as file:
+            for chunk in backup.read(part):
+                room.check(len(chunk))
+                progress.advance(file.write(chunk))
+        with archives.opened(path) as archive:
+            for saved in archive.images():
+                for name in saved.names:
+                    if str(name) in needed:
+                        transfer._load_one(archive, saved, needed[str(name)], registry, lambda _message: None)  # noqa: SLF001
+    return sorted(name.familiar for name in needed.values())

@@ -1,0 +1,53 @@
+"""The rows and the data of `steer backup list`. Pure functions.
+
+Programs read `status`, so in the data it keeps its released meaning: whether everything was saved. People read the
+table, where a backup with live copies is not called Complete unless their claims accept them.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+from typing import Any, Final
+
+import msgspec
+
+from steersman.clock import rfc3339
+from steersman_common.backups.savedcopies import Quality, SavedCopy
+from steersman_storage.backup.catalog import COMPLETE
+from steersman_storage.backup.history import Entry
+from steersman_storage.volumes.transfer import format_size
+
+HEADER: Final = ("ID", "CLUSTER", "TIME", "STATUS", "VOLUMES", "SIZE", "LIVE-COPIES", "VERIFIED")
+MAX_NAMES: Final = 3  # the most claims that a row names
+
+
+def _live(entry: Entry) -> list[SavedCopy]:
+    """A backup's live copies, with the accepted ones last."""
+    return sorted((copy for copy in entry.copies if copy.quality == Quality.LIVE), key=lambda copy: copy.is_accepted)
+
+
+def as_data(entry: Entry, verified: dt.datetime | None) -> dict[str, Any]:
+    live = [{"claim": copy.claim, "volume": copy.volume, "accepted": copy.is_accepted} for copy in _live(entry)]
+    is_consistent = all(copy.is_consistent for copy in entry.copies)
+    return {
+        **msgspec.to_builtins(entry.summary),
+        "consistent": is_consistent,
+        "liveCopies": live,
+        "verified": rfc3339(verified) if verified else None,
+    }
+
+
+def as_row(entry: Entry, verified: dt.datetime | None) -> tuple[str, ...]:
+    backup, live = entry.summary, _live(entry)
+    status = backup.status
+    if status == COMPLETE and any(copy.quality == Quality.UNKNOWN for copy in entry.copies):
+        status = Quality.UNKNOWN
+    elif status == COMPLETE and not all(copy.is_accepted for copy in live):
+        status = Quality.LIVE
+    names = [f"{copy.claim or copy.volume}{'(accepted)' if copy.is_accepted else ''}" for copy in live[:MAX_NAMES]]
+    if len(live) > MAX_NAMES:
+        names.append(f"+{len(live) - MAX_NAMES}")
+    size = format_size(backup.size)
+    live_copies = ",".join(names) or "<none>"
+    last_verified = rfc3339(verified) if verified else "<none>"
+    return backup.id, backup.cluster, backup.time, status, str(backup.volumes), size, live_copies, last_verified

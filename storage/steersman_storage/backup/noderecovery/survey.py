@@ -1,0 +1,257 @@
+"""Finds what a dead node leaves behind, from the cluster's objects. Pure functions.
+
+Claims that one pod uses form a group, which is restored from one backup on one node. The pods may not exist: a
+StatefulSet creates its second pod only when the first is ready. So the templates of workloads count too, and so does
+the annotation RECOVERY, which an interrupted recovery has left on the volumes.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+import msgspec
+
+from steersman.document import Document, annotations_of
+from steersman.types import Pod
+from steersman_common.backups.savedobjects import controller_of, is_ephemeral_claim
+from steersman_common.pods.references import claim_names
+from steersman_common.volumes import local
+from steersman_common.volumes.data import SWAPPING, belongs_to, is_provisioned
+from steersman_common.volumes.listing import compare
+from steersman_storage.backup.selection import claim_key
+from steersman_storage.volumes.recovery import revival_warnings
+
+RECOVERY: Final = "steersman.io/recovery"  # annotation of a volume: a `Marker`
+WORKLOADS: Final = ("apps/v1/StatefulSet", "apps/v1/Deployment", "batch/v1/CronJob")
+
+
+class Marker(msgspec.Struct, frozen=True):
+    """The recovery that moves a volume away from `node`. `group` names its claims, and is empty once all have moved."""
+
+    node: str = ""
+    backup: str = ""
+    group: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Objects:
+    """The objects of a cluster that a recovery reads. `workloads` have the kinds in WORKLOADS."""
+
+    nodes: Sequence[Document] = ()
+    pods: Sequence[Document] = ()
+    claims: Sequence[Document] = ()
+    volumes: Sequence[Document] = ()
+    workloads: Sequence[Document] = ()
+    attachments: Sequence[Document] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Claim:
+    """A claim whose data is, or was, on the dead node.
+
+    Attributes:
+        key: as "namespace/name".
+        volume: its PersistentVolume.
+        moved_to: the node on which an interrupted recovery has put it already.
+        is_unpinned: its volume is a hand-made hostPath without node affinity, so other nodes would use other files.
+        is_held: a recovery of this node keeps pods from starting on it.
+    """
+
+    key: str
+    volume: Document
+    moved_to: str = ""
+    is_unpinned: bool = False
+    is_held: bool = False
+
+
+@dataclass(slots=True)
+class Group:
+    """Claims that stay together, and the pods that use them or will use them."""
+
+    claims: list[Claim]
+    pods: list[Document] = field(default_factory=list)
+
+    @property
+    def must_finish(self) -> bool:
+        """Whether a recovery has switched some claims, and no pod has started on the others since."""
+        is_begun = any(claim.moved_to for claim in self.claims)
+        return is_begun and all(claim.is_held or claim.moved_to or claim.is_unpinned for claim in self.claims)
+
+
+@dataclass(frozen=True, slots=True)
+class Survey:
+    """What a dead node leaves behind. `is_known` is False if nothing in the cluster names the node."""
+
+    groups: list[Group]
+    pods: list[Document]
+    warnings: list[str]
+    is_known: bool
+
+
+def survey(objects: Objects, node: str) -> Survey:
+    volumes = with_unfinished_moves(objects.volumes)
+    pods = [pod for pod in objects.pods if is_stuck(pod, node)]
+    in_use = {key for pod in pods for key in claims_of(pod)}
+    homes = {volume.name: volume.node for volume in compare(volumes.values(), objects.nodes, {})}
+    claims, warnings = [], list(_host_path_warnings(pods, node))
+    for document in sorted(objects.claims, key=claim_key):
+        key, volume = claim_key(document), volumes.get(document["spec"].get("volumeName", ""))
+        if volume is None or not belongs_to(volume, document) or is_ephemeral_claim(document):
+            continue
+        home, marker = homes.get(volume["metadata"]["name"], ""), marker_of(volume)
+        is_on_node = home == node or (not home and _is_tied_to(volume, node))
+        is_held = annotations_of(document).get(SWAPPING, "").endswith(f"/{node}")
+        if is_on_node and "deletionTimestamp" in document["metadata"]:
+            warnings.append(
+                f"the claim {key} is being deleted, so it is not restored, and a StatefulSet creates it again empty. "
+                "`steer backup restore` with --claim and --into puts its data into another claim"
+            )
+        elif is_on_node:
+            claims.append(Claim(key, volume, is_held=is_held))
+            warnings += revival_warnings(volume)
+        elif marker.node == node and marker.group:
+            claims.append(Claim(key, volume, moved_to=home, is_held=is_held))
+        elif key in in_use and "hostPath" in volume["spec"] and not home and not is_provisioned(volume):
+            claims.append(Claim(key, volume, is_unpinned=True))
+    names = {
+        *(document["metadata"]["name"] for document in objects.nodes),
+        *(pod["spec"].get("nodeName") for pod in objects.pods),
+        *(attachment["spec"]["nodeName"] for attachment in objects.attachments),
+        *(marker_of(volume).node for volume in volumes.values()),
+        *homes.values(),
+    }
+    return Survey(_groups(claims, objects), pods, warnings, is_known=bool(claims) or node in names)
+
+
+def with_unfinished_moves(documents: Iterable[Document]) -> dict[str, Document]:
+    """Return the volumes by name, as they will be after `replacement.resume`."""
+    volumes = {document["metadata"]["name"]: document for document in documents}
+    for name, document in list(volumes.items()):
+        if journal := annotations_of(document).get(local.JOURNAL):
+            new = json.loads(journal)["new"]
+            volumes.setdefault(new["metadata"]["name"], new)
+            del volumes[name]
+    return volumes
+
+
+def marker_of(volume: Document) -> Marker:
+    try:
+        return msgspec.json.decode(annotations_of(volume).get(RECOVERY, "{}"), type=Marker)
+    except msgspec.DecodeError:
+        return Marker()
+
+
+def begun_with(group: Group) -> str:
+    """Return the backup from which an interrupted recovery has restored a part of a group, or ""."""
+    return next((marker_of(claim.volume).backup for claim in group.claims if claim.moved_to), "")
+
+
+def is_stuck(pod: Document, node: str) -> bool:
+    """Whether a pod waits for a node that it does not belong to. A DaemonSet's pod does belong to its node."""
+    is_daemon = controller_of(pod).get("kind") == "DaemonSet"
+    return pod["spec"].get("nodeName") == node and not is_finished(pod) and not is_daemon
+
+
+def is_finished(pod: Document) -> bool:
+    return pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
+
+
+def claims_of(pod: Document) -> set[str]:
+    """Return a pod's claims as "namespace/name"."""
+    return {f"{pod['metadata']['namespace']}/{name}" for name in claim_names(Pod.from_dict(pod))}
+
+
+def _is_tied_to(volume: Document, node: str) -> bool:
+    """Whether a volume's node affinity names only this node, as that of a CSI driver for local disks does."""
+    terms = volume["spec"].get("nodeAffinity", {}).get("required", {}).get("nodeSelectorTerms", ())
+    return bool(terms) and all(
+        any((entry["operator"], entry.get("values")) == ("In", [node]) for entry in term.get("matchExpressions", ()))
+        for term in terms
+    )
+
+
+def _host_path_warnings(pods: Iterable[Document], node: str) -> Iterator[str]:
+    for pod in map(Pod.from_dict, pods):
+        mounts = (mount for container in pod.spec.containers for mount in container.volume_mounts)
+        written = {mount.name for mount in mounts if not mount.read_only}
+        for volume in pod.spec.volumes:
+            if volume.host_path and volume.name in written:
+                yield f"the files of pod {pod.key} in the hostPath {volume.host_path.path} stay on {node}"
+
+
+def _groups(claims: Sequence[Claim], objects: Objects) -> list[Group]:
+    users = _users({claim.key for claim in claims}, objects)
+    groups = [Group([claim]) for claim in claims]
+    links = [*(claims_of(pod) for pod in users), *(set(marker_of(claim.volume).group) for claim in claims)]
+    for keys in links:
+        linked = [group for group in groups if any(claim.key in keys for claim in group.claims)]
+        for other in linked[1:]:
+            linked[0].claims += other.claims
+            groups.remove(other)
+    for group in groups:
+        keys = {claim.key for claim in group.claims}
+        group.pods = [pod for pod in users if claims_of(pod) & keys]
+    return groups
+
+
+def _users(keys: set[str], objects: Objects) -> list[Document]:
+    """Return the pods that will need these claims.
+
+    Existing pods are preferred to templates, because admission may have changed them. During a rollout, they are not.
+    """
+    pods = [pod for pod in objects.pods if not is_finished(pod)]
+    rolling_out = [workload for workload in objects.workloads if _is_rolling_out(workload)]
+    sources = (
+        _template_pods(rolling_out, keys),
+        [pod for pod in pods if "deletionTimestamp" not in pod["metadata"]],
+        _template_pods(objects.workloads, keys),
+        pods,
+    )
+    users: list[Document] = []
+    unused = set(keys)
+    for source in sources:
+        matches = [pod for pod in source if unused and claims_of(pod) & unused]
+        users += matches
+        unused -= {key for pod in matches for key in claims_of(pod)}
+    return users
+
+
+def _is_rolling_out(workload: Document) -> bool:
+    status = workload.get("status", {})
+    return bool(status.get("updatedReplicas", 0) < status.get("replicas", 0))
+
+
+def _template_pods(workloads: Iterable[Document], keys: Iterable[str]) -> Iterator[Document]:
+    """Yield a pod of each workload. A StatefulSet has one for each ordinal that one of the claims belongs to."""
+    for workload in workloads:
+        metadata, spec = workload["metadata"], workload["spec"]
+        prefixes = {claim["metadata"]["name"] for claim in spec.get("volumeClaimTemplates", ())}
+        ordinals = set()
+        for prefix in prefixes:
+            pattern = re.compile(re.escape(f"{metadata['namespace']}/{prefix}-{metadata['name']}-") + r"(\d+)")
+            ordinals |= {match[1] for key in keys if (match := pattern.fullmatch(key))}
+        for name in [f"{metadata['name']}-{ordinal}" for ordinal in sorted(ordinals)] or [metadata["name"]]:
+            yield _pod_of(workload, name, prefixes)
+
+
+def _pod_of(workload: Document, name: str, claim_templates: set[str]) -> Document:
+    spec = workload["spec"]
+    template = spec["jobTemplate"]["spec"]["template"] if "jobTemplate" in spec else spec["template"]
+    volumes = [volume for volume in template["spec"].get("volumes", ()) if volume["name"] not in claim_templates]
+    volumes += [
+        {"name": prefix, "persistentVolumeClaim": {"claimName": f"{prefix}-{name}"}}
+        for prefix in sorted(claim_templates)
+    ]
+    owner = {"apiVersion": workload["apiVersion"], "kind": workload["kind"], "controller": True}
+    owner |= {key: workload["metadata"][key] for key in ("name", "uid")}
+    metadata = {
+        "name": name,
+        "namespace": workload["metadata"]["namespace"],
+        "labels": template.get("metadata", {}).get("labels", {}),
+        "ownerReferences": [owner],
+    }
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {**template["spec"], "volumes": volumes}}

@@ -1,0 +1,108 @@
+"""Nothing in the copy of a namespace acts on the original."""
+
+from __future__ import annotations
+
+import base64
+import json
+from typing import Any
+
+import pytest
+
+from steersman.goyaml import load
+from steersman_common.changes import LAST_APPLIED
+from steersman_common.volumes.local import PROVISIONED_BY
+from steersman_storage.backup.copies import NamespaceCopy
+from steersman_storage.backup.restic import BackupError
+from tests.support.objects import saved
+
+
+def copied(document: dict[str, Any]) -> dict[str, Any]:
+    others = [
+        saved("Service", "db"),
+        saved("PersistentVolume", "pvc-1", metadata={"annotations": {PROVISIONED_BY: "x"}}),
+    ]
+    before = json.dumps(document)
+    result = NamespaceCopy("shop", "copy", others, ()).convert(document)
+    assert json.dumps(document) == before
+    return result
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "postgres://shop@db.NS.svc.cluster.local/shop",
+        "db-0.db.NS:5432,$(POD).peers.NS.svc",
+        "kubectl delete pods --all -n NS; echo -n shop",
+        "--namespace=NS --user=system:serviceaccount:NS:app",
+        'watchNamespace: "NS"',
+        "shop db.shop.example.com db.shop-2.svc mydb.shop www.shop",
+    ],
+)
+def test_only_references_to_the_namespace_are_redirected(text: str) -> None:
+    before, after = text.replace("NS", "shop"), text.replace("NS", "copy")
+    assert copied(saved("ConfigMap", "c", data={"key": before}))["data"] == {"key": after}
+    secret = copied(saved("Secret", "s", data={"key": base64.b64encode(before.encode()).decode(), "binary": "/w=="}))
+    assert secret["data"] == {"key": base64.b64encode(after.encode()).decode(), "binary": "/w=="}
+
+
+@pytest.mark.parametrize(
+    ("kind", "before", "after"),
+    [
+        ("CronJob", "{}", "{suspend: true}"),
+        ("Job", "{}", "{suspend: true}"),
+        ("PersistentVolumeClaim", "{volumeName: pvc-1}", "{}"),
+        ("PersistentVolumeClaim", "{volumeName: nas}", "{volumeName: nas-copy}"),
+        ("Service", "{externalIPs: [a], loadBalancerIP: b, ports: [{nodePort: 30000}]}", "{ports: [{}]}"),
+        ("Service", "{externalName: db.shop.svc}", "{externalName: db.copy.svc}"),
+        ("Ingress", "{defaultBackend: {}}", "{defaultBackend: {}, rules: [{host: '*.copy.invalid'}]}"),
+        (
+            "Ingress",
+            "{rules: [{host: a}], tls: [{hosts: [a]}]}",
+            "{rules: [{host: a.copy.invalid}], tls: [{hosts: [a.copy.invalid]}]}",
+        ),
+        ("Gateway", "{addresses: [a], listeners: [{protocol: TCP}]}", "{listeners: [{protocol: TCP}]}"),
+        ("HTTPRoute", "{parentRefs: [{namespace: shop}]}", "{parentRefs: [{namespace: copy}]}"),
+        (
+            "HTTPRoute",
+            "{parentRefs: [{namespace: x}]}",
+            "{parentRefs: [{namespace: x}], hostnames: ['*.copy.invalid']}",
+        ),
+        ("TCPRoute", "{parentRefs: [{namespace: x}]}", "{parentRefs: []}"),
+        (
+            "NetworkPolicy",
+            "{matchLabels: {kubernetes.io/metadata.name: shop, namespace: shop}}",
+            "{matchLabels: {kubernetes.io/metadata.name: copy, namespace: shop}}",
+        ),
+        (
+            "Pod",
+            "{containers: [{args: [-n, shop, shop], env: [{name: NAMESPACE, value: shop}], ports: [{hostPort: 80}]}]}",
+            "{containers: [{args: [-n, copy, shop], env: [{name: NAMESPACE, value: copy}], ports: [{}]}]}",
+        ),
+        (
+            "Pod",
+            "{containers: [{volumeMounts: [{name: v}]}], volumes: [{name: v, nfs: {path: /}}]}",
+            "{containers: [{volumeMounts: [{name: v}]}], volumes: [{name: v, emptyDir: {}}]}",
+        ),
+    ],
+)
+def test_a_copy_shares_no_work_storage_host_or_address(kind: str, before: str, after: str) -> None:
+    document = saved(kind, "a", "batch/v1" if "Job" in kind else "v1", spec=load(before))
+    assert copied(document)["spec"] == load(after)
+
+
+def test_a_copy_grants_its_roles_to_its_own_accounts() -> None:
+    subjects = "[{name: a, namespace: shop}, {name: ci, namespace: tools}, {name: 'system:serviceaccounts:shop'}]"
+    assert copied(saved("RoleBinding", "b", subjects=load(subjects)))["subjects"] == load(
+        subjects.replace("shop", "copy")
+    )
+
+
+def test_a_copy_has_neither_the_reserved_hosts_nor_the_applied_manifest_of_the_original() -> None:
+    applied = json.dumps({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}})
+    annotations = {"steersman.io/reserved-hosts": "shop.example", LAST_APPLIED: applied}
+    assert "shop" not in str(copied(saved("Namespace", "shop", metadata={"uid": "1", "annotations": annotations})))
+
+
+def test_an_unreadable_release_record_is_not_copied() -> None:
+    with pytest.raises(BackupError, match="cannot be read"):
+        copied(saved("Secret", "r", metadata={"labels": {"owner": "helm", "name": "app"}}, data={"release": "AAAA"}))
