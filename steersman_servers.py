@@ -32,7 +32,7 @@ ENTRIES: Final = {
     "test_cluster": "control.testcluster.process:main",
     "envtest_etcd": "control.envtest.etcd:main",
     "envtest_apiserver": "control.envtest.apiserver:main",
-    "backup_job": "steersman_storage.backup.scheduled:main",
+    "backup_job": "steersman_storage.backup.leaderjobs:main",
     "steer_dns": "net.dns.process:main",
     "release_tables": "net.kernel.ownership:main",
     "steer_envoy": "node.envoy.sandbox:main",

@@ -43,7 +43,7 @@ from steersman_common.backups import snapshots
 from steersman_common.network.ipfamilies import host_port
 from steersman_storage.backup import catalog
 from steersman_storage.backup.catalog import Backup
-from steersman_storage.backup.claims import VolumeRestorer
+from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.restic import Restic
 from steersman_storage.backup.restore import Outcome, Restorer
 from steersman_storage.backup.selection import of_kind

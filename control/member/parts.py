@@ -346,7 +346,7 @@ class Parts:
     # --- callbacks between parts ---
 
     def _backup_scheduler(self) -> Scheduler:
-        from control.member.backupschedule.scheduler import BackupScheduler  # noqa: PLC0415 - only with a schedule
+        from control.member.backupjobs.scheduler import BackupScheduler  # noqa: PLC0415 - only with a schedule
 
         return BackupScheduler(self.config, self.context, self.store.raft.status, self.members, self.link)
 

@@ -19,7 +19,7 @@ from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Pod
 from steersman_cli.machine.progress import Progress
 from steersman_storage.backup import catalog, verification
-from steersman_storage.backup.claims import VolumeRestorer
+from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.create import Creator
 from steersman_storage.backup.restic import BackupError, Restic
 from steersman_storage.backup.restore import Restorer

@@ -3,7 +3,7 @@
 A clone of a disk image is a point-in-time copy: its file system is frozen during the copy, which blocks its pods'
 writes. Plain directories and block volumes cannot be frozen, so stop their writers before cloning them.
 
-If the source or the clone is reserved, they share no blocks (`copies`).
+If the source or the clone is reserved, they share no blocks (`filecopy`).
 
 A clone has the layout of its own class. If the source's layout differs, its files are copied one by one.
 
@@ -23,7 +23,7 @@ from msgspec.structs import replace
 from node.host import mounts as kernel
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import copies, diskimage, disks, freezing, loopdevices, provisioned, quota, shared, staging
+from node.volumes import diskimage, disks, filecopy, freezing, loopdevices, provisioned, quota, shared, staging
 from node.volumes.interface import make_directory
 from node.volumes.room import Allowance, Room
 from steersman._files import sync_directory
@@ -123,10 +123,10 @@ def _clone_image(
     if formatted:
         diskimage.mount(image, original, 0)
     with allowance.enforced():
-        with freezing.frozen([original], notes) if formatted else copies.flushed(loopdevices.attach(image)):
-            copies.copy_image(image, temporary, allowance.check, formatted=formatted)
+        with freezing.frozen([original], notes) if formatted else filecopy.flushed(loopdevices.attach(image)):
+            filecopy.copy_image(image, temporary, allowance.check, formatted=formatted)
         if not may_share:
-            copies.separate(temporary, allowance.check, formatted=formatted)
+            filecopy.separate(temporary, allowance.check, formatted=formatted)
         if is_reserved:
             allowance.check(diskimage.file_size(size, formatted=formatted) - temporary.stat().st_blocks * 512)
         _grow(temporary, size, formatted=formatted)
@@ -158,7 +158,7 @@ def _clone_files(volume: PersistentVolume, original: Path, temporary: Path, note
     try:
         with allowance.enforced():
             with freezing.frozen([original] if source_image.exists() else [], notes):
-                copies.copy_directory(original, temporary, check_room)
+                filecopy.copy_directory(original, temporary, check_room)
             run("sync", "--file-system", str(temporary))
     except OSError as error:
         if not any(os.strerror(code) in str(error) for code in (errno.ENOSPC, errno.EDQUOT)):

@@ -28,7 +28,7 @@ LINTERS = {
         "--platform=win32",
         "--no-warn-unreachable",
         "--cache-dir=.mypy_cache/win32",
-        "--exclude=machine/(invoker|userfiles)|backup/scheduled",  # used only on Linux
+        "--exclude=machine/(invoker|userfiles)|backup/leaderjobs",  # used only on Linux
         *CLIENT,
     ),
     "import contract": ("lint-imports", "--no-logo"),

@@ -91,7 +91,7 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     "control/insight/state/": ("integration/monitoring", "sim/health/test_agreement.py"),
     "control/insight/why/": ("sim/why", "integration/rest/test_why_fix.py", "e2e/insight/test_why.py"),
     "control/member/": ("integration/api/member", "integration/cluster", "e2e/cluster/test_confinement.py"),
-    "control/member/backupschedule/": ("integration/backup/test_schedule.py",),
+    "control/member/backupjobs/": ("integration/backup/test_schedule.py",),
     "control/raft/": ("sim/raft", "sim/store", "integration/raft", "integration/faults"),
     "control/ranges/": ("integration/cluster/test_enable_ipv6.py", "integration/net/test_podranges.py"),
     "control/registry/": ("integration/conformance", "integration/fuzz/test_documents.py"),

@@ -18,7 +18,7 @@ from steersman_common.volumes.lineage import LINEAGE
 from steersman_common.volumes.listing import Volume
 from steersman_storage.volumes import transfer
 from steersman_storage.volumes.listing import list_volumes
-from steersman_storage.volumes.recovery import CLAIMS, VOLUMES
+from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES
 from tests.e2e.raised import Lab, eventually
 from tests.support.restic import create_repository
 

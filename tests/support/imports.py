@@ -6,7 +6,7 @@ UNWANTED = {
     "control.main, control.member.member": (
         *OPTIONAL,
         "control.insight.why",
-        "control.member.backupschedule",
+        "control.member.backupjobs",
         "control.store.etcd.client",
         "dnslib",
         "jsonschema_rs",

@@ -34,8 +34,8 @@ from steersman_common.volumes.builder import build_volume, request_of
 from steersman_common.volumes.local import FINGERPRINT
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.writer import ObjectWriter
-from steersman_storage.volumes import transfer, verification
-from steersman_storage.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_storage.volumes import datacheck, transfer
+from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from steersman_storage.volumes.transfer import Progress, format_size
 
 BYTES_PER_INODE: Final = 4096  # in a disk image
@@ -169,14 +169,14 @@ class Migrator:
 
     async def _verify(self, original: Document) -> Document:
         """Check that the claim here has the data of the source's claim, and return its volume."""
-        claim, volume = await verification.claim_and_volume(self._client, namespace(original), name(original))
+        claim, volume = await datacheck.claim_and_volume(self._client, namespace(original), name(original))
         if claim is None or volume is None or volumedata.claim_state(claim, volume) == volumedata.State.LOST:
             problem = "the claim here has no data"
         # File servers' volumes and the copies of version 0.4.0 have no recorded ID.
         elif annotations_of(volume).get(volumedata.DATA_ID, uid(original)) != uid(original):
             problem = "the claim here has other data than the source's"
         else:
-            await verification.verify(self._client, namespace(claim), name(claim), volumedata.data_id(volume))
+            await datacheck.verify(self._client, namespace(claim), name(claim), volumedata.data_id(volume))
             return volume
         delete = shell_command("steer delete pvc {}", name(original), namespace=namespace(original))
         raise MigrationError(

@@ -5,7 +5,7 @@ and its password receives the cluster's keys, so every change needs the permissi
 
 The recovery of a dead node uses the schedule's credentials and acts with its rights, so it needs the same permission.
 
-The scheduler (`control.member.backupschedule`) is imported only when there is a schedule or a recovery.
+The scheduler (`control.member.backupjobs`) is imported only when there is a schedule or a recovery.
 """
 
 from __future__ import annotations

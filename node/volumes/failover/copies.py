@@ -29,8 +29,8 @@ from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import btrfs, diskimage, disks, inventory, provisioned, replaced, staging
-from node.volumes.copies import ending_with_agent
 from node.volumes.failover.protocol import Offer
+from node.volumes.filecopy import ending_with_agent
 from node.volumes.interface import make_directory
 from node.volumes.room import Room
 from steersman._files import sync_directory, write_atomically

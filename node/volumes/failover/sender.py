@@ -23,9 +23,9 @@ from prometheus_client import Gauge
 from node.host.isolation import Sleep, in_thread
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import btrfs, diskimage, inventory, provisioned
-from node.volumes.copies import ending_with_agent
 from node.volumes.failover import protocol, snapshots
 from node.volumes.failover.protocol import Question
+from node.volumes.filecopy import ending_with_agent
 from node.volumes.lineage import Stage
 from steersman.clock import Clock
 from steersman_common.text.shell import shell_command

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import copies, diskimage, freezing, loopdevices, provisioned, shared, staging
+from node.volumes import diskimage, filecopy, freezing, loopdevices, provisioned, shared, staging
 from node.volumes.room import Allowance, Room
 from node.volumes.transfer.changes import Layer
 from node.volumes.transfer.volumecopy import VolumeCopy, snapshot_place
@@ -38,7 +38,7 @@ class Sources(NamedTuple):
 
     paths: list[Path]
     live_reason: str = ""
-    check: copies.Check = lambda: None  # call it while reading: it raises OSError if pods need the space of a copy
+    check: filecopy.Check = lambda: None  # call it while reading: it raises OSError if pods need the space of a copy
     layers: Mapping[str, Layer] = {}  # by volume
     plain_reasons: Mapping[str, str] = {}  # by volume: why its files could not be compared
 
@@ -60,7 +60,7 @@ def _source(volume: PersistentVolume, notes: Path) -> Path:
     if not provisioned.has_data(volume, notes):
         raise DataMissingError(f"the data of {volume.name} is missing at {path}")
     if provisioned.is_block(volume):
-        with copies.flushed(loopdevices.attach(image)):
+        with filecopy.flushed(loopdevices.attach(image)):
             return image
     if image.exists() and not path.is_mount():
         diskimage.mount(image, path, 0)

@@ -23,7 +23,7 @@ from node.runtime.oci.cgroups import pod_path
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import archives, inventory, lineage, pathusers, provisioned
-from node.volumes.copies import Check
+from node.volumes.filecopy import Check
 from node.volumes.lineage import Stage
 from node.volumes.room import Room
 from node.volumes.transfer import export

@@ -1,7 +1,7 @@
 """The temporary copy of one volume that a backup reads. `export` decides when its steps run.
 
 The copy is a reflink where the disk supports them, which takes no time and no space. Otherwise it needs the space of the
-volume's data. So does the copy of a reserved volume, which must keep its blocks to itself (`copies`).
+volume's data. So does the copy of a reserved volume, which must keep its blocks to itself (`filecopy`).
 
 If an earlier backup has some of the files (`changes`), a copy that needs space is only an archive of the others.
 
@@ -20,7 +20,7 @@ from typing import Final
 
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import archives, btrfs, copies, diskimage, imagedata, loopdevices, provisioned, staging
+from node.volumes import archives, btrfs, diskimage, filecopy, imagedata, loopdevices, provisioned, staging
 from node.volumes.transfer import changes
 from node.volumes.usage import tree_size
 
@@ -122,7 +122,7 @@ class VolumeCopy:
         self.layer = changes.layer_of(found, self._known)
         return b"" if self.has_file_system else found.fingerprint()
 
-    def take(self, check: copies.Check) -> None:
+    def take(self, check: filecopy.Check) -> None:
         """Copy the volume, whose writes must be stopped."""
         fingerprint = self._compare(may_change=False)
         try:
@@ -131,11 +131,13 @@ class VolumeCopy:
             elif self.is_archive and not self._has_reflinks:
                 self._pack(self.original, check)
             elif self._has_image:
-                with copies.flushed(loopdevices.attach(self._image)):
-                    copies.copy_image(self._image, staging.image_at(self._place), check, formatted=self.has_file_system)
+                with filecopy.flushed(loopdevices.attach(self._image)):
+                    filecopy.copy_image(
+                        self._image, staging.image_at(self._place), check, formatted=self.has_file_system
+                    )
             else:
                 self._place.mkdir(mode=0o700)
-                copies.copy_directory(self.original, self._place, check)
+                filecopy.copy_directory(self.original, self._place, check)
         except OSError:
             if not (self.is_archive and self._has_changed(fingerprint)):
                 raise
@@ -152,13 +154,13 @@ class VolumeCopy:
         except changes.NotComparableError:
             return True
 
-    def release_blocks(self, check: copies.Check) -> None:
+    def release_blocks(self, check: filecopy.Check) -> None:
         """Stop sharing blocks with a reserved volume. Writes may have resumed."""
         if not (self._needs_own_blocks and self._has_reflinks):
             return
         image = staging.image_at(self._place)
         if not self.is_archive:
-            copies.separate(image, check, formatted=self.has_file_system)
+            filecopy.separate(image, check, formatted=self.has_file_system)
             return
         diskimage.mount(image, self._place, 0, discard=False)
         with image.open("r+b") as file:
@@ -184,7 +186,7 @@ class VolumeCopy:
         if self._snapshot is not None and not self._snapshot.exists():
             raise OSError("the backup's snapshot was deleted, because the volume was nearly full: expand the claim")
 
-    def _pack(self, directory: Path, check: copies.Check) -> None:
+    def _pack(self, directory: Path, check: filecopy.Check) -> None:
         assert self.layer is not None
         self._archive.parent.mkdir(mode=0o700)
         with self._archive.open("xb") as file, archives.packing(directory, names=self.layer.names) as chunks:

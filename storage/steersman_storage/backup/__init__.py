@@ -15,7 +15,7 @@ rotation.py     verifies a scheduled backup: new data, and the rest in turns
 turns.py        decides which turns are due
 ledger.py       records what has been verified, and when
 damage.py       finds evidence of damage in restic's messages
-history.py      which copies of which data the backups have
+savedcopies.py  which copies of which data the backups have
 listing.py      the rows and the data of `steer backup list`
 choice.py       decides which copy of a claim is restored
 create.py       makes a backup
@@ -30,10 +30,11 @@ holders.py      the claims, volumes and trash that need backups
 deletedage.py   records for how long a backup has been kept only for deleted data
 erasure.py      deletes backups
 restore.py      restores the control plane's files, all volumes, a namespace or a claim
-claims.py       gives one claim its saved data
+claimrestore.py gives one claim its saved data
 switching.py    holds claims while they are switched to restored data together
 writer.py       creates saved objects, with their owners and field managers
-copies.py       adapts saved objects for a namespace copy, which must not act on the original
-noderecovery/   restores a dead node's claims on other nodes, in the leader
+namespacecopy.py adapts saved objects for a namespace copy, which must not act on the original
 helm.py         does the same inside Helm's release records
+noderecovery/   restores a dead node's claims on other nodes, in the leader
+leaderjobs.py   the leader's child process, for scheduled backups and recoveries
 """

@@ -14,7 +14,7 @@ from steersman_common.volumes.lineage import VERSION_LENGTH, Ancestry, Lineage
 from steersman_storage.backup.catalog import SavedVolume
 from steersman_storage.backup.selection import select_volumes
 from steersman_storage.updates import update_object
-from steersman_storage.volumes.recovery import VOLUMES
+from steersman_storage.volumes.orphaned import VOLUMES
 
 SELECTION_KINDS: Final = ("Node", "PersistentVolume", "PersistentVolumeClaim")
 

@@ -17,7 +17,7 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman_storage.backup.catalog import Backup, Part
 from steersman_storage.volumes import transfer
-from steersman_storage.volumes.recovery import VolumeError
+from steersman_storage.volumes.orphaned import VolumeError
 
 CHANGED: Final = "its files have changed since the backup"
 

@@ -30,11 +30,11 @@ from steersman_common.volumes.data import State, volume_state
 from steersman_storage.backup import ancestry, catalog, images, incremental, room, verification
 from steersman_storage.backup.catalog import Manifest, Omission, SavedVolume
 from steersman_storage.backup.consistency import Reading, Users, live_reasons
-from steersman_storage.backup.history import CLUSTER_ID_TAG, lineage_tag
 from steersman_storage.backup.holders import read_trash
 from steersman_storage.backup.hooks import BUDGET_S, Budget, Hooks
 from steersman_storage.backup.layers import Layer
 from steersman_storage.backup.restic import BackupError, Restic, ResticError
+from steersman_storage.backup.savedcopies import CLUSTER_ID_TAG, lineage_tag
 from steersman_storage.backup.selection import (
     NO_DATA_YET,
     Group,

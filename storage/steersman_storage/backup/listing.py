@@ -14,7 +14,7 @@ import msgspec
 from steersman.clock import rfc3339
 from steersman_common.backups.savedcopies import Quality, SavedCopy
 from steersman_storage.backup.catalog import COMPLETE
-from steersman_storage.backup.history import Entry
+from steersman_storage.backup.savedcopies import Entry
 from steersman_storage.volumes.transfer import format_size
 
 HEADER: Final = ("ID", "CLUSTER", "TIME", "STATUS", "VOLUMES", "SIZE", "LIVE-COPIES", "VERIFIED")

@@ -20,9 +20,9 @@ from steersman_common.gate.pruning import DELETED_PERIOD_S, DeletedAge, Facts, P
 from steersman_common.text.durations import human_duration
 from steersman_storage.backup import deletedage, erasure, expiry, verification
 from steersman_storage.backup.catalog import COMPLETE, DAMAGED, DamagedError, Summary
-from steersman_storage.backup.history import Entry, History
 from steersman_storage.backup.holders import Storage, awaited_backups
 from steersman_storage.backup.restic import BackupError, LockedError, NoSpaceError, Restic
+from steersman_storage.backup.savedcopies import Entry, History
 
 
 def _successors(

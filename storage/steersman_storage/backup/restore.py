@@ -37,17 +37,17 @@ from steersman_common.volumes.data import awaited_backup, belongs_to, is_provisi
 from steersman_common.volumes.listing import MISSING, Volume, compare, from_backup
 from steersman_storage.backup import catalog, images, switching
 from steersman_storage.backup.catalog import Backup, Omission, SavedVolume
-from steersman_storage.backup.claims import ChangedDataError, OtherDataError, VolumeRestorer
-from steersman_storage.backup.copies import NamespaceCopy
+from steersman_storage.backup.claimrestore import ChangedDataError, OtherDataError, VolumeRestorer
+from steersman_storage.backup.namespacecopy import NamespaceCopy
 from steersman_storage.backup.newerdata import newer_data
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.selection import NO_DATA_YET, claim_key, is_opted_out, label, of_kind
 from steersman_storage.backup.sources import CLAIM_KIND, Sources, UnsavedError, UsedCopy, claim_label, saved_claim
 from steersman_storage.backup.writer import ObjectWriter, with_warnings
 from steersman_storage.images.cluster_registry import ClusterRegistry
-from steersman_storage.volumes import recovery, replacement, verification
+from steersman_storage.volumes import datacheck, orphaned, replacement
 from steersman_storage.volumes.listing import visible_listing
-from steersman_storage.volumes.recovery import VOLUMES, VolumeError
+from steersman_storage.volumes.orphaned import VOLUMES, VolumeError
 from steersman_storage.volumes.transfer import DataExistsError
 
 UNSAVED_KIND: Final = re.compile(r"the \S+ of \S+")  # matches a manifest's failure to save a whole kind
@@ -150,7 +150,7 @@ class Restorer:
         for volumes in by_namespace.values():
             targets = [(volume.name, label(volume.name, volume.claim), volume.document) for volume in volumes]
             await self._together(targets, [partial(self._volume_of_cluster, volume) for volume in volumes])
-        for claim in await self._client.list(recovery.CLAIMS, ""):
+        for claim in await self._client.list(orphaned.CLAIMS, ""):
             if awaited_backup(claim) and claim["spec"].get("volumeName") not in current:
                 reason = "an earlier restore of it has not finished: repeat that restore, or delete the claim"
                 self._outcome.failed.append(Omission(claim_label(claim), reason))
@@ -207,9 +207,9 @@ class Restorer:
                 volumes, saved = source
                 node = await volumes.into_volume(saved, await self._client.get(VOLUMES, volume.name))
                 namespace, _, name = volume.claim.partition("/")
-                claim = await verification.claim_of(self._client, volume.document)
+                claim = await datacheck.claim_of(self._client, volume.document)
                 if claim and "deletionTimestamp" not in claim["metadata"]:
-                    await verification.verify(self._client, namespace, name, volumes.data_id(saved))
+                    await datacheck.verify(self._client, namespace, name, volumes.data_id(saved))
                 self._outcome.restored.append(f"data of {subject} on {node}")
             elif volume.status == MISSING and not volume.is_being_deleted:
                 advice = f"`{shell_command('steer volume accept-loss {}', volume.name)}` continues with an empty volume"
@@ -246,7 +246,7 @@ class Restorer:
             omissions = (*manifest.skipped, *manifest.failed)
             reason = next((f" ({entry.reason})" for entry in omissions if entry.what == label("", key)), "")
             claims = _names([volume.claim for volume in manifest.volumes if volume.claim], key)
-            _, volume = await verification.claim_and_volume(self._client, namespace, name)
+            _, volume = await datacheck.claim_and_volume(self._client, namespace, name)
             raise BackupError(
                 f"backup {manifest.id} has no data of the claim {key}{reason}. Claims in this backup: {claims}"
                 f"{self._sources.other_backup(key, into) or self._sources.same_data(volume)}"
@@ -281,8 +281,8 @@ class Restorer:
 
     async def _bound_volume(self, namespace: str, name: str) -> Document | None:
         """Return a claim's PersistentVolume, which an interrupted command may have been recreating."""
-        await replacement.resume(self._client, lambda volume: recovery.is_named(volume, [name], namespace))
-        claim, volume = await verification.claim_and_volume(self._client, namespace, name)
+        await replacement.resume(self._client, lambda volume: orphaned.is_named(volume, [name], namespace))
+        claim, volume = await datacheck.claim_and_volume(self._client, namespace, name)
         if claim and "deletionTimestamp" in claim["metadata"]:
             raise BackupError(f"the {claim_label(claim)} is being deleted: wait until it is gone, or use --into")
         return volume if claim and volume and belongs_to(volume, claim) else None
@@ -421,7 +421,7 @@ class Restorer:
             or Omission(claim_label(original), NO_DATA_YET) in self._backup.manifest.skipped
         )
         created = await self._writer.create(merge_patch(claim, {"spec": {"volumeName": None}}) if was_empty else claim)
-        current, volume = await verification.claim_and_volume(self._client, namespace, name)
+        current, volume = await datacheck.claim_and_volume(self._client, namespace, name)
         problem = f"the backup has no data of claim {namespace}/{name}"
         awaited = current["spec"].get("volumeName") if current else ""
         holder = volume["spec"].get("claimRef", {}).get("uid") if volume else None

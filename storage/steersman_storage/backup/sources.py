@@ -25,12 +25,12 @@ from steersman_common.volumes.listing import MISSING, Volume, compare
 from steersman_storage.backup import catalog, choice, verification
 from steersman_storage.backup.catalog import Backup, DamagedError, SavedVolume
 from steersman_storage.backup.choice import Choice, describe
-from steersman_storage.backup.claims import VolumeRestorer
-from steersman_storage.backup.history import History, copies_in, passing_over, saved_volume
+from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.holders import holder_of
 from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.savedcopies import History, copies_in, passing_over, saved_volume
 from steersman_storage.backup.selection import claim_key, label, of_kind
-from steersman_storage.volumes.recovery import VOLUMES
+from steersman_storage.volumes.orphaned import VOLUMES
 
 CLAIM_KIND: Final = "PersistentVolumeClaim"
 

@@ -15,8 +15,8 @@ from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
 from steersman.types import Node
 from steersman_common.volumes.data import SWAPPING
-from steersman_storage.volumes import placement, recovery, verification
-from steersman_storage.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_storage.volumes import datacheck, orphaned, placement
+from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 
 MOVED_MEANWHILE: Final = "another command has just moved its volume"
 
@@ -45,7 +45,7 @@ async def release(client: AsyncClient, volume: Document) -> None:
 
 async def _set_hold(client: AsyncClient, volume: Document, value: str | None) -> bool:
     """Set or remove SWAPPING on a volume's claim. Returns whether the claim had it."""
-    if (claim := await verification.claim_of(client, volume)) is None:
+    if (claim := await datacheck.claim_of(client, volume)) is None:
         return False
     metadata = claim["metadata"]
     if (before := annotations_of(claim).get(SWAPPING)) != value:
@@ -64,6 +64,6 @@ async def leave_lost_node(
         if current["metadata"]["uid"] != volume["metadata"]["uid"]:
             raise VolumeError(MOVED_MEANWHILE)
         placement.check_still_wanted(volume, current, node.name)
-        await recovery.recreate_on(client, current, node, layout, promoted_epoch=promoted_epoch)
+        await orphaned.recreate_on(client, current, node, layout, promoted_epoch=promoted_epoch)
 
     await retry_on_conflict(attempt)  # a node that returns reports on the volume

@@ -23,7 +23,7 @@ from steersman_common.notfound import ignoring, or_none
 from steersman_common.volumes import standardclass
 from steersman_storage.backup import helm
 from steersman_storage.backup.restic import BackupError
-from steersman_storage.volumes import recovery
+from steersman_storage.volumes import orphaned
 
 ACCOUNT_FIELDS: Final = ("imagePullSecrets", "secrets", "automountServiceAccountToken")
 UNFINISHED: Final = "steersman.io/unfinished"  # annotation: a restore or migration has not finished the object yet
@@ -190,7 +190,7 @@ class ObjectWriter:
             kinds = await self._client.kinds()
             return any(f"{kind.plural}.{kind.api_version.partition('/')[0]}" == name for kind in kinds)
 
-        await recovery.until(is_served, f"the CustomResourceDefinition {name} is not established")
+        await orphaned.until(is_served, f"the CustomResourceDefinition {name} is not established")
 
     async def finish(self, saved: Document, owners: Mapping[str, Document]) -> None:
         """The second pass: give an unfinished object its owners and field managers. `owners` are saved objects by UID."""
@@ -201,7 +201,7 @@ class ObjectWriter:
                 return True
             return False
 
-        await recovery.until(attempt, f"{objects.display_name(saved)} is still being changed by others")
+        await orphaned.until(attempt, f"{objects.display_name(saved)} is still being changed by others")
 
     async def _finish(self, saved: Document, owners: Mapping[str, Document]) -> None:
         current = await self.current(saved)

@@ -29,9 +29,9 @@ from steersman_common.volumes.copies import can_switch, competing_copies, relati
 from steersman_common.volumes.data import HELD, belongs_to, is_provisioned
 from steersman_common.volumes.lineage import Relation
 from steersman_common.volumes.listing import MISSING, ORPHANED, Listing, Volume
-from steersman_storage.volumes import companions, placement, replacement, verification
+from steersman_storage.volumes import companions, datacheck, placement, replacement
 from steersman_storage.volumes.listing import list_volumes
-from steersman_storage.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from steersman_storage.volumes.transfer import Progress
 
 SWITCHING: Final = "the claim is being switched to another copy of its data"  # starts the annotation HELD
@@ -246,7 +246,7 @@ async def _finish(client: AsyncClient, member: Member, progress: Progress) -> No
         await client.patch(VOLUMES, volume.name, {"metadata": {"annotations": {local.MOVING_TO: None}}})
         await placement.reschedule_pods(client, volume, volume.node, progress)
     data_id = member.copy.data_id if member.copy else ""
-    await verification.verify(client, metadata["namespace"], metadata["name"], data_id or volume.data_id)
+    await datacheck.verify(client, metadata["namespace"], metadata["name"], data_id or volume.data_id)
 
 
 def _results(listing: Listing, members: Sequence[Member]) -> list[Switch]:

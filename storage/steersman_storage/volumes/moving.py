@@ -28,9 +28,9 @@ from steersman_common.volumes import failover, local
 from steersman_common.volumes.copies import UNCLAIMED, Copy, advice_for, copies_of, relation_of
 from steersman_common.volumes.lineage import Lineage, Relation
 from steersman_common.volumes.listing import MISSING, ORPHANED, TERMINATING, Listing, Presence, Volume, compare
-from steersman_storage.volumes import placement, recovery, replacement, transfer, verification
+from steersman_storage.volumes import datacheck, orphaned, placement, replacement, transfer
 from steersman_storage.volumes.listing import list_volumes
-from steersman_storage.volumes.recovery import VOLUMES, VolumeError
+from steersman_storage.volumes.orphaned import VOLUMES, VolumeError
 from steersman_storage.volumes.transfer import Progress
 
 DEMOTION_S: Final = 20.0
@@ -108,11 +108,11 @@ async def _swap_with_failover_copy(
         if problem := failover.problem_of(KubeObject.from_dict(volume.document)):
             progress.warn(f"the move must wait. {problem}")
         progress.begin(f"sending the last changes of {volume.claim or volume.name} from {volume.node} to {target.name}")
-        await recovery.until(is_copied, f"{volume.name} was not moved, because its failover copy is still behind")
+        await orphaned.until(is_copied, f"{volume.name} was not moved, because its failover copy is still behind")
         await placement.rehome(client, volume, target, local.IMAGE, progress, moved_from=origin, promoted_epoch=epoch)
-    await recovery.until(is_promoted, f"{target.name} has not promoted its copy of {volume.name}")
+    await orphaned.until(is_promoted, f"{target.name} has not promoted its copy of {volume.name}")
     with suppress(VolumeError):  # the old data is then deleted as after any move, and sent again
-        await recovery.until(is_demoted, "", DEMOTION_S)
+        await orphaned.until(is_demoted, "", DEMOTION_S)
     await _delete_original(client, volume, origin, progress)
 
 
@@ -167,7 +167,7 @@ async def resume(
     """
 
     def selects(document: Document) -> bool:
-        return moved_from(document) == source if source else recovery.is_named(document, names, namespace)
+        return moved_from(document) == source if source else orphaned.is_named(document, names, namespace)
 
     await replacement.resume(client, selects)
     unfinished = [document for document in await client.list(VOLUMES) if moved_from(document) and selects(document)]
@@ -224,8 +224,8 @@ async def _delete_original(client: AsyncClient, volume: Volume, origin: str, pro
     """Delete the old copy, once the claim has the new one."""
     node, _, uid = origin.partition("/")
     moved, (namespace, _, name) = await client.get(VOLUMES, volume.name), volume.claim.partition("/")
-    if await verification.claim_of(client, moved):
-        await verification.verify(client, namespace, name, volumedata.data_id(moved))
+    if await datacheck.claim_of(client, moved):
+        await datacheck.verify(client, namespace, name, volumedata.data_id(moved))
     try:
         await _delete_copy(client, volume, node, uid, progress)
     except VolumeError as error:
@@ -246,7 +246,7 @@ async def _delete_copy(client: AsyncClient, volume: Volume, node: str, uid: str,
             continue
         if copy.is_being_erased or (copy.status == ORPHANED and _is_left_over(listing, copy, volume, uid)):
             progress.begin(f"deleting the old copy on {node}")
-            await recovery.delete(client, copy)
+            await orphaned.delete(client, copy)
         elif copy.status == ORPHANED:
             progress.warn(f"the copy of {volume.name} on {node} is kept, because it may have newer data")
 

@@ -20,8 +20,8 @@ from steersman_common.text.shell import shell_command
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import claim_users
 from steersman_common.volumes.listing import MISSING, Volume
-from steersman_storage.volumes import recovery
-from steersman_storage.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_storage.volumes import orphaned
+from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from steersman_storage.volumes.transfer import Progress
 
 RETENTION: Final = "persistentVolumeClaimRetentionPolicy"
@@ -147,10 +147,10 @@ async def rehome(
         if document["metadata"]["annotations"].get(local.MOVING_TO) != node.name:
             raise VolumeError(f"the move of {volume.name} was cancelled; the copy on {node.name} is orphaned")
         check_still_wanted(volume.document, document, node.name)
-        await recovery.recreate_on(client, document, node, layout, moved_from, data_id, promoted_epoch)
+        await orphaned.recreate_on(client, document, node, layout, moved_from, data_id, promoted_epoch)
 
     await retry_on_conflict(attempt)  # agents and controllers also write to the volume
-    for warning in recovery.revival_warnings(volume.document):
+    for warning in orphaned.revival_warnings(volume.document):
         progress.warn(warning)
     await reschedule_pods(client, volume, node.name, progress)
 

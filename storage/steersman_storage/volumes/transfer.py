@@ -18,7 +18,7 @@ from steersman.transport import Duplex
 from steersman.v1 import streams_pb2 as pb
 from steersman_common.volumes import stamps
 from steersman_common.volumes.builder import attainable_capacity
-from steersman_storage.volumes.recovery import VolumeError
+from steersman_storage.volumes.orphaned import VolumeError
 
 Start = pb.VolumesStart
 

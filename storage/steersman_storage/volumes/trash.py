@@ -26,9 +26,9 @@ from steersman_common.volumes.trash import (
     TrashedVolume,
     restore_problem,
 )
+from steersman_storage.volumes.datacheck import node_problem
 from steersman_storage.volumes.listing import list_trash
-from steersman_storage.volumes.recovery import CLAIMS, VolumeError, check_not_restoring, matching, suggestion, until
-from steersman_storage.volumes.verification import node_problem
+from steersman_storage.volumes.orphaned import CLAIMS, VolumeError, check_not_restoring, matching, suggestion, until
 
 KINDS: Final = ("pvc", "persistentvolumeclaim", CLAIMS, "pv", "persistentvolume", "persistentvolumes", "volume")
 

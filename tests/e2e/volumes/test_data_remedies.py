@@ -12,7 +12,7 @@ import pytest
 from steersman import ApiError
 from steersman.document import Document
 from steersman_common.volumes import local
-from steersman_storage.volumes.recovery import VolumeError
+from steersman_storage.volumes.orphaned import VolumeError
 from tests.e2e.advice import follow
 from tests.e2e.datahistories.cluster import LAB_FLAGS, SmallDiskLab
 from tests.e2e.datahistories.steps.applications import CHART

@@ -14,7 +14,7 @@ from steersman.types import Node
 from steersman_common.volumes import local
 from steersman_storage.volumes import placement, replacement, transfer
 from steersman_storage.volumes.moving import move
-from steersman_storage.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.sampledata import Claim
 from tests.interruptions import Scenario, interrupt_each_step, run

@@ -19,7 +19,7 @@ from steersman_common.volumes.data import SWAPPING
 from steersman_storage.backup import switching
 from steersman_storage.backup.noderecovery import job
 from steersman_storage.backup.restic import Restic
-from steersman_storage.volumes.recovery import VolumeError
+from steersman_storage.volumes.orphaned import VolumeError
 from tests.e2e.advice import follow
 from tests.e2e.raised import Lab, eventually, own_topology
 from tests.e2e.sampledata import database

@@ -15,7 +15,7 @@ from steersman.document import Document, annotations_of
 from steersman.types import Node
 from steersman_common.volumes import local
 from steersman_common.volumes.data import HELD, data_id
-from steersman_storage.volumes.recovery import CLAIMS, VOLUMES
+from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES
 from tests.e2e.advice import advised, follow
 from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually

@@ -18,9 +18,9 @@ from steersman_common.volumes import local
 from steersman_common.volumes.lineage import LINEAGE
 from steersman_storage.backup import catalog, erasure, listing, pruning
 from steersman_storage.backup.choice import choose
-from steersman_storage.backup.claims import VolumeRestorer
-from steersman_storage.backup.history import History, lineage_tag
+from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.restic import BackupError, Restic
+from steersman_storage.backup.savedcopies import History, lineage_tag
 from steersman_storage.backup.sources import Sources
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
 from tests.unit.storage.backup.documents import volume

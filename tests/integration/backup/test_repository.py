@@ -20,7 +20,7 @@ import pytest
 
 from steersman_common.backups.retention import Retention
 from steersman_storage.backup import catalog, pruning, restore
-from steersman_storage.backup import scheduled as job
+from steersman_storage.backup import leaderjobs as job
 from steersman_storage.backup.holders import Storage
 from steersman_storage.backup.restic import PASSWORD_VARIABLES, BackupError, Restic
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of

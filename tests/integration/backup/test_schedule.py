@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from control.member.backupschedule import settings
+from control.member.backupjobs import settings
 from control.member.member import Member
 from control.store import recovery
 from installer.upgradecheck import downgrade

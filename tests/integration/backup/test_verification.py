@@ -12,8 +12,8 @@ import pytest
 from steersman_common.backups.retention import Retention
 from steersman_storage.backup import catalog, pruning, verification
 from steersman_storage.backup.catalog import DamagedError
-from steersman_storage.backup.history import History
 from steersman_storage.backup.restic import BackupError, Restic
+from steersman_storage.backup.savedcopies import History
 from tests.integration.backup.manifests import NOW, PROGRESS
 from tests.integration.backup.twovolumes import (
     corrupt,

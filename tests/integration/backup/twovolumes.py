@@ -12,8 +12,8 @@ from click.testing import CliRunner, Result
 
 from steersman_cli.commands.admin.backup import backup as backup_command
 from steersman_storage.backup import catalog
-from steersman_storage.backup.history import History
 from steersman_storage.backup.restic import Restic
+from steersman_storage.backup.savedcopies import History
 from tests.integration.backup.manifests import OBJECTS, PROGRESS, manifest_of
 
 SIZES = {"orders": 300_000, "users": 100_000}

@@ -20,7 +20,7 @@ from node.host.commands import run
 from node.host.isolation import in_thread
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import archives, clones, copies, deletion, health, provisioned, staging
+from node.volumes import archives, clones, deletion, filecopy, health, provisioned, staging
 from node.volumes.provisioner import ProvisionedVolumes
 from node.volumes.transfer.streams import VolumeStreams
 from steersman_common.kubelet.sources import ConfigError
@@ -283,10 +283,10 @@ async def test_what_a_killed_agent_left_is_deleted_before_the_trash(host: Host) 
 
 
 def test_a_copy_ends_with_a_killed_agent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(copies, "COPY", ("sh", "-c", 'echo $$ >"$1.new"; mv "$1.new" "$1"; exec sleep 60'))
+    monkeypatch.setattr(filecopy, "COPY", ("sh", "-c", 'echo $$ >"$1.new"; mv "$1.new" "$1"; exec sleep 60'))
     if (agent := os.fork()) == 0:
         try:
-            copies.copy_directory(tmp_path, tmp_path / "pid", lambda: None)
+            filecopy.copy_directory(tmp_path, tmp_path / "pid", lambda: None)
         finally:
             os._exit(1)
     wait_until((tmp_path / "pid").exists)

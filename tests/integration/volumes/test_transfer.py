@@ -28,7 +28,7 @@ from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.listing import compare
 from steersman_common.volumes.local import LAYOUT
 from steersman_common.volumes.room import Space
-from steersman_storage.volumes.recovery import affinity
+from steersman_storage.volumes.orphaned import affinity
 from tests.integration.volumes.transfers import Frame, Peer, Start, TransferHost
 from tests.support.patience import wait_until
 

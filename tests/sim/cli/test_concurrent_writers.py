@@ -24,7 +24,7 @@ from steersman_cli.framework.session import Session
 from steersman_common.volumes.listing import Volume
 from steersman_storage.errors import OperationError
 from steersman_storage.updates import update_object
-from steersman_storage.volumes import recovery
+from steersman_storage.volumes import orphaned
 from tests.sim.undo.world import CLAIM, definition, manifest, workload
 
 CONTAINERS = {"containers": [{"name": "app", "image": "app:1", "args": ["a"], "env": [{"name": "A", "value": "1"}]}]}
@@ -277,8 +277,8 @@ def test_a_volume_that_has_just_been_claimed_is_not_erased(race, stored, cluster
     volume = Volume(name, "Released", node="", path="", document=cluster.client.get("pv", name))  # no node to wait for
     race("pv", {"op": "replace", "path": "/spec/claimRef", "value": {"namespace": namespace, "name": "new"}}, name)
 
-    with pytest.raises(recovery.VolumeError, match="has just been bound"):
-        Session().run(lambda client: recovery.delete(client, volume))
+    with pytest.raises(orphaned.VolumeError, match="has just been bound"):
+        Session().run(lambda client: orphaned.delete(client, volume))
 
     assert "deletionTimestamp" not in stored("pv", name)
     assert json.loads(stored("pv", name))["spec"]["persistentVolumeReclaimPolicy"] == "Retain"

@@ -21,11 +21,11 @@ from steersman_common.volumes.local import ADOPTED
 from steersman_common.volumes.trash import AGE, ERASING, PERIOD, TRASHED, TrashedVolume
 from steersman_storage import nodepages
 from steersman_storage.backup.catalog import Manifest
-from steersman_storage.backup.claims import VolumeRestorer
+from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.restore import Restorer
-from steersman_storage.volumes import listing, recovery, removal, trash, verification
-from steersman_storage.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_storage.volumes import datacheck, listing, orphaned, removal, trash
+from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class
 
 SHARED = {"parameters": {"shared": "true", "path": "/shared"}}
@@ -33,7 +33,7 @@ SHARED = {"parameters": {"shared": "true", "path": "/shared"}}
 
 @pytest.fixture(autouse=True)
 def _no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(recovery, "POLL_S", 0)
+    monkeypatch.setattr(orphaned, "POLL_S", 0)
 
 
 def namespace(name: str, annotations: dict[str, str] | None = None) -> dict[str, Any]:
@@ -181,7 +181,7 @@ async def test_a_bound_volume_is_deleted_through_its_claim(world: Any) -> None:
     await bound_volume(world)
     (bound,) = volumelisting.compare(await world.client.list(VOLUMES), await world.client.list("nodes"), {})
     with pytest.raises(VolumeError, match=r"Only trashed.*steer delete pvc data -n shop"):
-        await recovery.delete(world.client, bound)
+        await orphaned.delete(world.client, bound)
 
 
 async def test_a_claim_in_another_namespace_is_suggested(world: Any) -> None:
@@ -290,7 +290,7 @@ async def test_a_claim_that_waits_for_a_backup_is_explained_when_its_name_is_nee
     await await_backup(world)
     (trashed,) = await listing.list_trash(world.client)
     orphan = volumelisting.Volume("pvc-1", volumelisting.ORPHANED, "n1", "/v/pvc-1")
-    function, volume = (trash.restore, trashed) if command == "restore" else (recovery.adopt, orphan)
+    function, volume = (trash.restore, trashed) if command == "restore" else (orphaned.adopt, orphan)
     with pytest.raises(VolumeError, match=r"waits for its data from backup b1.*steer delete pvc data -n shop"):
         await function(world.client, volume, "shop", "data")
 
@@ -363,9 +363,9 @@ async def test_a_volume_cannot_return_to_a_node_where_its_copy_was_adopted(world
     orphan = volumelisting.Volume(
         name, volumelisting.ORPHANED, "n2", before["spec"]["local"]["path"], document={"volumeMode": "Filesystem"}
     )
-    await finish(world, recovery.adopt(world.client, orphan, "shop", "copy", "1Gi"))
+    await finish(world, orphaned.adopt(world.client, orphan, "shop", "copy", "1Gi"))
     with pytest.raises(ApiError, match="choose another node"):
-        await recovery.recreate_on(world.client, before, await world.client.get(recovery.Node, "n2"))
+        await orphaned.recreate_on(world.client, before, await world.client.get(orphaned.Node, "n2"))
     assert await phases(world) == ["Bound", "Bound"]
 
 
@@ -407,10 +407,10 @@ async def restored_without_a_report(world: Any) -> str:
 
 
 async def test_a_restored_claim_is_unconfirmed_until_its_node_reports(world: Any, monkeypatch: Any) -> None:
-    monkeypatch.setattr(verification, "CONFIRMATION_TIMEOUT_S", 0.05)
+    monkeypatch.setattr(datacheck, "CONFIRMATION_TIMEOUT_S", 0.05)
     name = await restored_without_a_report(world)
     with pytest.raises(VolumeError, match="has not confirmed"):
-        await verification.await_confirmation(world.client, "shop", "data")
+        await datacheck.await_confirmation(world.client, "shop", "data")
     await world.client.patch(VOLUMES, name, {"metadata": {"annotations": {local.ACTUAL_CAPACITY: "1Gi"}}})
     await world.fixpoint()
     assert "conditions" not in (await world.client.get(CLAIMS, "data", "shop"))["status"]
@@ -420,7 +420,7 @@ async def test_a_restore_fails_if_the_node_does_not_find_the_data(world: Any) ->
     name = await restored_without_a_report(world)
     await world.client.patch(VOLUMES, name, {"metadata": {"annotations": {local.PROBLEM: local.DATA_MISSING}}})
     with pytest.raises(VolumeError, match="does not have its data"):
-        await finish(world, verification.await_confirmation(world.client, "shop", "data"))
+        await finish(world, datacheck.await_confirmation(world.client, "shop", "data"))
 
 
 async def test_the_trash_keeps_a_node_from_being_removed(world: Any, monkeypatch: Any) -> None:

@@ -16,8 +16,8 @@ from steersman_common.notfound import ignoring
 from steersman_common.volumes import listing, local
 from steersman_common.wellknown import VOLUME_FINALIZER
 from steersman_storage.backup import switching
-from steersman_storage.volumes import placement, recovery, replacement
-from steersman_storage.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_storage.volumes import orphaned, placement, replacement
+from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from steersman_storage.volumes.replacement import POLICY
 from tests.sim.controllers.volumes import claim, nodes, storage_class
 
@@ -70,7 +70,7 @@ async def volume(world: Any) -> dict[str, Any]:
 
 async def replace(world: Any, volume: dict[str, Any], write: int, action: Callable[[], Awaitable[Any]]) -> None:
     client: Any = InterceptedClient(world.client, write, action)
-    await recovery.recreate_on(client, volume, await world.client.get(Node, "n2"), local.IMAGE)
+    await orphaned.recreate_on(client, volume, await world.client.get(Node, "n2"), local.IMAGE)
 
 
 async def kill_before(world: Any, volume: dict[str, Any], write: int) -> None:

@@ -17,11 +17,11 @@ NOT_ON_USER_DATA = {
     "node.volumes.deletion": "what `erasure` and `staging` give it",
     "node.volumes.atomicwriter": "the files of a ConfigMap or Secret",
     "node.volumes.btrfs": "a new, temporary image",
-    "node.volumes.copies": "an unfinished temporary copy",
+    "node.volumes.filecopy": "an unfinished temporary copy",
     "node.volumes.diskimage": "a new, temporary image",
     "node.volumes.transfer.volumecopy": "its own probe for reflinks",
     "node.volumes.volumes": "the emptyDir volumes of a deleted pod",
-    "steersman_storage.backup.scheduled": "its own temporary directory",
+    "steersman_storage.backup.leaderjobs": "its own temporary directory",
 }
 
 

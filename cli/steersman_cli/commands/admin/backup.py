@@ -39,11 +39,11 @@ from steersman_common.gate.pruning import DELETED_PERIOD_S
 from steersman_common.text.shell import shell_command
 from steersman_storage.backup import catalog, ledger, listing, pruning, room, verification
 from steersman_storage.backup import restore as restoring
-from steersman_storage.backup.claims import VolumeRestorer
+from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.create import Creator
-from steersman_storage.backup.history import History
 from steersman_storage.backup.holders import Storage
 from steersman_storage.backup.restic import BackupError, Restic
+from steersman_storage.backup.savedcopies import History
 from steersman_storage.backup.selection import label
 from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.volumes.transfer import format_size

@@ -29,7 +29,7 @@ from steersman_common.backups.savedobjects import display_name
 from steersman_common.text.shell import shell_command
 from steersman_storage.backup import helm
 from steersman_storage.backup.restic import BackupError
-from steersman_storage.volumes.recovery import VolumeError
+from steersman_storage.volumes.orphaned import VolumeError
 from steersman_storage.volumes.transfer import Progress, format_size
 
 HEADINGS: Final = {

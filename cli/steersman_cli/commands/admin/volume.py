@@ -32,15 +32,15 @@ from steersman_common.volumes.listing import MISSING, Listing, Volume
 from steersman_common.volumes.trash import NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE
 from steersman_storage.volumes import (
     adoption,
-    erasure,
+    datacheck,
+    deletionchecks,
     hints,
     moving,
+    orphaned,
     placement,
-    recovery,
     removal,
     replacement,
     trash,
-    verification,
 )
 from steersman_storage.volumes.listing import list_trash, list_volumes
 
@@ -81,19 +81,19 @@ def _visible_listing(session: Session, node: str, *, warn_of_namespace: bool = F
 
 
 def _select_from(listing: Listing, name: str, namespace: str, *, orphans_first: bool) -> Volume:
-    trashed = recovery.matching(listing.trash, name, namespace)
-    if trashed and not recovery.matching(listing.volumes, name, namespace):
+    trashed = orphaned.matching(listing.trash, name, namespace)
+    if trashed and not orphaned.matching(listing.volumes, name, namespace):
         raise click.ClickException(
             f"{name} is in the trash: bring it back with `{shell_command('steer volume restore {}', trashed[-1].name)}`"
         )
-    return recovery.select(listing.volumes, name, namespace, orphans_first=orphans_first)
+    return orphaned.select(listing.volumes, name, namespace, orphans_first=orphans_first)
 
 
 def _resume_replacement(session: Session, name: str) -> None:
     """Finish or roll back an interrupted command that was pointing this volume to another node."""
 
     def is_named(document: Document) -> bool:  # the context's namespace is known only once the session has connected
-        return recovery.is_named(document, [name], session.namespace)
+        return orphaned.is_named(document, [name], session.namespace)
 
     session.run(lambda client: replacement.resume(client, is_named))
 
@@ -165,7 +165,7 @@ def adopt(session: Session, name: str, claim: str, size: str, node: str, output:
     _resume_replacement(session, name)
     listing = _listing(session, node)
     selected = _select_from(listing, name, session.namespace, orphans_first=True)
-    verification.check_confirmed(listing, selected)
+    datacheck.check_confirmed(listing, selected)
     namespace, _, previous = selected.claim.rpartition("/")
     if session.explicit_namespace or not namespace:
         namespace = session.namespace
@@ -181,8 +181,8 @@ def adopt(session: Session, name: str, claim: str, size: str, node: str, output:
                 print_warnings([f"--size is ignored, because the claim {key} keeps its size"])
             with transfer_progress() as progress:
                 return present.name, await adoption.switch(client, selected, key, progress)
-        document = await recovery.adopt(client, selected, namespace, claim, size)
-        await verification.verify(client, namespace, claim, data_id(document))
+        document = await orphaned.adopt(client, selected, namespace, claim, size)
+        await datacheck.verify(client, namespace, claim, data_id(document))
         return document["metadata"]["name"], []
 
     adopted, switches = session.run(work)
@@ -214,21 +214,21 @@ def restore(session: Session, name: str, claim: str, output: str) -> None:
     async def work(client: AsyncClient) -> tuple[Volume, str]:
         trashed = await list_trash(client, session.namespace)
         source = await trash.without_kind(client, trashed, name, session.namespace)
-        if not recovery.matching(trashed, source, session.namespace):
+        if not orphaned.matching(trashed, source, session.namespace):
             namespace = (
                 session.namespace if session.explicit_namespace else source.rpartition("/")[0] or session.namespace
             )
             if done := await trash.already_restored(client, source, namespace, claim):
-                await verification.await_confirmation(client, *done.claim.split("/"))
+                await datacheck.await_confirmation(client, *done.claim.split("/"))
                 return done, done.claim
         selected = trash.select(trashed, source, session.namespace)
         key = await trash.restore(client, selected, session.namespace if session.explicit_namespace else "", claim)
-        if problem := await verification.node_problem(client, selected):
-            raise recovery.VolumeError(
+        if problem := await datacheck.node_problem(client, selected):
+            raise orphaned.VolumeError(
                 f"the claim {key} was created, but {problem}, so pods cannot use the data until that node is back. "
                 "See `steer volume list`"
             )
-        await verification.await_confirmation(client, *key.split("/"))
+        await datacheck.await_confirmation(client, *key.split("/"))
         return selected, key
 
     selected, key = session.run(work)
@@ -286,19 +286,19 @@ def delete(session: Session, name: str, node: str, yes: bool, output: str) -> No
       steer volume delete pvc-3f2a
     """
     listing = _visible_listing(session, node)
-    if recovery.matching(listing.trash, name, session.namespace):
+    if orphaned.matching(listing.trash, name, session.namespace):
         session.run(lambda client: trash.check_no_live_claim(client, name, session.namespace))
         unclaimed = [entry for entry in listing.volumes if entry.status in UNCLAIMED]
         selected = trash.select([*listing.trash, *unclaimed], name, session.namespace)
     else:
         selected = _select_from(listing, name, session.namespace, orphans_first=True)
     if selected.trashed or selected.status in UNCLAIMED:
-        erasure.check_unused(listing, selected)
+        deletionchecks.check_unused(listing, selected)
         place = f"{selected.path} on {selected.node or 'the shared storage'}"
         print_warnings(filter(None, [copies_of(listing, selected).warning]))
         confirm(f"Delete the {selected.status.lower()} data in {place}?", yes=yes)
-    session.run(lambda client: (trash.erase if selected.trashed else recovery.delete)(client, selected))
-    session.run(lambda client: erasure.check_erased(client, selected))
+    session.run(lambda client: (trash.erase if selected.trashed else orphaned.delete)(client, selected))
+    session.run(lambda client: deletionchecks.check_erased(client, selected))
     print_outcome(output, {"volume": selected.name, "node": selected.node}, f"volume/{selected.name} deleted")
 
 
@@ -320,9 +320,9 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
     listing = _listing(session, "")
     selected = _select_from(listing, name, session.namespace, orphans_first=False)
     if selected.status == MISSING:
-        print_warnings([*hints.other_copies(listing, selected), *recovery.revival_warnings(selected.document)])
+        print_warnings([*hints.other_copies(listing, selected), *orphaned.revival_warnings(selected.document)])
     occupied = {entry.node for entry in (*listing.volumes, *listing.trash) if entry.path == selected.path}
-    node = session.run(lambda client: recovery.accept_loss(client, selected, target, occupied - {selected.node}))
+    node = session.run(lambda client: orphaned.accept_loss(client, selected, target, occupied - {selected.node}))
     text = f"volume/{selected.name} of claim {selected.claim} starts empty{f' on {node}' if node else ''}"
     print_outcome(output, {"volume": selected.name, "claim": selected.claim, "node": node}, text)
 
@@ -360,13 +360,13 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
 
     async def move_all(client: AsyncClient) -> dict[str, list[dict[str, str]]]:
         selected = [
-            recovery.select(volumes, name, session.namespace, orphans_first=False) for name in dict.fromkeys(names)
+            orphaned.select(volumes, name, session.namespace, orphans_first=False) for name in dict.fromkeys(names)
         ]
         nodes = {node.name: node for node in (await client.list(Node)).items}
         if source:
             placement.ready_node(nodes, source)
             if source in listing.unsearched and not volumes:
-                raise recovery.VolumeError(f"cannot list the volumes of {source}: {listing.unsearched[source]}")
+                raise orphaned.VolumeError(f"cannot list the volumes of {source}: {listing.unsearched[source]}")
             selected = [entry for entry in volumes if not entry.is_being_deleted]
         sources = {entry.node for entry in selected}
         others = {name: node for name, node in nodes.items() if name not in sources}
@@ -382,11 +382,11 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
                 report = {"volume": entry.name, "claim": entry.claim, "from": entry.node, "to": node.name}
                 try:
                     if entry.node == node.name:
-                        verification.check_confirmed(listing, entry)
+                        datacheck.check_confirmed(listing, entry)
                     else:
                         await moving.move(client, entry, node, progress)
                     result["moved" if entry.node != node.name else "unchanged"].append(report)
-                except recovery.VolumeError as error:
+                except orphaned.VolumeError as error:
                     result["failed"].append(report | {"reason": str(error)})
         return result
 

@@ -28,7 +28,7 @@ from steersman_cli.framework.session import Session, label_of
 from steersman_common.text.shell import shell_command
 from steersman_common.text.terminal import printable
 from steersman_storage.errors import OperationError
-from steersman_storage.volumes.verification import await_confirmation
+from steersman_storage.volumes.datacheck import await_confirmation
 
 TIMEOUT_S: Final = 90.0
 POLL_S: Final = 0.2

@@ -27,7 +27,7 @@ from steersman_common.backups import savedobjects
 from steersman_common.backups.savedobjects import core_kind, display_name
 from steersman_common.notfound import ignoring
 from steersman_common.pods.references import claim_names
-from steersman_storage.volumes.recovery import CLAIMS
+from steersman_storage.volumes.orphaned import CLAIMS
 
 CLAIM: Final = "PersistentVolumeClaim"
 POD_NEEDS: Final = {

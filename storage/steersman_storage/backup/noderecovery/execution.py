@@ -28,7 +28,7 @@ from steersman_common.volumes.data import data_id
 from steersman_common.volumes.local import IMAGE
 from steersman_storage.backup import switching
 from steersman_storage.backup.catalog import DamagedError
-from steersman_storage.backup.claims import RESTORED_TO, VolumeRestorer
+from steersman_storage.backup.claimrestore import RESTORED_TO, VolumeRestorer
 from steersman_storage.backup.noderecovery.planning import GroupPlan, Recovery, check_dead, choose_data
 from steersman_storage.backup.noderecovery.repository import Repository
 from steersman_storage.backup.noderecovery.survey import (
@@ -41,8 +41,8 @@ from steersman_storage.backup.noderecovery.survey import (
     marker_of,
 )
 from steersman_storage.backup.restic import BackupError, ResticError
-from steersman_storage.volumes import verification
-from steersman_storage.volumes.recovery import VOLUMES, VolumeError
+from steersman_storage.volumes import datacheck
+from steersman_storage.volumes.orphaned import VOLUMES, VolumeError
 from steersman_storage.volumes.transfer import Progress
 
 ATTACHMENTS: Final = "storage.k8s.io/v1/VolumeAttachment"
@@ -129,7 +129,7 @@ class Executor:
         for claim in claims:
             volume = await self._client.get(VOLUMES, claim.volume["metadata"]["name"])
             namespace, _, name = claim.key.partition("/")
-            await verification.verify(self._client, namespace, name, data_id(volume))
+            await datacheck.verify(self._client, namespace, name, data_id(volume))
         for claim in claims:
             await switching.release(self._client, claim.volume)
         for claim in claims:

@@ -30,10 +30,10 @@ from steersman_storage.backup.choice import (
     restore_command,
     warnings,
 )
-from steersman_storage.backup.history import History, passing_over, saved_volume
 from steersman_storage.backup.holders import holder_of
 from steersman_storage.backup.noderecovery.survey import Claim
 from steersman_storage.backup.restic import BackupError, LockedError, Restic, ResticError
+from steersman_storage.backup.savedcopies import History, passing_over, saved_volume
 from steersman_storage.backup.selection import label
 from steersman_storage.volumes.transfer import Progress
 

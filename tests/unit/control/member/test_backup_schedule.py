@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock, MagicMock, Mock
 import grpc.aio
 import pytest
 
-from control.member.backupschedule import scheduler, settings, timing
+from control.member.backupjobs import scheduler, settings, timing
 from steersman.clock import parse_time, rfc3339
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb

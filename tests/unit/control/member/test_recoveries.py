@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from control.member.backupschedule.recoveries import NodeRecoveries
+from control.member.backupjobs.recoveries import NodeRecoveries
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.job import Report

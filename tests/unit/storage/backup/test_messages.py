@@ -15,9 +15,9 @@ from steersman_cli.commands.admin import backup, volume
 from steersman_common.images.reference import parse
 from steersman_common.volumes.listing import Listing
 from steersman_storage.backup import catalog, restore
-from steersman_storage.backup.history import Entry, History
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.restore import Restorer
+from steersman_storage.backup.savedcopies import Entry, History
 from steersman_storage.images import transfer
 
 

@@ -14,7 +14,7 @@ from steersman_common.volumes import local
 from steersman_common.volumes.data import SWAPPING
 from steersman_common.volumes.listing import ORPHANED, Listing, Volume
 from steersman_storage.backup.catalog import Manifest, Part, SavedVolume
-from steersman_storage.backup.claims import RESTORED_TO
+from steersman_storage.backup.claimrestore import RESTORED_TO
 from steersman_storage.backup.noderecovery import description, placing, planning
 from steersman_storage.backup.noderecovery.repository import Repository, Sources
 from steersman_storage.backup.noderecovery.survey import RECOVERY, Objects, survey

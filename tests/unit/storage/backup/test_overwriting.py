@@ -8,10 +8,10 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from steersman_storage.backup import switching
-from steersman_storage.backup.claims import VolumeRestorer
+from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.restore import Restorer
 from steersman_storage.backup.sources import Sources
-from steersman_storage.volumes.recovery import VolumeError
+from steersman_storage.volumes.orphaned import VolumeError
 
 
 @pytest.mark.parametrize(

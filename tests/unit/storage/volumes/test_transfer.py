@@ -8,7 +8,7 @@ import pytest
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import StreamFrame, VolumesReady
 from steersman_storage.volumes import transfer
-from steersman_storage.volumes.recovery import VolumeError
+from steersman_storage.volumes.orphaned import VolumeError
 
 
 async def test_a_staged_import_shows_its_failure_before_any_swap():

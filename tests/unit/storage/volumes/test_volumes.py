@@ -9,7 +9,7 @@ from steersman_common.volumes.listing import Disks, Listing, Presence, Volume, c
 from steersman_common.volumes.local import DATA_MISSING, FINALIZER, LEFT_ON, PROBLEM
 from steersman_common.volumes.trash import TrashedVolume
 from steersman_common.wellknown import HOSTNAME
-from steersman_storage.volumes import erasure, hints, moving, recovery, removal
+from steersman_storage.volumes import deletionchecks, hints, moving, orphaned, removal
 
 NODES = [{"metadata": {"name": name, "labels": {HOSTNAME: f"{name}.lan"}}} for name in ("n1", "n2")]
 DISKS_WITH_A = Disks([{"path": "/v/a", "uid": "uid-a"}])
@@ -43,9 +43,9 @@ def test_the_store_is_compared_with_the_disks():
         "c": "Missing",
         "d": "Orphaned",
     }
-    assert recovery.select(listed, "old", "shop", orphans_first=True).name == "d"
-    with pytest.raises(recovery.VolumeError, match="no local volume"):
-        recovery.select(listed, "old", "default", orphans_first=True)
+    assert orphaned.select(listed, "old", "shop", orphans_first=True).name == "d"
+    with pytest.raises(orphaned.VolumeError, match="no local volume"):
+        orphaned.select(listed, "old", "default", orphans_first=True)
 
 
 @pytest.mark.parametrize("description", [{"uid": "uid-a"}, {}], ids=["same UID", "no description"])
@@ -93,12 +93,12 @@ def test_a_claims_name_means_its_own_volume_except_when_deleting(old_node):
         return compare([document], NODES, {})[0]
 
     old, new = volume("old", node=old_node, phase="Released"), volume("new")
-    assert recovery.select([old, new], "db", "shop", orphans_first=False) is new
-    assert recovery.select([old], "db", "shop", orphans_first=False) is old
-    with pytest.raises(recovery.VolumeError, match="several"):
-        recovery.select([old, new], "db", "shop", orphans_first=True)
-    with pytest.raises(recovery.VolumeError, match="several"):
-        recovery.select([volume("db", phase="Released"), new], "db", "shop", orphans_first=False)
+    assert orphaned.select([old, new], "db", "shop", orphans_first=False) is new
+    assert orphaned.select([old], "db", "shop", orphans_first=False) is old
+    with pytest.raises(orphaned.VolumeError, match="several"):
+        orphaned.select([old, new], "db", "shop", orphans_first=True)
+    with pytest.raises(orphaned.VolumeError, match="several"):
+        orphaned.select([volume("db", phase="Released"), new], "db", "shop", orphans_first=False)
 
 
 async def move_erases(monkeypatch, copy: Volume, **moved) -> bool:
@@ -141,7 +141,7 @@ async def test_a_move_keeps_an_old_copy_that_the_volume_no_longer_contains(monke
 
 @pytest.mark.parametrize("presence", [Presence.ABSENT, Presence.UNKNOWN])
 async def test_a_move_keeps_the_old_copy_until_the_new_node_confirms_the_data(monkeypatch, presence):
-    with pytest.raises(recovery.VolumeError, match="no other node confirms"):
+    with pytest.raises(orphaned.VolumeError, match="no other node confirms"):
         await move_erases(monkeypatch, Volume("v", "Orphaned", "n1", "/v", document={"uid": "old"}), presence=presence)
 
 
@@ -217,9 +217,9 @@ def test_a_copy_of_a_trashed_volume_is_listed_and_keeps_its_node(own_answer):
 def test_an_orphan_is_not_deleted_while_a_hand_made_volume_on_its_node_is_inside_it():
     listing = Listing(compare([stored("pvc-1/pgdata", "n1")], NODES, {}), {})
 
-    erasure.check_unused(listing, Volume("pvc-1", "Orphaned", "n2", "/v/pvc-1"))
-    with pytest.raises(recovery.VolumeError, match="uses /v/pvc-1/pgdata"):
-        erasure.check_unused(listing, Volume("pvc-1", "Orphaned", "n1", "/v/pvc-1"))
+    deletionchecks.check_unused(listing, Volume("pvc-1", "Orphaned", "n2", "/v/pvc-1"))
+    with pytest.raises(orphaned.VolumeError, match="uses /v/pvc-1/pgdata"):
+        deletionchecks.check_unused(listing, Volume("pvc-1", "Orphaned", "n1", "/v/pvc-1"))
 
 
 def hints_after_restore(left_on: str) -> str:
@@ -236,11 +236,11 @@ def test_an_existing_node_is_not_said_to_have_left():
 
 def test_an_orphan_that_may_be_the_trash_of_a_silent_node_is_deleted_only_after_that_node():
     with_silent_node = join([], [trash_on_n1()], NODES, {"n2": DISKS_WITH_A})
-    with pytest.raises(recovery.VolumeError, match="trashed volume of n1"):
-        erasure.check_unused(with_silent_node, with_silent_node.volumes[0])
+    with pytest.raises(orphaned.VolumeError, match="trashed volume of n1"):
+        deletionchecks.check_unused(with_silent_node, with_silent_node.volumes[0])
 
     without_that_node = join([], [trash_on_n1()], NODES[1:], {"n2": DISKS_WITH_A})
-    erasure.check_unused(without_that_node, without_that_node.volumes[0])
+    deletionchecks.check_unused(without_that_node, without_that_node.volumes[0])
 
 
 def listing_with_trash(node: str, answers: dict) -> Listing:

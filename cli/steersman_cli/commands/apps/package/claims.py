@@ -27,9 +27,9 @@ from steersman_common.volumes.listing import Volume
 from steersman_common.volumes.local import DATA_MISSING, DATA_UNCONFIRMED
 from steersman_common.volumes.trash import RESTORED_CLAIM, TrashedVolume
 from steersman_common.wellknown import HELM_RELEASE_NAME, HELM_RELEASE_NAMESPACE, MANAGED_BY_LABEL
-from steersman_storage.volumes import trash, verification
+from steersman_storage.volumes import datacheck, trash
 from steersman_storage.volumes.listing import list_trash
-from steersman_storage.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 
 IGNORE_ADVICE: Final = "To roll back without that data, add --ignore-missing-data"
 # If `steer` owned a restored claim's other fields, a later upgrade of its labels or size would conflict.
@@ -180,7 +180,7 @@ async def restore_claims(
             problem = await _problem(client, claim, earlier)
         elif earlier is not None:
             deleted.append((earlier, manifest["metadata"]))
-            problem = await verification.node_problem(client, earlier)
+            problem = await datacheck.node_problem(client, earlier)
         else:
             problem = "" if manifest["spec"].get("volumeName") else await _whereabouts(client, namespace, name)
         problems += [f"claim {name}: {problem}"] if problem else []
@@ -193,7 +193,7 @@ async def restore_claims(
         namespace, name = (await trash.restore(client, volume, "", metadata["name"], metadata)).split("/")
         await client.patch(CLAIMS, name, {"metadata": {"managedFields": [OWNS_VOLUME_NAME]}}, namespace)
         try:
-            await verification.await_confirmation(client, namespace, name)
+            await datacheck.await_confirmation(client, namespace, name)
         except VolumeError as error:
             if not ignore_missing:
                 raise VolumeError(

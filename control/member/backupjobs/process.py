@@ -1,4 +1,4 @@
-"""Runs `steersman_storage.backup.scheduled` as a child process, so that a backup uses neither the member's memory nor its event loop.
+"""Runs `steersman_storage.backup.leaderjobs` as a child process, which spares the member's memory and event loop.
 
 The child reads one `Request` from its standard input, and writes a line for each `Report`. It stops when its input
 closes, so it also stops when the member is killed.

@@ -1,4 +1,4 @@
-"""The process that a control plane member starts for its backup schedule.
+"""The process that the leader starts for a scheduled backup, or for the recovery of a node.
 
 It checks the repository, or makes a backup, verifies it and prunes older backups. It also recovers dead nodes
 (`noderecovery`).
@@ -45,7 +45,7 @@ from steersman_storage.backup.noderecovery.job import StepReporter, recover
 from steersman_storage.backup.restic import BackupError, Restic
 from steersman_storage.backup.selection import label
 from steersman_storage.images.cluster_registry import ClusterRegistry
-from steersman_storage.volumes.recovery import VolumeError
+from steersman_storage.volumes.orphaned import VolumeError
 from steersman_storage.volumes.transfer import Progress
 
 NICENESS: Final = 5

@@ -48,9 +48,9 @@ from steersman_storage.backup import ancestry, comparison, switching
 from steersman_storage.backup.catalog import Backup, DamagedError, SavedVolume
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.selection import claim_key, label, of_kind
-from steersman_storage.volumes import moving, placement, recovery, transfer, verification
+from steersman_storage.volumes import datacheck, moving, orphaned, placement, transfer
 from steersman_storage.volumes.listing import list_volumes
-from steersman_storage.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from steersman_storage.volumes.transfer import DataExistsError, Progress
 
 TRASH_WAIT_S: Final = 10.0  # how long replaced data may take to appear in the trash
@@ -132,7 +132,7 @@ class VolumeRestorer:
         with suppress(TimeoutError, ApiError):
             async with asyncio.timeout(TRASH_WAIT_S):
                 while await or_none(self.client.get(trash.TrashedVolume.PLURAL, name)) is None:
-                    await asyncio.sleep(recovery.POLL_S)
+                    await asyncio.sleep(orphaned.POLL_S)
             advice = trash.restore_advice(name, claim.get("name", "replaced"), claim.get("namespace"))
             self.progress.begin(f"{subject} is in the trash. {advice}")
             return
@@ -288,7 +288,7 @@ class VolumeRestorer:
 
     async def into_volume(self, saved: SavedVolume, document: Document) -> str:
         """Restore into an existing PersistentVolume. Raises a plain DataExistsError if it has the saved data already."""
-        metadata = (await verification.claim_of(self.client, document) or {}).get("metadata", {})
+        metadata = (await datacheck.claim_of(self.client, document) or {}).get("metadata", {})
         if (backup := metadata.get("annotations", {}).get(SWAPPING)) and not (self.overwrite or self.lost_node):
             raise BackupError(swapping_message(metadata["namespace"], metadata["name"], backup))
         try:
@@ -327,7 +327,7 @@ class VolumeRestorer:
             await placement.reschedule_pods(self.client, volume, volume.node, self.progress)
             await self._mark(document, None)
         if moves and _has_data(volume) and not self.overwrite:
-            if problem := await verification.node_problem(self.client, volume):
+            if problem := await datacheck.node_problem(self.client, volume):
                 raise BackupError(f"{problem}, so it cannot confirm the data. To use the backup, add --overwrite")
             raise DataExistsError(f"the volume already has data on {volume.node}")
         if not moves:
@@ -448,7 +448,7 @@ class VolumeRestorer:
                 node = volume["metadata"]["annotations"][local.SELECTED_NODE]
                 if DATA_ID not in volume["metadata"]["annotations"]:  # an earlier version began this restore
                     await self._record_id(saved, volume)
-        await verification.verify(self.client, namespace, name, self.data_id(saved))
+        await datacheck.verify(self.client, namespace, name, self.data_id(saved))
         if awaited:
             await self.client.patch(CLAIMS, name, {"metadata": {"annotations": {RESTORING: None}}}, namespace)
         return node

@@ -8,7 +8,7 @@ from steersman_common.notfound import ignoring
 from steersman_common.volumes.data import is_provisioned
 from steersman_common.volumes.listing import ORPHANED, Listing, Presence, Volume
 from steersman_storage.volumes.listing import list_volumes
-from steersman_storage.volumes.recovery import VolumeError
+from steersman_storage.volumes.orphaned import VolumeError
 
 
 def check_unused(listing: Listing, volume: Volume) -> None:

@@ -22,9 +22,9 @@ from control.api.context import ApiContext
 from control.api.grpc.forwarding import LeaderClient
 from control.config.member import MemberConfig
 from control.member import peerversions
-from control.member.backupschedule import settings, timing
-from control.member.backupschedule.process import JobRunner
-from control.member.backupschedule.recoveries import NodeRecoveries
+from control.member.backupjobs import settings, timing
+from control.member.backupjobs.process import JobRunner
+from control.member.backupjobs.recoveries import NodeRecoveries
 from control.raft.interface import RaftStatus
 from control.store import rebase
 from control.store.encryption import CLUSTER_SECRETS, DecryptionError

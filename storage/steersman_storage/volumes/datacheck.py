@@ -13,7 +13,7 @@ from steersman_common.notfound import or_none
 from steersman_common.volumes import data as volumedata
 from steersman_common.volumes.listing import MISSING, Listing, Presence, Volume
 from steersman_common.volumes.local import DATA_MISSING, DATA_UNCONFIRMED
-from steersman_storage.volumes.recovery import CLAIMS, VOLUMES, VolumeError, until
+from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError, until
 
 CONFIRMATION_TIMEOUT_S: Final = 30.0  # a connected node reports within seconds
 

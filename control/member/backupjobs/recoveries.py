@@ -17,7 +17,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from control.member.backupschedule.process import JobRunner
+from control.member.backupjobs.process import JobRunner
 from control.store.encryption import DecryptionError
 from control.store.interface import StoreError
 from steersman.errors import ApiError, bad_request

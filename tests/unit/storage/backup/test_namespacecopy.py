@@ -11,7 +11,7 @@ import pytest
 from steersman.goyaml import load
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.volumes.local import PROVISIONED_BY
-from steersman_storage.backup.copies import NamespaceCopy
+from steersman_storage.backup.namespacecopy import NamespaceCopy
 from steersman_storage.backup.restic import BackupError
 from tests.support.objects import saved
 
