@@ -15,9 +15,9 @@ from steersman.client import AsyncClient
 from steersman.config import ClusterConfig
 from steersman.document import Document
 from steersman.kubeconfig import server_of
-from steersman_cli import https
 from steersman_common import prometheusconnection as setting
 from steersman_common.notfound import or_none
+from steersman_common.transport import https
 
 SECRET: Final = f"{setting.NAMESPACE}/{setting.NAME}"
 PROBE_TIMEOUT_S: Final = 20.0

@@ -15,7 +15,6 @@ from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman.kubeconfig import server_of
 from steersman.types import KubeObject, Namespace, Node
-from steersman_cli import https
 from steersman_cli.compose import _states
 from steersman_cli.compose.convert import Conversion
 from steersman_cli.compose.notes import Finding
@@ -23,6 +22,7 @@ from steersman_common.cluster import versions
 from steersman_common.newdefaults import STRICT_COMPOSE, is_on
 from steersman_common.notfound import ignoring, or_none
 from steersman_common.pods.containeroptions import RECENT_SINCE, valid_options_of
+from steersman_common.transport import https
 
 CONFIGZ_TIMEOUT_S: Final = 10
 

@@ -14,9 +14,8 @@ import click
 from steersman.config import ClusterConfig
 from steersman.errors import REASONS, ApiError
 from steersman.kubeconfig import server_of
-from steersman_cli import https
 from steersman_cli.framework.output import print_warnings
-from steersman_common.transport import networkerrors
+from steersman_common.transport import https, networkerrors
 
 URL_CHARACTERS: Final = "%/?&=:;,+@!$'()*[]"  # these are sent as they are
 

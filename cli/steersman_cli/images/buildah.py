@@ -22,7 +22,6 @@ from steersman import errors
 from steersman.config import ClusterConfig
 from steersman.deprecation import renamed
 from steersman.kubeconfig import server_of
-from steersman_cli import https
 from steersman_cli.images import bases as image_bases
 from steersman_cli.images.localimage import LocalImage
 from steersman_cli.machine import debian
@@ -30,6 +29,7 @@ from steersman_common.images import manifests, reference
 from steersman_common.images.reference import Reference
 from steersman_common.process import scratch
 from steersman_common.text import shell
+from steersman_common.transport import https
 from steersman_storage.images import room
 from steersman_storage.images.cluster_registry import ClusterRegistry
 

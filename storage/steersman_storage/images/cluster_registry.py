@@ -26,11 +26,11 @@ from steersman.config import ClusterConfig
 from steersman.config import ConfigError as ConfigError  # noqa: PLC0414 - released programs import it from here
 from steersman.errors import ApiError
 from steersman.kubeconfig import server_of
-from steersman_cli import https
 from steersman_common.cluster import versions
 from steersman_common.images import client, errors, manifests, namespaces, refusals, transport
 from steersman_common.images.reference import ImageNameError, Reference, parse
 from steersman_common.network import ipfamilies
+from steersman_common.transport import https
 from steersman_storage.images import retries
 from steersman_storage.images.history import TagHistory
 

@@ -12,7 +12,7 @@ from urllib.request import Request, urlopen
 from steersman import config
 from steersman.clock import SystemEntropy
 from steersman.document import Document
-from steersman_cli import https
+from steersman_common.transport import https
 from tests.e2e.raised import Lab, eventually
 from tests.support.patience import PATIENCE_S
 

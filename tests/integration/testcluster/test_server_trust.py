@@ -11,7 +11,7 @@ from steersman import AsyncClient, config, kubeconfig
 from steersman.errors import ApiError
 from steersman.testing import existing_cluster
 from steersman.transport import GrpcTransport
-from steersman_cli import https
+from steersman_common.transport import https
 from tests.support.patience import PATIENCE_S
 
 UNLISTED = "[::ffff:127.0.0.1]"  # reaches the server, but gRPC and OpenSSL do not find it in the certificate

@@ -22,12 +22,12 @@ from steersman import config as configuration
 from steersman.clock import SystemEntropy
 from steersman.config import ClusterConfig
 from steersman.kubeconfig import server_of
-from steersman_cli import https
 from steersman_cli.commands.insight.dashboardcalls import DashboardCalls
 from steersman_cli.commands.insight.dashboardserver import DashboardServer
 from steersman_cli.framework.interrupt import interrupted
 from steersman_cli.framework.output import formats_option
 from steersman_cli.framework.session import Session
+from steersman_common.transport import https
 
 PORT: Final = 7480
 
