@@ -141,7 +141,7 @@ def test_the_way_into_the_trash_and_back(lab: Lab, namespace: str, claim: Claim,
     def wait_for_trash() -> None:
         eventually(lambda: not claim.copies(), "the volume is in the trash")
 
-    follow(lab, refusal(lab, "volume", "delete", claim.volume_name), "volumes.recovery: steer delete pvc {}")
+    follow(lab, refusal(lab, "volume", "delete", claim.volume_name), "volumes.orphaned: steer delete pvc {}")
     wait_for_trash()
     follow(lab, refusal(lab, "volume", "adopt", claim.name, "-n", namespace), "admin.volume: steer volume restore {}")
     lab.client.delete("pvc", claim.name, namespace)

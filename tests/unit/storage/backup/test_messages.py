@@ -26,7 +26,7 @@ def restorer(monkeypatch: pytest.MonkeyPatch, *times: str) -> Restorer:
     saved = catalog.SavedVolume("v", "shop/data", "node-1", Mock(sha256="0"))
     volumes = Mock(client=Mock(), overwrite=False)
     monkeypatch.setattr(restore, "visible_listing", AsyncMock(return_value=Listing([], {})))
-    monkeypatch.setattr(restore.verification, "claim_and_volume", AsyncMock(return_value=(None, None)))
+    monkeypatch.setattr(restore.datacheck, "claim_and_volume", AsyncMock(return_value=(None, None)))
     monkeypatch.setattr(restore, "newer_data", Mock(return_value=[]))
     volumes.backup.manifest = catalog.Manifest("2026-01-02", "prod", "2026-01-02", "0", volumes=[saved])
     volumes.backup.objects = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}]

@@ -105,7 +105,7 @@ async def move_erases(monkeypatch, copy: Volume, **moved) -> bool:
     """Whether a move to n2 erases this copy on n1."""
     volume = Volume("v", "Bound", "n2", "/v", **{"presence": Presence.PRESENT, **moved})
     monkeypatch.setattr(moving, "list_volumes", AsyncMock(return_value=Listing([copy], {}, elsewhere=[volume])))
-    monkeypatch.setattr(moving.recovery, "delete", delete := AsyncMock())
+    monkeypatch.setattr(moving.orphaned, "delete", delete := AsyncMock())
     await moving._delete_copy(Mock(), volume, "n1", "old", Mock())
     return delete.called
 
