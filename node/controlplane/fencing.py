@@ -13,7 +13,8 @@ clocks.
 
 An agent cannot fence while it is down, so its supervisor must restart it at once. The new agent first reads the lease
 from disk, and stops the pods that are overdue. A reboot voids the lease, and the pods then wait for a new one
-(`node.pods.sandbox.wait_for_lease`).
+(`node.pods.sandbox.wait_for_lease`). Nothing protects against a paused machine: its pods resume together with the agent,
+and can write before it has stopped them.
 """
 
 from __future__ import annotations
