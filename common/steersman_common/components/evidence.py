@@ -8,7 +8,9 @@ stay after a removal, and arrive with a migration.
     kube-vip   a workload in Service mode, in kube-system or in a namespace that an administrator has set up for it
 
 While Traefik's CRDs exist, any user who can run its image can cause the detection. That stops no other team's Ingress,
-but new ones need the class `steersman`. The owner's choice overrides the detection.
+but new ones need the class `steersman`, as `steer why` tells their authors. The detection is not limited to the
+workload's namespace: Traefik usually serves others, with a role of any name, and a wrong guess would bypass its logins.
+The owner's choice overrides the detection.
 """
 
 from __future__ import annotations

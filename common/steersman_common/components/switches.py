@@ -18,6 +18,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 INGRESS, BALANCER = "traefik", "servicelb"
 COMPONENTS: Final = (INGRESS, BALANCER)
@@ -82,6 +83,15 @@ def read(component: str, settings: Mapping[str, str]) -> Switch:
     choice = settings.get(CHOICES[component], "")
     detection = settings.get(DETECTIONS[component])
     return Switch(choice if choice in (ENABLED, DISABLED) else "", _decode(detection) if detection else None)
+
+
+def without_evidence(component: str, settings: Mapping[str, str]) -> dict[str, str]:
+    """Return the settings that any user may learn, because they decide whether that user's objects are served."""
+    switch = read(component, settings)
+    public = {CHOICES[component]: switch.choice}
+    if switch.detection is not None:
+        public[DETECTIONS[component]] = replace(switch.detection, evidence="", namespace="").encode()
+    return public
 
 
 @lru_cache(8)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any, Final, Protocol, TypeVar, overload
 
 from steersman._wallclock import is_future
@@ -51,10 +51,15 @@ class Cluster:
 
     Rules ask about the time only through `has_passed` and `has_come`. Their results therefore hold until an object
     changes, or until `next_deadline`.
+
+    `ingress_switch` returns the settings that switch off the built-in proxies, to a reader who may not see kube-system.
     """
 
-    def __init__(self, objects: Objects, now: dt.datetime) -> None:
+    def __init__(
+        self, objects: Objects, now: dt.datetime, ingress_switch: Callable[[], Mapping[str, str]] = dict
+    ) -> None:
         self.objects = objects
+        self.ingress_switch = ingress_switch
         self.next_deadline: dt.datetime | None = None
         self._now = now
         self._results: dict[tuple[object, ...], Any] = {}

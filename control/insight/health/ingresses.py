@@ -81,7 +81,13 @@ def controllers(cluster: Cluster) -> dict[str, str]:
 def rule_for(ingress: Ingress, cluster: Cluster) -> Rule:
     """An Ingress of a built-in class does not depend on kube-system, so a change there need not judge it again."""
     rule = Rule(cluster.shared(controllers))
-    return rule if rule.names_our_class(ingress) else Rule.of(rule.controllers, foreignsettings.settings(cluster))
+    if rule.names_our_class(ingress):
+        return rule
+    settings = foreignsettings.settings(cluster)
+    # With an address, it may be served under a class that this reader cannot see either.
+    if foreignsettings.is_assumed(cluster) and not ingress.status.load_balancer.ingress:
+        settings = {**settings, **cluster.ingress_switch()}
+    return Rule.of(rule.controllers, settings)
 
 
 def server_of(ingress: Ingress, cluster: Cluster) -> Server:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple, TypeVar
 
 from control.insight.inloop import in_loop
@@ -17,6 +17,8 @@ from control.store.encryption import is_encrypted
 from control.store.history import History, PastWrite
 from control.store.index import Index, IndexName
 from control.store.interface import Cause, CompactedError, FutureRevisionError, KeyValue
+from steersman.types import KubeObject
+from steersman_common.components import switches
 
 R = TypeVar("R")
 PAGE: Final = 500  # objects per read, which takes the event loop 1 to 2 ms
@@ -62,6 +64,13 @@ class StateSource:
             return None
         kv = self._history.get(resource.key(namespace, name), self.revision)
         return None if kv is None or is_encrypted(kv.value) else kv
+
+    def ingress_switch(self, namespaces: Resource) -> Mapping[str, str]:
+        """Return the annotations of kube-system that switch off the built-in proxies. This needs no permission."""
+        kv = self._history.get(namespaces.key("", "kube-system"), self.revision)
+        if kv is None or is_encrypted(kv.value):
+            return {}
+        return switches.without_evidence(switches.INGRESS, KubeObject.decode(kv.value).metadata.annotations)
 
     def keys(self, resource: Resource, namespace: str, index: IndexName, value: str) -> Sequence[str] | None:
         """Return the keys that an index has for a value, or None if no index is available."""
@@ -136,6 +145,9 @@ class LoopSource:
 
     def one(self, resource: Resource, namespace: str, name: str) -> KeyValue | None:
         return self._call_in_loop(self._source.one, resource, namespace, name)
+
+    def ingress_switch(self, namespaces: Resource) -> Mapping[str, str]:
+        return self._call_in_loop(self._source.ingress_switch, namespaces)
 
     def keys(self, resource: Resource, namespace: str, index: IndexName, value: str) -> Sequence[str] | None:
         return self._call_in_loop(self._source.keys, resource, namespace, index, value)

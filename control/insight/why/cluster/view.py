@@ -192,6 +192,11 @@ class View:
         keys: object = self._tracked_read(resource, lambda: self._source.keys(resource, namespace, "label", ""), False)
         return keys is not False
 
+    def ingress_switch(self) -> Mapping[str, str]:
+        """Return the settings that switch off the built-in proxies, even if the caller may not read kube-system."""
+        resource = self.resource("v1/Namespace")
+        return self._source.ingress_switch(resource) if resource is not None else {}
+
     def resource(self, kind: type[KubeObject] | str) -> Resource | None:
         """Look up the resource of a class, a "Kind" or a "group/version/Kind". Return None if it is not served."""
         api_version, _, name = kind.rpartition("/") if isinstance(kind, str) else (kind.API_VERSION, "", kind.KIND)
@@ -341,7 +346,7 @@ def per_view(function: Callable[Concatenate[View, P], R]) -> Callable[Concatenat
 @per_view
 def cluster_of(view: View) -> Cluster:
     """Return a view as the health rules read it."""
-    return Cluster(view, view.now)
+    return Cluster(view, view.now, view.ingress_switch)
 
 
 def _decoded(kind: type[K] | str, kv: KeyValue) -> Any:

@@ -160,6 +160,16 @@ def class_faults(view: View, ingress: Document) -> Iterator[Explanation]:
         return
     chosen = class_of(obj)
     controllers = ingresses.controllers(cluster_of(view))
+    rule = ingresses.rule_for(obj, cluster_of(view))
+    is_unclaimed = not chosen and not obj.status.load_balancer.ingress and rule.is_switched_off(obj)
+    if server is Server.SWITCHED_OFF or is_unclaimed:
+        conflict = conflicts.of_unserved_ingress(rule.switch)
+        cause = quoted("left-to-add-on", conflict.problem)
+        if server is Server.SWITCHED_OFF:
+            yield wrong("is not served", cause, conflict.remedy)
+        else:  # the add-on may serve it without writing an address
+            yield replace(note("may not be served", cause, conflict.remedy), undecided=True)
+        return
     if server is Server.HIDDEN:
         cause = Cause(
             "hidden",
@@ -167,10 +177,6 @@ def class_faults(view: View, ingress: Document) -> Iterator[Explanation]:
             name=chosen,
         )
         yield replace(note("has no address", cause), undecided=True)
-        return
-    if server is Server.SWITCHED_OFF:
-        conflict = conflicts.of_unserved_ingress(addons.ingress_rule(view).switch)
-        yield wrong("is not served", quoted("left-to-add-on", conflict.problem), conflict.remedy)
         return
     if server is not Server.NOBODY and not chosen:
         cause = Cause(
