@@ -277,9 +277,12 @@ class IngressController:
         disabled = disabled_nodes(labels) if is_k3s_compatible and not self._has_pool else set()
         return disabled | {name for name in labels if EXCLUDED in labels[name]}
 
-    def _serving_nodes(self) -> list[NodeDocument]:
+    def _eligible_nodes(self) -> list[NodeDocument]:
         excluded = self._excluded_nodes()
-        return [node for node in _proxy_nodes(self._feeds.nodes.list()) if node.name not in excluded]
+        return [node for node in self._feeds.nodes.list() if node.name not in excluded]
+
+    def _serving_nodes(self) -> list[NodeDocument]:
+        return proxyservice.reachable(self._eligible_nodes())
 
     def _config_map_data(self, key: str) -> Mapping[str, str] | None:
         config_map: ConfigMap | None = self._lookup("ConfigMap", key)
@@ -312,15 +315,15 @@ class IngressController:
     def _public_addresses(self) -> tuple[str, ...]:
         """Return only the nodes' public addresses, as k3s does, because external-dns publishes every address.
 
-        If all such nodes are lost, their addresses stay, so that an outage does not put private addresses into DNS.
+        If all such nodes are lost, the last addresses stay, so that an outage does not put private ones into DNS.
         """
         if self._cluster_settings().get(externaladdresses.ENABLED) != "true":
             return ()
-        excluded = self._excluded_nodes()
-        nodes = [node for node in self._feeds.nodes.list() if node.name not in excluded]
+        nodes = self._eligible_nodes()
         public = {address for node in nodes for address in externaladdresses.public_addresses(node.addresses)}
-        live = tuple(address for address in _listed_addresses(_proxy_nodes(nodes)) if address in public)
-        return live or tuple(address for address in _listed_addresses(nodes) if address in public)
+        public_nodes = [node for node in nodes if public.intersection(_listed_addresses([node]))]
+        addresses = _listed_addresses(proxyservice.reachable(public_nodes))
+        return tuple(address for address in addresses if address in public)
 
     def _node_addresses(self) -> list[str]:
         return sorted(filter(None, (node.address("InternalIP") for node in self._serving_nodes())))
@@ -446,11 +449,6 @@ def _needed_objects(ports: Iterable[Port], tables: Tables) -> Iterator[Mark]:
     for table_rules in tables.values():
         for rule in table_rules:
             yield from rules.named_by_route(rule.route)
-
-
-def _proxy_nodes(nodes: Iterable[NodeDocument]) -> list[NodeDocument]:
-    """Return the nodes whose proxies can be reached."""
-    return [node for node in nodes if not node.lost and EXCLUDED not in node.metadata.labels]
 
 
 def _listed_addresses(nodes: Sequence[NodeDocument]) -> tuple[str, ...]:

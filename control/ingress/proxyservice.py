@@ -12,8 +12,9 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from control.sessions.documents import RawObject
+from control.sessions.documents import NodeDocument, RawObject
 from steersman import AsyncClient
+from steersman.clock import parse_time
 from steersman.types.proxy import Port
 from steersman_common.network.ipfamilies import IPV6, Family, family_of
 from steersman_common.network.nodebalancer import PROXY_SERVICE
@@ -23,6 +24,7 @@ from steersman_common.wellknown import SERVICE_NAME_LABEL, SLICE_MANAGED_BY
 KEY: Final = PROXY_SERVICE
 NAMESPACE, NAME = KEY.split("/")
 SECOND_SLICE: Final = ".ipv6"  # the name suffix of the IPv6 slice, which no Service's name can have
+SAME_OUTAGE_S: Final = 30  # nodes that lose the control plane together are not all marked as lost at once
 
 NodeAddresses = Mapping[str, Sequence[str]]  # by node name: its address of each of the cluster's families, or ""
 
@@ -36,6 +38,23 @@ class ServicePort(NamedTuple):
 
     def document(self, **numbers: int) -> dict[str, Any]:
         return {"name": f"{self.protocol.lower()}-{self.number}", "protocol": self.protocol, **numbers}
+
+
+def reachable(nodes: Sequence[NodeDocument]) -> list[NodeDocument]:
+    """Return the nodes that get traffic: those that are not lost, or else those that were lost last.
+
+    If every node is silent, the fault is more likely at the control plane, and their proxies still serve. The Nodes
+    alone decide, so a new leader gives the same answer.
+    """
+    live = [node for node in nodes if not node.lost]
+    if live or not nodes:
+        return live
+    last = max(map(_lost_at, nodes))
+    return [node for node in nodes if last - _lost_at(node) <= SAME_OUTAGE_S]
+
+
+def _lost_at(node: NodeDocument) -> float:
+    return parse_time(node.lost_since).timestamp() if node.lost_since else 0.0
 
 
 def desired_objects(ports: Iterable[Port], nodes: NodeAddresses) -> tuple[dict[str, Any], ...]:

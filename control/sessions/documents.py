@@ -243,6 +243,7 @@ class NodeDocument(RawObject, frozen=True):
     pod_cidrs: tuple[str, ...] = ()
     addresses: tuple[NodeAddress, ...] = ()
     lost: bool = False
+    lost_since: str = ""
     short: bytes = b""
     provider_id: str = ""
 
@@ -282,6 +283,11 @@ class NodeDocument(RawObject, frozen=True):
         ]
         # The network self-test reports no path to a node that is not Ready, or that has a fault of its own.
         ready = [{"type": "Ready", "status": "True"}] if node.ready else []
+        lost_since = [
+            condition.last_transition_time
+            for condition in node.status.conditions
+            if condition.type == "Ready" and condition.status == "Unknown"
+        ]
         broken = conditionfields.PodNetworkProblem.for_other_nodes(node)
         keys = podencryption.published_keys(node)
         encrypting = [{"type": podencryption.CONDITION, "status": "True", "message": str(keys)}] if keys else []
@@ -330,9 +336,8 @@ class NodeDocument(RawObject, frozen=True):
             ),
             pod_cidrs=pod_cidrs(node),
             addresses=node.status.addresses,
-            lost=any(
-                condition.type == "Ready" and condition.status == "Unknown" for condition in node.status.conditions
-            ),
+            lost=bool(lost_since),
+            lost_since=max(lost_since, default=""),
         )
 
 

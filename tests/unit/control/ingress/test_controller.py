@@ -143,6 +143,38 @@ async def test_without_a_load_balancer_an_ingress_has_the_nodes_addresses(cluste
     await cluster.wait_for_addresses("a", NODE_ADDRESS)
 
 
+async def lose(cluster: IngressCluster, node: str, time: str) -> None:
+    condition = {"type": "Ready", "status": "Unknown", "lastTransitionTime": f"2026-01-01T{time}Z"}
+    await cluster.client.patch("nodes", node, {"status": {"conditions": [condition]}}, subresource="status")
+
+
+async def test_if_every_node_is_silent_the_last_endpoints_and_addresses_stay(cluster: IngressCluster) -> None:
+    await cluster.add_node("node-2", "192.0.2.2")
+    await cluster.add_node("long-dead", "192.0.2.3")
+    await lose(cluster, "long-dead", "09:00:00")
+    await cluster.create_ingress("a", "a.example")
+    await lose(cluster, NODE, "10:00:00")
+    await cluster.wait_for_addresses("a", "192.0.2.2")
+
+    await lose(cluster, "node-2", "10:00:02")
+    await cluster.wait_for_addresses("a", NODE_ADDRESS, "192.0.2.2")
+
+    await cluster.stop_controller()
+    cluster.start_controller()
+    await cluster.create_ingress("b", "b.example")
+    await cluster.wait_for_addresses("b", NODE_ADDRESS, "192.0.2.2")
+    (endpoint_slice,) = await cluster.client.list("endpointslices", "kube-system")
+    assert [endpoint["nodeName"] for endpoint in endpoint_slice["endpoints"]] == [NODE, "node-2"]
+
+
+async def test_an_excluded_node_does_not_count_as_one_that_still_serves(cluster: IngressCluster) -> None:
+    await cluster.add_node("node-2", "192.0.2.2")
+    await cluster.client.patch("nodes", "node-2", {"metadata": {"labels": {EXCLUDED: ""}}})
+    await lose(cluster, NODE, "10:00:00")
+    await cluster.create_ingress("a", "a.example")
+    await cluster.wait_for_addresses("a", NODE_ADDRESS)
+
+
 async def test_an_ingress_has_the_load_balancer_address_of_the_shared_service(cluster: IngressCluster) -> None:
     await cluster.create_ingress("a", "a.example")
     await cluster.wait_for_shared_service()
