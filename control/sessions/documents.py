@@ -28,6 +28,7 @@ from steersman_common.network.ipfamilies import Family, family_of, host_port, po
 from steersman_common.network.networkpolicies import NOBODY, ParsedNetworkPolicy, read
 from steersman_common.nodes import conditionfields
 from steersman_common.pods.containeroptions import HEALTHY
+from steersman_common.pods.handover import STARTING
 from steersman_common.pods.references import Reference, pod_references
 from steersman_common.volumes import failover
 from steersman_common.volumes.failover import FailoverSource, SourceSpec
@@ -48,6 +49,7 @@ AGENT_CONDITIONS = frozenset(
         "PodResizeInProgress",
         "AllContainersRestarting",
         HEALTHY,
+        STARTING,
     }
 )
 

@@ -15,6 +15,7 @@ from dnslib import RCODE, DNSError, DNSRecord
 from net.dns.resolvconf import DEFAULT_PATH, ResolverConfig, parse_resolv_conf
 from node.checks import ports
 from node.checks.system import System, exists, read_text
+from node.host.listeners import Listener
 from node.podspec.etcfiles import MAX_SEARCH_PATHS
 from steersman_common.checks.findings import Finding, ok, warning
 
@@ -31,7 +32,7 @@ class Resolver:
     path: str
     config: ResolverConfig
     missing_target: str = ""  # the link's target, if the file is a dangling symbolic link
-    listeners: tuple[ports.Listener, ...] = ()  # the sockets that listen on port 53 of this machine
+    listeners: tuple[Listener, ...] = ()  # the sockets that listen on port 53 of this machine
     failing: tuple[str, ...] = ()  # the nameservers that were asked, and gave no usable reply
 
 

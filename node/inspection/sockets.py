@@ -11,6 +11,7 @@ from typing import Final
 
 from node.checks import ports, processes
 from node.checks.system import read_text
+from node.host.listeners import Listener
 from steersman_common.network import ingressproxy
 from steersman_common.nodes.inspections import CONNECT_TIMEOUT_S, ListSockets, Outcome, Socket
 
@@ -68,7 +69,7 @@ def ports_to_try(question: ListSockets, sockets: Sequence[Socket]) -> list[int]:
     return [port for port in question.ports if question.connect_to_all or port not in open_to_all]
 
 
-def _with_owner(listener: ports.Listener, containers: Mapping[str, str], *, name_programs: bool) -> Socket:
+def _with_owner(listener: Listener, containers: Mapping[str, str], *, name_programs: bool) -> Socket:
     cgroups = read_text(f"/proc/{listener.pid}/cgroup") if listener.pid else ""
     container = next((name for container_id, name in containers.items() if container_id in cgroups), "")
     foreign = bool(cgroups) and not container
@@ -79,6 +80,6 @@ def _with_owner(listener: ports.Listener, containers: Mapping[str, str], *, name
     )
 
 
-def _is_cluster(listener: ports.Listener) -> bool:
+def _is_cluster(listener: Listener) -> bool:
     arguments = processes.arguments(Path(f"/proc/{listener.pid}"))
     return listener.uid == ingressproxy.USER or any(Path(word).name in SERVERS for word in arguments)

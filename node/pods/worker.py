@@ -33,6 +33,7 @@ from node.pods import (
     admission,
     misplaced,
     monitors,
+    openports,
     plan,
     podlogs,
     readdressing,
@@ -62,6 +63,7 @@ from steersman_common.kubelet.rejections import READMISSION_S, back_off_message
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, GracePeriod, PodLocal
 from steersman_common.kubelet.status import REJECTED, pod_status, record_transitions
+from steersman_common.pods import handover
 from steersman_common.pods.containeroptions import valid_options_of
 from steersman_common.process.cancellation import cancel_and_wait
 
@@ -284,6 +286,8 @@ class PodWorker:
                         monitor_tasks.append(self.spawn(monitors.warn_of_misplaced_data(self)))
                     if valid_options_of(self.pod).joins:
                         monitor_tasks.append(self.spawn(sharing.follow_owners(self, self.renew)))
+                    if self.local.open_ports is not None:
+                        monitor_tasks.append(self.spawn(openports.report(self)))
                     await self._containers.run()
         finally:
             for monitor in (*monitor_tasks, *([self._deadline] if self._deadline is not None else ())):
@@ -453,6 +457,8 @@ def _grace_of(pod: Pod) -> float:
 def _initial_local_state(pod: Pod, now: str) -> PodLocal:
     """Build the initial local state. If the pod ran before and its checkpoint was lost, keep its restart counts."""
     local = PodLocal(uid=pod.uid, namespace=pod.namespace, name=pod.name, start_time=pod.status.start_time or now)
+    if handover.is_needed(pod):
+        local.open_ports = ()
     for statuses, target in (
         (pod.status.init_container_statuses, local.init),
         (pod.status.container_statuses, local.containers),

@@ -156,6 +156,7 @@ class PodLocal(Struct):
     was_unready: bool = False  # a running container was failing its probes when the pod was stopped
     namespace_uid: str = ""  # empty until the agent knows it
     workload: Owner | None = None  # the controller of the pod's ReplicaSet or Job
+    open_ports: tuple[str, ...] | None = None  # only while the pod is a starting replacement (see `pods.handover`)
 
     def every(self) -> list[ContainerLocal]:
         """All containers, init containers first."""

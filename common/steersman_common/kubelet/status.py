@@ -32,6 +32,7 @@ from steersman_common.kubelet.state import (
     Terminated,
     Waiting,
 )
+from steersman_common.pods import handover
 from steersman_common.pods.containeroptions import HEALTHY
 from steersman_common.pods.podfeatures import UNSUPPORTED
 from steersman_common.pods.resources import pod_totals, qos_class
@@ -49,6 +50,7 @@ OWN_CONDITIONS = (
     RESIZE_PENDING,
     RESIZE_IN_PROGRESS,
     HEALTHY,
+    handover.STARTING,
 )
 LOW_ON_RESOURCE = "The node was low on resource"  # starts the message of a node-pressure eviction
 NODE_SHUTDOWN = "Pod was terminated in response to imminent node shutdown."
@@ -100,6 +102,9 @@ def _verdicts(pod: Pod, local: PodLocal, current_phase: str) -> dict[str, Verdic
     if healths := {state.health for state in local.containers.values() if state.health}:
         worst = min(healths, key=("Unhealthy", "Starting", "Healthy").index)
         verdicts[HEALTHY] = (worst == "Healthy", worst, "")
+    if local.open_ports is not None:
+        message = "This pod replaces one on a silent node. It gets traffic only for the ports that it has opened."
+        verdicts[handover.STARTING] = (True, handover.reason_for(local.open_ports), message)
     return verdicts
 
 

@@ -7,6 +7,12 @@ Every matching pod that has an IP address and has not finished is an endpoint. I
 - `terminating`: the pod is being deleted.
 - `ready`: the pod is ready and not terminating. Always true with publishNotReadyAddresses.
 
+While a silent node's pod is being replaced, clients get whichever pod can serve them (`steersman_common.pods.handover`):
+
+- A starting replacement is an endpoint only for the ports that it has opened.
+- With publishNotReadyAddresses, a superseded pod is no endpoint once another pod is ready. It would stay listed for as
+  long as its node is dead.
+
 A named target port is resolved for each pod, and pods with the same port numbers share slices.
 
 The controller minimizes writes. An endpoint stays in its slice, and new endpoints first fill slices that change anyway.
@@ -39,11 +45,14 @@ from control.views.kinds import Pod
 from steersman import quantity
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, Patch, Plan, RecordEvent, Result
+from steersman._wallclock import elapsed_s
 from steersman.document import Document
 from steersman.selectors import from_labels
-from steersman.types import EndpointSlice, KubeObject, Node, Service, core
+from steersman.types import EndpointSlice, KubeObject, Node, Service
 from steersman.types.apps import Endpoint, EndpointConditions, EndpointHints, EndpointPort, ForNode, ForZone
-from steersman.types.core import ObjectReference, ServicePort
+from steersman.types.core import ObjectReference
+from steersman_common.network.targetports import target_port
+from steersman_common.pods import failover, handover
 from steersman_common.wellknown import (
     CONTROL_PLANE_LABEL,
     HEADLESS_LABEL,
@@ -83,13 +92,13 @@ class View:
     cpus: Mapping[str, float] = field(default_factory=dict)
 
 
-def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
+def reconcile(view: View, now: dt.datetime) -> Result:
     """Make the slices match the pods."""
     plan = Plan()
     service = view.service
     if not selects_pods(service):
         return plan.result()
-    desired = _desired_endpoints(view)
+    desired = _desired_endpoints(view, now, plan)
     existing: dict[Group, list[EndpointSlice]] = {group: [] for group in desired}
     spare: list[EndpointSlice] = []
     for endpoint_slice in sorted(view.slices, key=lambda s: s.name):
@@ -118,15 +127,12 @@ def is_managed(endpoint_slice: EndpointSlice) -> bool:
     return endpoint_slice.metadata.labels.get(SLICE_MANAGED_BY) == MANAGED_BY
 
 
-def _desired_endpoints(view: View) -> dict[Group, dict[str, Endpoint]]:
+def _desired_endpoints(view: View, now: dt.datetime, plan: Plan) -> dict[Group, dict[str, Endpoint]]:
     """Endpoints by the pod's uid, grouped by address type and ports."""
     service = view.service
     families = service.spec.ip_families or ("IPv4",)
     groups: dict[Group, dict[str, Endpoint]] = {}
-    for pod in view.pods:
-        if pod.finished:
-            continue
-        ports = _ports(service, pod)
+    for pod, ports in _backends(view, now, plan):
         for family in families:
             address = _address(pod, family)
             if address:
@@ -138,6 +144,44 @@ def _desired_endpoints(view: View) -> dict[Group, dict[str, Endpoint]]:
         if not any(group[0] == family for group in groups):
             groups[family, ()] = {}
     return groups
+
+
+def _backends(view: View, now: dt.datetime, plan: Plan) -> list[tuple[Pod, tuple[EndpointPort, ...]]]:
+    """Return the pods that are endpoints, each with its ports."""
+    backends = []
+    has_ready_pod = False
+    for pod in view.pods:
+        if pod.finished:
+            continue
+        all_ports = _ports(view.service, pod)
+        ports = _usable_ports(pod, all_ports, now, plan)
+        if ports is not None:
+            backends.append((pod, ports))
+            has_ready_pod |= pod.ready and not pod.deleting and ports == all_ports
+    if view.service.spec.publish_not_ready_addresses and has_ready_pod:
+        return [(pod, ports) for pod, ports in backends if not failover.is_superseded(pod)]
+    return backends
+
+
+def _usable_ports(
+    pod: Pod, ports: tuple[EndpointPort, ...], now: dt.datetime, plan: Plan
+) -> tuple[EndpointPort, ...] | None:
+    """Leave out the ports that a starting replacement has not opened. Return None if it cannot serve anything yet."""
+    open_ports = handover.open_ports(pod)
+    if open_ports is None:
+        return ports
+    remaining_s = failover.WAIT_S - elapsed_s(pod.metadata.creation_timestamp, now)
+    if remaining_s <= 0:  # an agent that was rolled back never removes the condition
+        return ports
+    plan.again(remaining_s)
+    if not ports:
+        return ports if open_ports else None
+    usable = tuple(
+        port
+        for port in ports
+        if port.protocol not in handover.PROTOCOLS or handover.port_key(port.protocol, port.port or 0) in open_ports
+    )
+    return usable or None
 
 
 def _with_zone_hints(
@@ -182,19 +226,6 @@ def _ports(service: Service, pod: Pod) -> tuple[EndpointPort, ...]:
                 EndpointPort(name=port.name, port=number, protocol=port.protocol, app_protocol=port.app_protocol)
             )
     return tuple(ports)
-
-
-def target_port(port: ServicePort, pod: core.Pod) -> int | None:
-    """Resolve a targetPort to a number. Return None if the pod has no port with that name and protocol."""
-    target = port.target_port
-    if isinstance(target, int):
-        return target or port.port
-    sidecars = (c for c in pod.spec.init_containers if c.restart_policy == "Always")
-    for container in (*pod.spec.containers, *sidecars):
-        for candidate in container.ports:
-            if candidate.name == target and candidate.protocol == port.protocol:
-                return candidate.container_port
-    return None
 
 
 def _endpoint(view: View, pod: Pod, address: str) -> Endpoint:
@@ -460,6 +491,8 @@ def _endpoint_fields(pod: Pod) -> tuple[Any, ...]:
         pod.status.pod_ips or pod.status.pod_ip,
         pod.ready,
         pod.silent,
+        failover.is_superseded(pod),
+        handover.open_ports(pod),
         pod.finished,
         pod.deleting,
         pod.spec.node_name,

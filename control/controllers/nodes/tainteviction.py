@@ -85,7 +85,7 @@ def supersede(pod: Pod, taints: Iterable[Taint], now: dt.datetime, plan: Plan) -
         plan.again((due - now).total_seconds())
         return
     message = (
-        f"Node {pod.spec.node_name} is not reporting, so this pod gets a replacement. It is deleted when that is ready, "
+        f"Node {pod.spec.node_name} is not reporting, so this pod gets a replacement. It is deleted when that can serve, "
         f"or after {failover.WAIT_S} seconds. If the node returns first and the pod is still ready, it stays."
     )
     status = {"reason": failover.SUPERSEDED, "message": message}

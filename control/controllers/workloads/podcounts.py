@@ -10,6 +10,7 @@ from control.controllers.framework.ownerreferences import is_kind
 from control.views.kinds import Pod
 from steersman import Cache
 from steersman.types import KubeObject
+from steersman_common.pods import handover
 
 
 class PodState(NamedTuple):
@@ -22,13 +23,15 @@ class PodState(NamedTuple):
     ready_since: str
     pending: bool
     superseded: bool
+    starting: bool  # a replacement that has not opened its ports yet
 
 
 def state_of(pod: Pod) -> PodState:
     labels = tuple(sorted(pod.metadata.labels.items()))
     terminating, pending = pod.deleting and not pod.finished, pod.status.phase == "Pending"
     superseded = pod.leaving and not pod.deleting and not pod.finished
-    return PodState(labels, pod.active, terminating, pod.ready, pod.ready_since, pending, superseded)
+    starting = handover.is_starting(pod)
+    return PodState(labels, pod.active, terminating, pod.ready, pod.ready_since, pending, superseded, starting)
 
 
 def count(pods: Iterable[Pod]) -> Mapping[PodState, int]:

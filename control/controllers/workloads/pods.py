@@ -19,6 +19,7 @@ from steersman._reconciliation.intents import NORMAL, WARNING, Create, Delete, F
 from steersman._wallclock import elapsed_s
 from steersman.document import Document
 from steersman.types import KubeObject
+from steersman_common.pods import handover
 from steersman_common.wellknown import DELETION_COST
 
 BURST: Final = 500  # pods created or deleted in one round: larger steps would hold other work up too long
@@ -110,8 +111,9 @@ _PHASES: Final = {"Pending": 0, "Unknown": 1, "Running": 2}
 def deletion_rank(pod: Pod, pods_by_node: Mapping[str, int]) -> tuple[Any, ...]:
     """Return a sort key that puts the best pod to delete first.
 
-    In order of precedence, it prefers pods that are unscheduled, pending, unready, on a silent node, lower in deletion
-    cost, without a running container, on a crowded node, ready for less time, restarted more often, and younger.
+    In order of precedence, it prefers pods that are unscheduled, pending, unready, on a silent node, starting
+    replacements, lower in deletion cost, without a running container, on a crowded node, ready for less time, restarted
+    more often, and younger.
 
     Kubernetes does not look for a running container. Here a rebooted node's pod competes with its own replacement,
     which is closer to being ready.
@@ -126,6 +128,7 @@ def deletion_rank(pod: Pod, pods_by_node: Mapping[str, int]) -> tuple[Any, ...]:
         _PHASES.get(pod.status.phase, 1),
         pod.ready,
         pod.silent,
+        not handover.is_starting(pod),
         cost,
         pod.ready or any(status.state.running is not None for status in pod.status.container_statuses),
         -pods_by_node.get(pod.spec.node_name, 0),

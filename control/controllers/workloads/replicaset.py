@@ -8,8 +8,9 @@ k8s.io/kubernetes/pkg/controller/replicaset.
 Individual pods are examined only if some must be deleted, adopted or released. Otherwise, the number of pods in each
 state (`podcounts`) is enough, so reconciling takes the same time for any number of replicas.
 
-A superseded pod, whose node is silent, does not count either. It may still serve, so it is deleted only when a ready pod
-has taken its place. If its node returns first, it counts again, and the unready replacement is surplus.
+A superseded pod, whose node is silent, does not count either. It may still serve, so it is deleted only when an
+available pod has taken its place, and has opened its ports (`steersman_common.pods.handover`). If its node returns
+first, it counts again, and the replacement is surplus.
 
 A pod whose container has exited for good is not replaced: see `steersman_common.pods.exits`.
 
@@ -53,7 +54,7 @@ from control.views.kinds import Pod, ReplicaSet, ReplicationController
 from steersman import Cache
 from steersman._reconciliation.intents import Failure, Plan, Result, UpdateStatus
 from steersman.types.apps import ReplicaSetStatus
-from steersman_common.pods import exits
+from steersman_common.pods import exits, handover
 
 NAME = "replicaset-controller"
 
@@ -96,7 +97,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
             _create_pods(view, missing - len(exited), states, plan)
         elif missing < 0:
             _delete_pods(view, active, -missing, plan)
-        _delete_replaced_pods(view, pods, _count_replaced(rs, states), plan)
+        _delete_replaced_pods(view, pods, _count_replaced(rs, states, now, plan), plan)
     _update_status(view, states, now, plan)
     return plan.result()
 
@@ -105,12 +106,20 @@ def _count_active(states: Mapping[PodState, int]) -> int:
     return sum(number for state, number in states.items() if state.active)
 
 
-def _count_replaced(rs: ReplicaSet | ReplicationController, states: Mapping[PodState, int]) -> int:
-    """Return how many superseded pods are not needed to make up for replicas that are not ready."""
-    ready = sum(number for state, number in states.items() if state.active and state.ready)
-    superseded = sum(number for state, number in states.items() if state.superseded)
-    needed = max(rs.spec.replicas - ready, 0)
-    return max(superseded - needed, 0)
+def _count_superseded(states: Mapping[PodState, int]) -> int:
+    return sum(number for state, number in states.items() if state.superseded)
+
+
+def _count_replaced(
+    rs: ReplicaSet | ReplicationController, states: Mapping[PodState, int], now: dt.datetime, plan: Plan
+) -> int:
+    """Return how many superseded pods are not needed to make up for replicas that cannot serve yet."""
+    serving = 0
+    for state, number in states.items():
+        if state.active and not state.starting and is_available(state, rs.spec.min_ready_seconds, now, plan):
+            serving += number
+    needed = max(rs.spec.replicas - serving, 0)
+    return max(_count_superseded(states) - needed, 0)
 
 
 def _delete_replaced_pods(view: View, pods: Sequence[Pod], replaced: int, plan: Plan) -> None:
@@ -128,7 +137,11 @@ def _create_pods(view: View, missing: int, states: Mapping[PodState, int], plan:
     pending = sum(number for state, number in states.items() if state.active and state.pending)
     count = creatable(rs, missing, pending, view.failure, plan)
     plan.reasons.append(f"create {count} of {missing} missing pods: {rs.spec.replicas} desired")
-    plan.intents.extend([create_pod(rs, pod_document(rs, template_of(rs.spec.template)))] * count)
+    document = pod_document(rs, template_of(rs.spec.template))
+    if _count_superseded(states):
+        metadata = document["metadata"]
+        metadata["annotations"] = {**metadata.get("annotations", {}), handover.REPLACEMENT: "true"}
+    plan.intents.extend([create_pod(rs, document)] * count)
 
 
 def _delete_pods(view: View, active: Sequence[Pod], surplus: int, plan: Plan) -> None:
@@ -205,7 +218,7 @@ class ReplicaSetController(Controller[NamespacedName, View]):
         if rs is None:
             return None
         states = self._counts.of(rs, times=rs.spec.min_ready_seconds > 0)
-        surplus = _count_active(states) > rs.spec.replicas or _count_replaced(rs, states) > 0
+        surplus = _count_active(states) > rs.spec.replicas or _count_superseded(states) > 0
         has_exits = exits.EXITED in rs.metadata.annotations
         if not (surplus or has_exits or self._pods.without_controller(rs) or self._has_pods_to_release(rs, states)):
             return View(rs, failure=failure, states=states)

@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from functools import partial
 from typing import NamedTuple
 
-from control.controllers.network.endpointslice import target_port
 from control.insight.health.cluster import Cluster
 from control.insight.health.relations import selected_pods
 from steersman.types import Namespace, Node, Pod, Service
@@ -14,6 +13,7 @@ from steersman.types.core import ServicePort
 from steersman.types.networking import NetworkPolicy
 from steersman_common.network import ingressproxy
 from steersman_common.network import networkpolicies as rules
+from steersman_common.network.targetports import target_port
 from steersman_common.wellknown import NAMESPACE_NAME_LABEL
 
 

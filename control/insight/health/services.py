@@ -6,7 +6,6 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from control.controllers.network.endpointslice import target_port
 from control.insight.health import conventions, demand, loadbalancers, nodes, policies
 from control.insight.health.cluster import Cluster
 from control.insight.health.pods import of_pod
@@ -19,6 +18,7 @@ from steersman.selectors import from_labels
 from steersman.types import CronJob, DaemonSet, Deployment, EndpointSlice, Job, Pod, Service, StatefulSet
 from steersman.types.core import ServicePort
 from steersman_common.network.ipfamilies import IPV6, Family, families_of
+from steersman_common.network.targetports import target_port
 from steersman_common.wellknown import SERVICE_NAME_LABEL
 
 CLUSTER_DNS: Final = ("kube-system", "kube-dns")  # has no endpoints, because each node answers queries itself

@@ -8,6 +8,7 @@ import pytest
 from net.dns.resolvconf import ResolverConfig
 from node.checks import addresses, clock, limits, ports, resolver, runtime, selinux, servers
 from node.checks.system import System
+from node.host.listeners import Listener
 
 DEBIAN = System(distributions=("debian",))
 NOW = dt.datetime(2026, 6, 1, tzinfo=dt.UTC)
@@ -135,7 +136,7 @@ def test_routes_that_overlap_the_pod_range(route, interface, shadowed):
     ],
 )
 def test_a_port_is_a_problem_when_another_program_holds_it(address, holder, agent, status):
-    listener = ports.Listener("tcp", IPv4Address(address), 9100, 1, holder, "program")
+    listener = Listener("tcp", IPv4Address(address), 9100, 1, holder, "program")
     port = ports.Port("127.0.0.1", 9100, "--metrics-listen")
     assert statuses(ports.judge([listener], [port], "steer-node", agent)) == [status]
 

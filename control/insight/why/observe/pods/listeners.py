@@ -8,7 +8,6 @@ from functools import partial
 from ipaddress import ip_address
 from typing import Final, NamedTuple
 
-from control.controllers.network import endpointslice
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.clues import spelling
@@ -19,6 +18,7 @@ from control.transport.questions import Unchecked
 from steersman.answers import Finding
 from steersman.types import Pod, Service
 from steersman.types.core import Container, ContainerPort, ServicePort
+from steersman_common.network import targetports
 from steersman_common.network.ipfamilies import IPV6, family_of
 from steersman_common.nodes.inspections import Outcome, Sockets
 
@@ -54,7 +54,7 @@ def addresses(sockets: Sockets) -> str:
 
 def target_port(pod: Pod, port: ServicePort) -> int:
     """Return the port that the pod's endpoint has, or 0 if the pod has no port with that name and protocol."""
-    return endpointslice.target_port(port, pod) or 0
+    return targetports.target_port(port, pod) or 0
 
 
 def fault(sockets: Sockets, protocol: str, number: int, pod_ip: str = "") -> Fault | None:
