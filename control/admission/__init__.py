@@ -18,6 +18,7 @@ from typing import Final
 from control.admission import (
     agentversions,
     certificates,
+    composeimages,
     defaultingressclass,
     defaulttolerations,
     externalips,
@@ -70,6 +71,7 @@ MUTATING: Final[tuple[Step, ...]] = (
     defaultingressclass.admit,
     foreignsettings.admit,
     limitranger.admit,
+    composeimages.admit,
     volumedata.admit_claim,
     volumedata.admit_volume,
 )
@@ -119,6 +121,7 @@ PLUGINS: Final[Mapping[str, tuple[Step, ...]]] = {
     "ValidatingAdmissionWebhook": (),
     OWN_RULES: (
         agentversions.validate,
+        composeimages.admit,
         foreignsettings.admit,
         foreignsettings.validate,
         imagequota.validate,
@@ -152,6 +155,7 @@ RESOURCES_BY_STEP: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
     limitranger.validate: frozenset((_PODS, _CLAIMS)),
     priority.admit: frozenset((_PODS, ("priorityclasses", "scheduling.k8s.io"))),
     storageclass.admit: frozenset((_CLAIMS,)),
+    composeimages.admit: frozenset((("deployments", "apps"), ("daemonsets", "apps"))),
     defaultingressclass.admit: frozenset((("ingresses", "networking.k8s.io"),)),
     ingressannotations.validate: frozenset((("ingresses", "networking.k8s.io"),)),
     foreignsettings.admit: frozenset((("storageclasses", "storage.k8s.io"),)),

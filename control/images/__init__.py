@@ -3,6 +3,8 @@
     contents.py    layers, configurations and manifests by their digests, in this member's data directory
     names.py       maps tags to digests, in the store, so that all members agree
     history.py     decides which replaced images of a tag are kept
+    usage.py       finds the digests that workloads name
+    tags.py        looks up a tag as a pod would, for admission
     eviction.py    deletes replaced images when a push needs their space
     scopes.py      decides which namespace may use which images and blobs
     manifests.py   parses manifests and indexes

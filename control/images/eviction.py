@@ -2,12 +2,14 @@
 
 The pushing scope's images go first, and the oldest among them. A full quota takes only the namespace's own. Nothing is
 deleted for a write that would fail anyway. A follower whose own disk is full deletes only its own copies.
+An image that a workload names is never deleted. One that only an old revision names can be.
 """
 
 from __future__ import annotations
 
 import logging
 from collections.abc import Awaitable, Callable, Collection
+from itertools import filterfalse
 from typing import TypeVar
 
 from control.images import history
@@ -61,8 +63,10 @@ async def _choose(
             if not parts and not is_quota:  # its manifest is lost, so it may need any blob
                 return [], set()
             needed |= parts
+            for entry in filter(registry.usage.by_workload, registry.kept(image)):
+                needed |= await registry.parts(entry)
         if scope.owns(image) or not is_quota:
-            candidates += reversed(registry.kept(image))
+            candidates += filterfalse(registry.usage.by_workload, reversed(registry.kept(image)))
     candidates.sort(key=lambda entry: (not scope.owns(entry), entry.replaced))
     blobs = {entry: await registry.parts(entry) - needed for entry in candidates}
     sizes = {digest: size for digest in set().union(*blobs.values()) if (size := await registry.contents.size(digest))}

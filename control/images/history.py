@@ -3,12 +3,14 @@
 A tag's history is part of its own record, so it has the tag's scope and is deleted with the tag. An older member ignores
 the history: it may delete the blobs of replaced images, but never those of a tag. A kept image is therefore checked
 before a tag points to it again.
+
+An image that a workload or one of its revisions names by digest is kept beyond the limits of age and number.
 """
 
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
 from msgspec.structs import replace
@@ -20,13 +22,16 @@ KEPT_IMAGES: Final = 3  # replaced images of one tag
 KEPT_FOR: Final = dt.timedelta(days=7)  # from the time of the replacement
 MAX_ENTRIES: Final = 10  # an entry outlives its image, and then still shows that the tag has changed
 
+IsUsed = Callable[[NamedImage], bool]
 
-def kept(image: NamedImage, now: dt.datetime) -> list[NamedImage]:
+
+def kept(image: NamedImage, now: dt.datetime, is_used: IsUsed) -> list[NamedImage]:
     """Return a tag's replaced images that are still kept, newest first."""
-    return [entry for entry in image.history if entry.is_kept and now - parse_time(entry.replaced) < KEPT_FOR]
+    stored = (entry for entry in image.history if entry.is_kept)
+    return [entry for entry in stored if now - parse_time(entry.replaced) < KEPT_FOR or is_used(entry)]
 
 
-def succeeding(previous: NamedImage, image: NamedImage) -> NamedImage:
+def succeeding(previous: NamedImage, image: NamedImage, is_used: IsUsed) -> NamedImage:
     """Return `image` with the history that it has when it takes the tag of `previous`."""
     if image.digest == previous.digest:
         return replace(image, history=previous.history)
@@ -34,7 +39,7 @@ def succeeding(previous: NamedImage, image: NamedImage) -> NamedImage:
     entries: list[NamedImage] = []
     digests = {image.digest}
     for entry in (newest, *previous.history):
-        is_kept = entry.is_kept and entry.digest not in digests and len(digests) <= KEPT_IMAGES
+        is_kept = entry.is_kept and entry.digest not in digests and (len(digests) <= KEPT_IMAGES or is_used(entry))
         if is_kept:
             digests.add(entry.digest)
         if is_kept or len(entries) < MAX_ENTRIES:

@@ -54,35 +54,35 @@ class ImageNames:
     """Reads and writes image tags in the store."""
 
     def __init__(self, store: Store) -> None:
-        self._store = store
+        self.store = store
 
     def get(self, name: str, tag: str) -> NamedImage | None:
         """Look up a tag in this member's copy of the store."""
-        kv = self._store.peek(f"{PREFIX}{name}:{tag}")
+        kv = self.store.peek(f"{PREFIX}{name}:{tag}")
         return _decoder.decode(kv.value) if kv is not None else None
 
     async def put(self, image: NamedImage) -> None:
         """Tag an image. Only the leader can do this. Raises StoreError."""
         key = f"{PREFIX}{image.name}:{image.tag}"
-        await self._store.commit([Txn((Put(key, msgspec.json.encode(image)),), Cause(0, image.by))])
+        await self.store.commit([Txn((Put(key, msgspec.json.encode(image)),), Cause(0, image.by))])
 
     async def update(self, before: NamedImage, after: NamedImage, actor: str) -> bool:
         """Rewrite a tag's record, unless it has changed. Only the leader can do this. Raises StoreError."""
         key = f"{PREFIX}{before.name}:{before.tag}"
-        kv = self._store.peek(key)
+        kv = self.store.peek(key)
         if kv is None or _decoder.decode(kv.value) != before:
             return False
         put = Put(key, msgspec.json.encode(after), expect=kv.mod_revision)
-        (result,) = await self._store.commit([Txn((put,), Cause(0, actor))])
+        (result,) = await self.store.commit([Txn((put,), Cause(0, actor))])
         return isinstance(result, Committed)
 
     async def remove(self, images: Sequence[NamedImage], actor: str) -> None:
         """Delete tags. Only the leader can do this. Raises StoreError."""
         deletes = tuple(Delete(f"{PREFIX}{image.name}:{image.tag}") for image in images)
         if deletes:
-            await self._store.commit([Txn(deletes, Cause(0, actor))])
+            await self.store.commit([Txn(deletes, Cause(0, actor))])
 
     def list(self, name: str = "") -> list[NamedImage]:
         """List all images, or those of one repository, sorted by name and tag."""
         prefix = f"{PREFIX}{name}:" if name else PREFIX
-        return [_decoder.decode(kv.value) for kv in self._store.present(prefix).kvs]
+        return [_decoder.decode(kv.value) for kv in self.store.present(prefix).kvs]

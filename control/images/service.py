@@ -25,6 +25,7 @@ from control.images.manifests import Manifest, ManifestError
 from control.images.names import ImageNames, NamedImage
 from control.images.peers import Peers
 from control.images.scopes import CLUSTER, RecentBlobs, Scope
+from control.images.usage import ImageUsage
 from control.store.interface import StoreError
 from steersman.clock import Clock, rfc3339
 
@@ -70,6 +71,7 @@ class ImageRegistry:
     ) -> None:
         self.contents = contents
         self.names = names
+        self.usage = ImageUsage(names.store)
         self.peers = peers
         self.recent = RecentBlobs(clock)
         self.writing = asyncio.Lock()  # held to change a tag or to delete blobs, so that no new tag loses a blob
@@ -94,7 +96,7 @@ class ImageRegistry:
 
     def kept(self, image: NamedImage) -> list[NamedImage]:
         """Return a tag's replaced images that are still kept, newest first."""
-        return history.kept(image, self._clock.now())
+        return history.kept(image, self._clock.now(), self.usage.by_workload_or_revision)
 
     async def belongs_to(self, scope: Scope, digest: str, likely_name: str = "") -> bool:
         """Return whether a scope may use a blob, according to this member. `likely_name` is searched first."""
@@ -103,7 +105,7 @@ class ImageRegistry:
             return True
         for name in dict.fromkeys((likely_name, "")):
             for image in filter(scope.can_use, self.names.list(name)):
-                if digest in await self._parts_with_history(image):
+                if digest in await self.parts(image) or digest in await self._parts_with_history(image):
                     return True
         return False
 
@@ -234,7 +236,7 @@ class ImageRegistry:
         previous = self.names.get(image.name, image.tag)
         unneeded: set[str] = set()
         if previous is not None and scope.owns(previous):
-            image = history.succeeding(previous, image)
+            image = history.succeeding(previous, image, self.usage.by_workload_or_revision)
             unneeded = await self._parts_with_history(previous) - await self._parts_with_history(image)
         await self.names.put(image)
         self.recent.release(scope, parts)

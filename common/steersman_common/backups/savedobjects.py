@@ -293,6 +293,8 @@ def image_names(documents: Sequence[Document]) -> set[str]:
         with suppress(ImageNameError):
             image = parse(text)
             names.add(str(parse(f"{image.repository}:{manifests.stored_tag(image)}")))
+            if image.digest:
+                names.add(f"{image.repository}:{manifests.digest_tag(image.digest)}")
     return names
 
 

@@ -53,7 +53,12 @@ def parts_of(document: Mapping[str, Any]) -> list[dict[str, Any]]:
 
 def stored_tag(name: Reference) -> str:
     """Return an image's tag, or a tag derived from its digest, because the cluster deletes untagged images."""
-    return name.tag or name.digest.replace(":", "-")[:128]
+    return name.tag or digest_tag(name.digest)
+
+
+def digest_tag(digest: str) -> str:
+    """Return the tag that keeps an image which is known only by its digest."""
+    return digest.replace(":", "-")[:128]
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,34 @@
-"""How to recognize the pods and other objects that `steer compose` has created."""
+"""How to recognize the pods and other objects that `steer compose` has created, and the images that they name."""
 
+from __future__ import annotations
+
+import hashlib
 from typing import Final
+
+from steersman.document import Document
 
 COMPOSE_PROJECT: Final = "compose.steersman.io/project"  # a label
 PLACEMENT_PREFIX: Final = "same-node-"  # of the volumes that a pod has only for its placement, and does not mount
+# Annotations of a pod: its image's digest in the cluster's registry, and the hash of its template, configs and secrets.
+IMAGE_DIGEST: Final = "compose.steersman.io/image"
+CONFIG_HASH: Final = "compose.steersman.io/config-hash"
+PINNED_SINCE: Final = "0.9.0"  # from this version on, the registry keeps the digests that workloads name
+
+
+def image_of(template: Document) -> tuple[str, str]:
+    """Return the name in a service's pod template, and the digest that follows it or ""."""
+    name, _, digest = template["spec"]["containers"][0]["image"].partition("@")
+    return name, digest
+
+
+def pin(template: Document, digest: str) -> None:
+    """Make a service's pod template name its image by a digest. The tag stays in front of it.
+
+    If the template was converted for another image, its hash changes, so that `up` does not take it for unchanged.
+    """
+    name, _ = image_of(template)
+    template["spec"]["containers"][0]["image"] = f"{name}@{digest}"
+    annotations = template["metadata"]["annotations"]
+    if annotations[IMAGE_DIGEST] != digest:
+        annotations[IMAGE_DIGEST] = digest
+        annotations[CONFIG_HASH] = hashlib.sha256(f"{annotations.get(CONFIG_HASH)} {digest}".encode()).hexdigest()[:16]

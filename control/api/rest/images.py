@@ -154,7 +154,7 @@ class ImageRoutes:
         if path == LIST_PATH:
             images = await self._visible_images(caller, request.query.get("namespace", ""))
             missing = await self._registry.missing(images)
-            return _json([msgspec.to_builtins(image) | {"missing": image.digest in missing} for image in images])
+            return _json([self._listed(image) | {"missing": image.digest in missing} for image in images])
         if path == CATALOG_PATH:
             return _json({"repositories": sorted({image.name for image in await self._visible_images(caller, "")})})
         location = imagepaths.repository_path(path)
@@ -218,6 +218,11 @@ class ImageRoutes:
             return self._context.authorizer.refusal(caller, imagepaths.in_namespace("list", owner)) is None
 
         return [image for image in self._registry.images() if not image.namespace or is_listed(image.namespace)]
+
+    def _listed(self, image: NamedImage) -> dict[str, Any]:
+        """Return a tag's record, with those of its images that workloads name by digest."""
+        used = filter(self._registry.usage.by_workload, (image, *self._registry.kept(image)))
+        return msgspec.to_builtins(image) | {"inUse": [entry.digest for entry in used]}
 
     async def _is_readable(self, location: RepositoryPath, scope: Scope) -> bool:
         """Return whether the digest in a path exists and belongs to a scope.

@@ -1,14 +1,22 @@
-"""Saves the cluster's own images in a backup, and puts them back."""
+"""Saves the cluster's own images in a backup, and puts them back.
+
+An image that a workload names by digest is also saved under a tag that is derived from the digest, because its own tag
+may have moved, before the backup or before the restore. That tag is restored only if the cluster lacks the image.
+"""
 
 from __future__ import annotations
 
+import re
 import tempfile
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 from typing import IO, Final, cast
 
+from steersman_common.images.manifests import digest_tag
 from steersman_common.images.reference import Reference, parse
+from steersman_common.notfound import ignoring
 from steersman_common.process.scratch import scratch_directory
 from steersman_storage.backup import catalog
 from steersman_storage.backup.catalog import Backup, Manifest, Omission
@@ -25,6 +33,7 @@ ALL: Final = "the cluster's images"  # the subject of a manifest's failure that 
 def save(registry: ClusterRegistry, restic: Restic, manifest: Manifest, progress: Progress) -> None:
     """Add all images to a backup. Raises ApiError, BackupError."""
     names = []
+    by_digest: dict[Reference, Reference] = {}
     for image in registry.list():
         name = parse(f"{image.name}:{image.tag}")
         if image.missing:
@@ -33,11 +42,29 @@ def save(registry: ClusterRegistry, restic: Restic, manifest: Manifest, progress
             )
         else:
             names.append(name)
-    if names:
+        for digest in image.in_use:
+            pinned = replace(name, tag=digest_tag(digest), digest=digest)
+            if _has(registry, pinned):
+                by_digest[replace(pinned, digest="")] = pinned
+            elif digest != image.digest:
+                manifest.failed.append(Omission(f"image {name.familiar}@{digest}", "its contents are missing"))
+    if names := [*names, *(pinned for name, pinned in by_digest.items() if name not in names)]:
         progress.begin(f"saving {len(names)} image{'s' * (len(names) != 1)}")
         with catalog.writing(restic, manifest, FILE, progress) as writer:
             transfer.save(registry, names, cast("IO[bytes]", writer), lambda _message: None)
-        manifest.images, manifest.image_names = writer.part, [str(name) for name in names]
+        manifest.images, manifest.image_names = writer.part, [str(replace(name, digest="")) for name in names]
+
+
+def _has(registry: ClusterRegistry, name: Reference) -> bool:
+    with ignoring("NotFound"):
+        return bool(registry.manifest(name))
+    return False
+
+
+def _is_spare(registry: ClusterRegistry, name: Reference) -> bool:
+    """Whether a tag only stands for a digest that the cluster has."""
+    digest = name.tag.replace("-", ":")
+    return bool(re.fullmatch(r"sha256:[0-9a-f]{64}", digest)) and _has(registry, replace(name, digest=digest))
 
 
 def restore(
@@ -71,9 +98,11 @@ def restore(
 
 def _load(registry: ClusterRegistry, backup: Backup, needed: Mapping[str, Reference], progress: Progress) -> list[str]:
     part = backup.manifest.images
+    needed = {saved: name for saved, name in needed.items() if not _is_spare(registry, name)}
     if not needed or part is None:
         return []
     progress.begin(f"restoring {len(needed)} image{'s' * (len(needed) != 1)}", part.size)
+    loaded = []
     room = ScratchRoom(registry.nodes)
     with tempfile.TemporaryDirectory(dir=scratch_directory()) as directory:
         path = Path(directory, FILE)
@@ -84,6 +113,8 @@ def _load(registry: ClusterRegistry, backup: Backup, needed: Mapping[str, Refere
         with archives.opened(path) as archive:
             for saved in archive.images():
                 for name in saved.names:
-                    if str(name) in needed:
-                        transfer._load_one(archive, saved, needed[str(name)], registry, lambda _message: None)  # noqa: SLF001
-    return sorted(name.familiar for name in needed.values())
+                    target = needed.get(str(name))
+                    if target is not None and not _is_spare(registry, target):  # its own tag came first
+                        transfer._load_one(archive, saved, target, registry, lambda _message: None)  # noqa: SLF001
+                        loaded.append(target.familiar)
+    return sorted(loaded)

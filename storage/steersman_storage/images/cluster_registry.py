@@ -54,6 +54,7 @@ class StoredImage(NamedTuple):
     by: str
     missing: bool = False  # no member has its contents
     namespace: str = ""  # empty: cluster-wide
+    in_use: tuple[str, ...] = ()  # the tag's current and replaced images that workloads name by digest
 
 
 class ClusterRegistry:
@@ -129,6 +130,11 @@ class ClusterRegistry:
                 "image registry: select a Steersman cluster",
             )
 
+    def member_version(self) -> tuple[int, ...]:
+        """Return the version of Steersman that the member runs, such as (0, 9, 0)."""
+        with self._explaining():
+            return versions.parse(versions.own_part(self._version()))
+
     # --- namespaces ---
 
     def stored_name(self, image: Reference) -> Reference:
@@ -195,6 +201,7 @@ class ClusterRegistry:
                 image["by"],
                 image.get("missing", False),
                 image.get("namespace", ""),
+                tuple(image.get("inUse", ())),
             )
             for image in images
         ]

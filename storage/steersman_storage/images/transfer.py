@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import io
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import IO, Any
 
@@ -76,7 +77,8 @@ def _write_images(registry: ClusterRegistry, names: Iterable[Reference], writer:
                 if not writer.has(part["digest"]):
                     with registry.blob(name, part["digest"]) as content:
                         writer.add(part["digest"], part["size"], content)
-        writer.name(name, top.media_type, top.digest, len(top.data), _single_platform(manifests))
+        label = replace(name, digest="") if name.tag else name  # an archive has no place for both
+        writer.name(label, top.media_type, top.digest, len(top.data), _single_platform(manifests))
     writer.finish()
 
 
