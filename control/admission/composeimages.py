@@ -33,12 +33,12 @@ def admit(request: Request, view: View) -> ApiError | None:
     if not image_of(before)[1] or not (digests := view.image_digests(request.namespace, tag)):
         return None
     annotations = template["metadata"]["annotations"]
+    is_another_release = annotations[CONFIG_HASH] != before["metadata"]["annotations"][CONFIG_HASH]
     if digest and digest != digests[0] and _is_restart(before, template):
         request.warnings.append(f"the pods get the current image of {name}, {digests[0]}, in place of {digest}")
         pin(template, digests[0])
-    elif not digest and annotations[CONFIG_HASH] != before["metadata"]["annotations"][CONFIG_HASH]:
-        if annotations[IMAGE_DIGEST] in digests[1:]:
-            pin(template, annotations[IMAGE_DIGEST])
+    elif not digest and is_another_release and annotations[IMAGE_DIGEST] in digests[1:]:
+        pin(template, annotations[IMAGE_DIGEST])
     return None
 
 

@@ -11,7 +11,7 @@ lists the routes of each domain that is served there. Building it takes two step
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple
 
@@ -39,11 +39,12 @@ def combine(
     gateways: Outcome,
     ownership: Ownership,
     default_certificate: str = "",
+    awaited_secrets: Collection[str] = (),
 ) -> Combined:
     """Combine everything that `ownership` allows. `translated` must be sorted oldest first."""
     if ownership.conflicts:
         translated = [_without_refused_parts(ingress, ownership) for ingress in translated]
-    route_tables, ingress_ports = ingresses.join(translated, default_certificate)
+    route_tables, ingress_ports = ingresses.join(translated, default_certificate, awaited_secrets)
 
     for table_name, gateway_rules in gateways.tables.items():
         allowed_rules = [rule for rule in gateway_rules if ownership.serves(rule.claim)]

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from control.ingress import assembly, ingresses, proxyservice, reports, rules, traefik
 from control.ingress.acme import requests as certificate_requests
+from control.ingress.acme.awaited import awaited_secrets, without_ca
 from control.ingress.acme.issuer import Issuer
 from control.ingress.acme.settings import AcmeSettings
 from control.ingress.gateway.addresses import Addressing
@@ -217,8 +218,9 @@ class IngressController:
             self._refusals = refusals
             statuses = self._translate_gateways(addresses, translated).statuses
         # Build the route tables and ports from the granted claims, and remove forbidden backends.
+        awaited = awaited_secrets((ingress for ingress, _ in translated), self._secret)
         tables, ports = assembly.combine(
-            [ingress for _, ingress in translated], gateways, ownership, settings.default_certificate
+            [ingress for _, ingress in translated], gateways, ownership, settings.default_certificate, awaited
         )
         backends = traefik.Backends(self._lookup)
         if settings.k3s:
@@ -243,6 +245,7 @@ class IngressController:
                 *reports.warnings(translated, gateways, ownership, reach),
                 *reports.taken_ports((ingress for ingress, _ in translated), taken, gateways),
                 *backend_warnings,
+                *(without_ca(awaited) if self._issuer is None else ()),
                 *self._settings_warnings(settings),
                 *self._status_writer.reports,
                 *self._ingress_addresses.reports(ingress for ingress, _ in translated),

@@ -347,16 +347,19 @@ def _www_alias(host: str) -> str:
 
 
 def join(
-    translations: Sequence[TranslatedIngress], default_certificate: str = ""
+    translations: Sequence[TranslatedIngress], default_certificate: str = "", awaited_secrets: Collection[str] = ()
 ) -> tuple[dict[str, list[Rule]], tuple[Port, ...]]:
-    """Combine translations, given oldest first, into the HTTP and HTTPS tables and ports. No Ingress means no ports."""
+    """Combine translations, given oldest first, into the HTTP and HTTPS tables and ports. No Ingress means no ports.
+
+    The hosts of `awaited_secrets` get the default certificate.
+    """
     if not translations:
         return {}, ()
     certificates: dict[str, tuple[str, ...]] = {}
     passthroughs: dict[str, Backend] = {}
     for translation in translations:
         for domain, secrets in translation.certificates:
-            certificates.setdefault(domain, secrets)
+            certificates.setdefault(domain, tuple(key for key in secrets if key not in awaited_secrets))
         for domain, backend in translation.passthroughs:
             passthroughs.setdefault(domain, backend)
     secure = certificates.keys() | passthroughs.keys()

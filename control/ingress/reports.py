@@ -18,13 +18,9 @@ from control.ingress.takenports import PORT_TAKEN, TakenPort, ports_used_by
 from control.registry.tables import list_text
 from steersman.types import KubeObject
 from steersman.types.ingress import Ingress
+from steersman_common.network.ingressevents import HOST_CONFLICT
 
-HOST_CONFLICT, PORT_CONFLICT, BACKEND_REFUSED, NOT_SERVED = (
-    "HostConflict",
-    "PortConflict",
-    "BackendRefused",
-    "NotServed",
-)
+PORT_CONFLICT, BACKEND_REFUSED, NOT_SERVED = "PortConflict", "BackendRefused", "NotServed"
 UNSUPPORTED: Final = "UnsupportedSetting"
 MAX_CONFLICTS: Final = 5  # reported for each claimant, so that one large object cannot flood another with events
 MAX_FIELDS: Final = 5  # named in one event

@@ -35,7 +35,7 @@ from steersman_common.network.podencryption import published_keys
 from steersman_common.network.proxymetrics import REQUESTS_METRIC
 from steersman_common.newdefaults import DEFAULTS, Default
 from steersman_common.notfound import ignoring
-from steersman_common.pods import exits
+from steersman_common.pods import compose, exits
 from steersman_common.pods.agentfeatures import FEATURES, Feature, features_of
 from steersman_common.pods.containeroptions import RECENT_SINCE, valid_options_of
 from steersman_common.volumes import failover, trash
@@ -113,6 +113,11 @@ def _container_options(pod: Pod) -> Iterator[str]:
 def _agent_feature(feature: Feature, pod: Pod) -> Iterator[str]:
     if feature in features_of(pod.spec.to_dict()):
         yield f"would lose the effect of {feature.name} when its container next starts"
+
+
+def _image_digests(pod: Pod) -> Iterator[str]:
+    if compose.IMAGE_DIGEST in pod.metadata.annotations and "@" in pod.spec.containers[0].image:
+        yield "names its image by digest, which the registry would keep for only a week once the tag has moved"
 
 
 async def _held_claims(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
@@ -219,6 +224,10 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
     "probe-variables": (partial(_pods, podfields.probe_variables), "write the values into the probes' commands"),
     "nested-mounts": (partial(_pods, podfields.nested_mounts), "combine the volumes in one projected volume"),
     "nested-files": (partial(_pods, podfields.nested_files), "combine the volumes in one projected volume"),
+    "image-digests": (
+        partial(_pods, _image_digests),
+        "after the rollback, run `steer compose up` of that version, which replaces the pods and withdraws `x-ports`",
+    ),
     "held-claims": (_held_claims, "run `steer why` for each claim, and follow its advice"),
     "volume-groups": (_volume_groups, "add the group to the pods' supplementalGroups, and remove the annotation"),
     "exited-services": (_exited_services, "if a service must not run again, run `steer compose stop SERVICE`"),
@@ -260,6 +269,7 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
 WARNINGS: Final = frozenset(
     (
         "nested-files",
+        "image-digests",
         "exited-services",
         "envoy-sandbox",
         "stopped-targets",
@@ -279,6 +289,7 @@ SINCE: Final = {
     "nested-mounts": "0.7.0",
     "nested-files": "0.7.0",
     "held-claims": "0.7.0",
+    "image-digests": compose.PINNED_SINCE,
     "volume-groups": "0.7.0",
     "exited-services": "0.7.0",
     "components": switches.SINCE,

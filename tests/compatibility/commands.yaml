@@ -703,6 +703,7 @@ steer compose up --force-recreate: {takes: nothing}
 steer compose up --no-build: {takes: nothing}
 steer compose up --no-deps: {takes: nothing}
 steer compose up --no-recreate: {takes: nothing}
+steer compose up --publish: {takes: nothing}
 steer compose up --pull: {takes: choice, choices: [always, missing, never]}
 steer compose up --remove-orphans: {takes: nothing}
 steer compose up --renew-anon-volumes: {takes: nothing}

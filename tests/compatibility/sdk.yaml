@@ -224,7 +224,7 @@ steersman.compose.containers.seconds: '(text, default)'
 steersman.compose.convert: module
 steersman.compose.convert.BUILT: value
 steersman.compose.convert.CONFIG_HASH: value
-steersman.compose.convert.Conversion: 'class (namespace, shared, services, order, left_out, changed=(), sources=..., obstacles=..., findings=(), definitions=..., strict=False, image_volumes=...)'
+steersman.compose.convert.Conversion: 'class (namespace, shared, services, order, left_out, changed=(), sources=..., obstacles=..., findings=(), definitions=..., strict=False, image_volumes=..., publish=False)'
 steersman.compose.convert.Conversion.documents: property
 steersman.compose.convert.DNS_ALIASES: value
 steersman.compose.convert.Finding: steersman_cli.compose.notes.Finding
@@ -240,7 +240,7 @@ steersman.compose.convert.SERVICE: value
 steersman.compose.convert.STOP_GRACE_S: value
 steersman.compose.convert.Storage: steersman_cli.compose.storage.Storage
 steersman.compose.convert.container: steersman_cli.compose.containers.container
-steersman.compose.convert.convert: '(project, *, local, namespace='''', built=None, claims=None, known=None, strict=False, allowed_sysctls=(), image_volumes=None)'
+steersman.compose.convert.convert: '(project, *, local, namespace='''', built=None, claims=None, known=None, strict=False, allowed_sysctls=(), image_volumes=None, publish=False)'
 steersman.compose.convert.image_of: '(project, name)'
 steersman.compose.convert.object_name: steersman_cli.compose._claims.object_name
 steersman.compose.convert.published_ports: '(name, service, selector, labelled, *, local, isolated, strict=False)'
@@ -248,6 +248,7 @@ steersman.compose.convert.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.convert.seconds: steersman_cli.compose.containers.seconds
 steersman.compose.networking: module
 steersman.compose.networking.GROUP_PREFIX: value
+steersman.compose.networking.MAX_EXPOSED_PORTS: value
 steersman.compose.networking.NETWORK: value
 steersman.compose.networking.Notes: steersman_cli.compose.notes.Notes
 steersman.compose.networking.by_name: '(name, service, linked, selector, labelled)'
@@ -275,7 +276,9 @@ steersman.compose.notes.Notes.change: '(how, *path, unsafe=False)'
 steersman.compose.notes.Notes.leave_out: '(why, *path, unsafe=False)'
 steersman.compose.notes.Notes.unknown: '(given, known, *path)'
 steersman.compose.project: module
+steersman.compose.project.CADDY_KEY: value
 steersman.compose.project.DEFAULT_FILE_NAMES: value
+steersman.compose.project.PORTS_KEY: value
 steersman.compose.project.Project: 'class (name, document, files, inactive=..., included=())'
 steersman.compose.project.Project.all_services: property
 steersman.compose.project.Project.dependencies: (name)
@@ -319,7 +322,7 @@ steersman.compose.running.Running.ready: 'async (services, timeout_s, *, ended=F
 steersman.compose.running.Running.up: 'async (conversion, project, wanted, timeout_s, options=...)'
 steersman.compose.running.SERVICE: value
 steersman.compose.running.START_TIMEOUT_S: value
-steersman.compose.running.StartError: callable
+steersman.compose.running.StartError: steersman_cli.compose._waiting.StartError
 steersman.compose.running.UpOptions: 'class (wait=True, no_deps=False, force_recreate=False, no_recreate=False, renew_anonymous_volumes=False, remove_orphans=False, only_dependencies=False, quiet=False)'
 steersman.compose.running.VOLUMES: value
 steersman.compose.running.renamed_names: steersman.deprecation.renamed_names
@@ -327,9 +330,11 @@ steersman.compose.scheduling: module
 steersman.compose.scheduling.HOSTNAME: value
 steersman.compose.scheduling.Notes: steersman_cli.compose.notes.Notes
 steersman.compose.scheduling.OS_LABEL: value
+steersman.compose.scheduling.check_rollback: '(service, notes, *, is_job)'
 steersman.compose.scheduling.placement: '(service, selector, notes)'
 steersman.compose.scheduling.protect_data: '(service, pod, selector, notes)'
 steersman.compose.scheduling.replicas: (service)
+steersman.compose.scheduling.rolls_back: (service)
 steersman.compose.scheduling.strategy: '(service, *, keeps_data)'
 steersman.compose.scheduling.uses_gpus: steersman_cli.compose._gpus.uses_gpus
 steersman.compose.storage: module
@@ -513,6 +518,7 @@ steersman.images.cluster_registry.ClusterRegistry.has_blob: '(image, digest)'
 steersman.images.cluster_registry.ClusterRegistry.history: (image)
 steersman.images.cluster_registry.ClusterRegistry.list: ()
 steersman.images.cluster_registry.ClusterRegistry.manifest: '(image, target='''')'
+steersman.images.cluster_registry.ClusterRegistry.member_version: ()
 steersman.images.cluster_registry.ClusterRegistry.nodes: ()
 steersman.images.cluster_registry.ClusterRegistry.objects: (path)
 steersman.images.cluster_registry.ClusterRegistry.of: (cluster)
@@ -526,7 +532,7 @@ steersman.images.cluster_registry.ImageNameError: steersman_common.images.refere
 steersman.images.cluster_registry.MANIFESTS: value
 steersman.images.cluster_registry.READ_TIMEOUT_S: value
 steersman.images.cluster_registry.Reference: steersman_common.images.reference.Reference
-steersman.images.cluster_registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''')'
+steersman.images.cluster_registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''', in_use=())'
 steersman.images.cluster_registry.TagHistory: steersman_storage.images.history.TagHistory
 steersman.images.cluster_registry.parse: steersman_common.images.reference.parse
 steersman.images.cluster_registry.server_of: steersman.kubeconfig.server_of
@@ -551,6 +557,7 @@ steersman.images.registry.ClusterRegistry.has_blob: '(image, digest)'
 steersman.images.registry.ClusterRegistry.history: (image)
 steersman.images.registry.ClusterRegistry.list: ()
 steersman.images.registry.ClusterRegistry.manifest: '(image, target='''')'
+steersman.images.registry.ClusterRegistry.member_version: ()
 steersman.images.registry.ClusterRegistry.nodes: ()
 steersman.images.registry.ClusterRegistry.objects: (path)
 steersman.images.registry.ClusterRegistry.of: (cluster)
@@ -560,7 +567,7 @@ steersman.images.registry.ClusterRegistry.remove: (image)
 steersman.images.registry.ClusterRegistry.roll_back: '(image, digest)'
 steersman.images.registry.ClusterRegistry.stored_name: (image)
 steersman.images.registry.ConfigError: steersman.config.ConfigError
-steersman.images.registry.Held: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''')'
+steersman.images.registry.Held: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''', in_use=())'
 steersman.images.registry.ImageNameError: steersman_common.images.reference.ImageNameError
 steersman.images.registry.MANIFESTS: value
 steersman.images.registry.READ_TIMEOUT_S: value
@@ -572,6 +579,7 @@ steersman.images.registry.Registry.has_blob: '(image, digest)'
 steersman.images.registry.Registry.history: (image)
 steersman.images.registry.Registry.list: ()
 steersman.images.registry.Registry.manifest: '(image, target='''')'
+steersman.images.registry.Registry.member_version: ()
 steersman.images.registry.Registry.nodes: ()
 steersman.images.registry.Registry.objects: (path)
 steersman.images.registry.Registry.of: (cluster)
@@ -581,7 +589,7 @@ steersman.images.registry.Registry.remove: (image)
 steersman.images.registry.Registry.roll_back: '(image, digest)'
 steersman.images.registry.Registry.stored_name: (image)
 steersman.images.registry.SILENT_S: value
-steersman.images.registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''')'
+steersman.images.registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''', in_use=())'
 steersman.images.registry.TagHistory: steersman_storage.images.history.TagHistory
 steersman.images.registry.parse: steersman_common.images.reference.parse
 steersman.images.registry.server_of: steersman.kubeconfig.server_of

@@ -12,6 +12,11 @@
     networking.py   names and published ports
     _isolation.py   networks that keep services and projects apart
     _sharing.py     services in another service's network, IPC or PID namespace
+    _hosts.py       the host names in `x-ports`, and `_publication.py` their state in the cluster
+    _pinning.py     ties a release's pods to its own images, configs and secrets
+    _waiting.py     waits for the conditions of `depends_on`
+    _rollback.py    `failure_action: rollback`
+    _ownership.py   which objects `up` has made
     running.py      `up`: which services start or are replaced, and when
 
 A project is a namespace, so its services find each other by their names. The agent carries out the settings that

@@ -379,7 +379,7 @@ KEYS: Final[dict[str, Rule]] = {
     "services.*.deploy.restart_policy.delay": _harmless("restarts follow Kubernetes' back-off"),
     "services.*.deploy.restart_policy.max_attempts": IMPLEMENTED,
     "services.*.deploy.restart_policy.window": _harmless("restarts follow Kubernetes' back-off"),
-    "services.*.deploy.rollback_config": _harmless("a failed update is not rolled back: use `steer rollout undo`"),
+    "services.*.deploy.rollback_config": _harmless("a rollback replaces the containers as an update does"),
     "services.*.deploy.rollback_config.delay": INERT,
     "services.*.deploy.rollback_config.failure_action": INERT,
     "services.*.deploy.rollback_config.max_failure_ratio": INERT,
@@ -388,13 +388,11 @@ KEYS: Final[dict[str, Rule]] = {
     "services.*.deploy.rollback_config.parallelism": INERT,
     "services.*.deploy.update_config": IMPLEMENTED,
     "services.*.deploy.update_config.delay": _harmless("an update continues when the new containers are healthy"),
-    "services.*.deploy.update_config.failure_action": _harmless(
-        "an update continues when the new containers are healthy"
-    ),
+    "services.*.deploy.update_config.failure_action": IMPLEMENTED,
     "services.*.deploy.update_config.max_failure_ratio": _harmless(
         "an update continues when the new containers are healthy"
     ),
-    "services.*.deploy.update_config.monitor": _harmless("an update continues when the new containers are healthy"),
+    "services.*.deploy.update_config.monitor": IMPLEMENTED,
     "services.*.deploy.update_config.order": IMPLEMENTED,
     "services.*.deploy.update_config.parallelism": IMPLEMENTED,
     # develop

@@ -14,13 +14,14 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Pod
-from steersman_cli.compose import _binds, _claimdeletion, _states
+from steersman_cli.compose import _binds, _claimdeletion, _hosts, _ownership, _pinning, _states
 from steersman_cli.compose._claims import MANAGED_BY, VOLUME, Claims, is_implicit, project_of, volumes_of
 from steersman_cli.compose._colocation import placement_claims
 from steersman_cli.compose._inspection import INSPECTS
 from steersman_cli.compose._states import POLL_S, STOPPED, Service
 from steersman_cli.compose.convert import PROJECT, SERVICE
 from steersman_cli.compose.project import Project
+from steersman_common.backups.savedobjects import mappings
 from steersman_common.notfound import ignoring, or_none
 from steersman_common.pods import exits
 from steersman_common.text.shell import shell_command
@@ -29,6 +30,9 @@ from steersman_storage.updates import update_object
 MANAGER_NAME: Final = "steer-compose"  # the label MANAGED_BY of a namespace that a project created
 IN_EVERY_NAMESPACE: Final = frozenset(("serviceaccount/default", "configmap/kube-root-ca.crt"))
 VOLUMES: Final = "persistentvolumeclaims"
+INGRESSES: Final = "ingresses"
+FILES: Final = ("configmaps", "secrets")
+PARTS: Final = (INGRESSES, "services", "networkpolicies")  # what a service has besides its workload
 REPLICAS: Final = "compose.steersman.io/replicas"  # annotation of a stopped Deployment: the replicas to restore
 
 
@@ -47,8 +51,19 @@ class Remover:
         self._say = say
         self._progress: Callable[[str], None] = (lambda _: None) if quiet else say
 
-    async def objects(self, kind: str) -> list[Document]:
+    async def labelled(self, kind: str) -> list[Document]:
         return list((await self._client.list(kind, self._namespace, labels=f"{PROJECT}={self._project}")).items)
+
+    async def objects(self, kind: str) -> list[Document]:
+        """Return the objects that `up` has made, of one of the kinds in PARTS and FILES."""
+        with ignoring(*(["Forbidden"] if kind == INGRESSES else [])):  # earlier versions needed no such permission
+            return list(filter(_ownership.is_own, await self.labelled(kind)))
+        return []
+
+    async def parts_of(self, services: Collection[str | None]) -> list[Document]:
+        """Return the Ingresses, Services and NetworkPolicies of Compose services. None selects those of the networks."""
+        documents = [document for kind in PARTS for document in await self.objects(kind)]
+        return [document for document in documents if _ownership.service_of(document) in services]
 
     async def services(self) -> dict[str, Service]:
         return await _states.services(self._client, self._namespace, self._project)
@@ -134,7 +149,7 @@ class Remover:
         return existing
 
     async def remove(self, names: Collection[str], project: Project | None, grace: int | None = None) -> list[Service]:
-        """Stop Compose services, and delete their workloads, Services and NetworkPolicies."""
+        """Stop Compose services, and delete their workloads and their other objects."""
         removed = await self.stop(names, project, grace)
         await asyncio.gather(*(self.delete(service.kind, service.name, wait=True) for service in removed.values()))
         await self.prune(removed, ())
@@ -143,17 +158,30 @@ class Remover:
         return list(removed.values())
 
     async def prune(self, services: Collection[str | None], desired: Iterable[Document]) -> None:
-        """Delete the Services and NetworkPolicies of these Compose services that are not in `desired`.
+        """Delete the `parts_of` some Compose services, except those in `desired`."""
+        keep = set(map(_pinning.key_of, desired))
+        for document in await self.parts_of(services):
+            kind, name = _pinning.key_of(document)
+            if (kind, name) not in keep:
+                await self.delete(f"{document['apiVersion']}/{kind}", name)
+                if kind == "Ingress":
+                    self._say(f"https://{_hosts.host_of(document)} is no longer public")
 
-        A None in `services` selects the policies of the project's networks.
-        """
-        keep = {(document["kind"], document["metadata"]["name"]) for document in desired}
-        for kind in ("services", "networkpolicies"):
-            for document in await self.objects(kind):
-                spec, name = document["spec"], document["metadata"]["name"]
-                selector = spec.get("selector") or spec.get("podSelector", {}).get("matchLabels", {})
-                if selector.get(SERVICE) in services and (document["kind"], name) not in keep:
-                    await self.delete(kind, name)
+    async def prune_files(self, desired: Iterable[Document]) -> None:
+        """Delete the later versions of configs and secrets that no workload, revision or pod mounts."""
+        versions = [
+            each for kind in FILES for each in await self.objects(kind) if _pinning.is_version(each["metadata"]["name"])
+        ]
+        if not versions:
+            return
+        keep = set(map(_pinning.key_of, desired))
+        with ignoring("Forbidden"):
+            for kind in (*_states.WORKLOADS, "statefulsets", "cronjobs", "replicasets", "controllerrevisions", "pods"):
+                for spec in mappings((await self._client.list(kind, self._namespace)).items):
+                    keep |= _pinning.mounted_files(spec) if "containers" in spec else set()
+            for document in versions:
+                if _pinning.key_of(document) not in keep:
+                    await self.delete(f"v1/{document['kind']}", document["metadata"]["name"])
 
     async def down(
         self, names: Collection[str], project: Project | None, *, volumes: bool, whole: bool, grace: int | None
@@ -178,7 +206,7 @@ class Remover:
                 self._say(f"the claim {name} was kept, because another service mounts it")
         deleted = await self._delete_claims(known, candidates - in_use, project, volumes=volumes)
         if whole and not remaining:
-            for kind in ("services", "networkpolicies", "configmaps", "secrets"):
+            for kind in (*PARTS, *FILES):
                 for document in await self.objects(kind):
                     await self.delete(kind, document["metadata"]["name"])
             await self._drop_namespace()
@@ -278,7 +306,7 @@ class Remover:
             await self._client.delete("namespaces", self._namespace)
 
     async def _other_objects(self) -> list[str]:
-        """Return the names of the namespace's objects that neither the project nor a controller created."""
+        """Return the names of the objects that are left in the namespace, except those of controllers."""
         names = set()
         for kind in await self._client.kinds():
             if (
@@ -287,9 +315,9 @@ class Remover:
                 and kind.kind != "Event"
                 and {"list", "create"} <= set(kind.verbs)
             ):
-                documents = await self._client.list(
-                    f"{kind.api_version}/{kind.kind}", self._namespace, labels=f"{PROJECT}!={self._project}"
-                )
+                # Endpoints have their Service's labels and no owner, and are deleted a moment after it.
+                labels = f"{PROJECT}!={self._project}" if kind.kind == "Endpoints" else ""
+                documents = await self._client.list(f"{kind.api_version}/{kind.kind}", self._namespace, labels=labels)
                 for metadata in (document["metadata"] for document in documents):
                     if not metadata.get("ownerReferences") and "deletionTimestamp" not in metadata:
                         names.add(f"{kind.kind.lower()}/{metadata['name']}")

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
+from steersman import goyaml
 from steersman.document import Document
 from steersman_cli.compose import _limits, _program
 
@@ -54,6 +55,17 @@ class DockerCompose:
         flags = [f"--profile={profile}" for profile in profiles]
         output = self._run(*flags, "config", "--format", "json", *options, warn=warn)
         return dict(_unescaped(json.loads(output)))
+
+    def service_keys(self, keys: Collection[str]) -> dict[str, Document]:
+        """Return some `x-` keys of the services of all profiles. Only the YAML output has such keys."""
+        output = self._run("--profile=*", "config", "--format", "yaml", "--no-env-resolution", "--no-consistency")
+        if not any(key in output for key in keys):
+            return {}
+        services = goyaml.load(output).get("services") or {}
+        return {
+            str(name): _unescaped({key: services[name][key] for key in keys if key in services[name]})
+            for name in services
+        }
 
     def variables(self, names: Collection[str], default_files: Sequence[Path]) -> dict[str, str]:
         """Return those of some variables that the shell or the project's env files set.

@@ -11,10 +11,11 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.types import Pod
 from steersman.types.core import ContainerStatus
+from steersman_cli.compose import _ownership
 from steersman_cli.compose._gpus import GPU
 from steersman_cli.compose.convert import CONFIG_HASH, PROJECT, SERVICE
 from steersman_common.notfound import ignoring
-from steersman_common.pods import exits, failover
+from steersman_common.pods import compose, exits, failover
 from steersman_common.pods.containeroptions import HEALTHY, valid_options_of
 from steersman_common.text.shell import shell_command
 
@@ -168,6 +169,20 @@ class Service:
         ]
 
     @property
+    def converted_digest(self) -> str:
+        """The digest that the image's tag had at the workload's release, or "" if the cluster's registry lacks it."""
+        annotations = self.workload["spec"]["template"]["metadata"].get("annotations") or {}
+        return str(annotations.get(compose.IMAGE_DIGEST, ""))
+
+    @property
+    def image_digest(self) -> str:
+        """The digest of the image that runs, or "" if it is not from the cluster's registry."""
+        if not self.converted_digest or compose.image_of(self.workload["spec"]["template"])[1]:
+            return self.converted_digest
+        running = {container.status.image_id.partition("@")[2] for container in self.current} - {""}
+        return running.pop() if len(running) == 1 else self.converted_digest
+
+    @property
     def is_stopped(self) -> bool:
         spec = self.workload["spec"]
         return (
@@ -220,7 +235,7 @@ async def services(client: AsyncClient, namespace: str, project: str) -> dict[st
         )
         for listed in lists
         for workload in listed.items
-        if (name := service_of(workload))
+        if _ownership.is_own_workload(workload) and (name := service_of(workload))
     }
 
 
@@ -272,6 +287,11 @@ def meets(service: Service, condition: str) -> bool:
     if condition == "service_healthy":
         return service.is_complete and all(container.pod.ready for container in service.current)
     return service.is_complete and all(container.state != "created" for container in service.current)
+
+
+def stays_up(service: Service) -> bool:
+    """Whether none of the containers with a service's present configuration has ever exited."""
+    return all(container.exit_code is None for container in service.current)
 
 
 def _blocks_update(service: Service) -> bool:

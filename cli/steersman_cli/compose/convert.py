@@ -5,6 +5,7 @@
 | service | Deployment; a Job when it runs once; a DaemonSet with `mode: global` |
 | its name, its aliases | headless Services, with an annotation for names that no Service can have |
 | published ports | a Service of type LoadBalancer |
+| `x-ports` | a Service of the ready pods, and an Ingress for each host |
 | named volume, config, secret | PersistentVolumeClaim, ConfigMap, Secret |
 | networks | NetworkPolicies, where they keep services apart |
 
@@ -36,6 +37,7 @@ from steersman_cli.compose import (
     _claims,
     _colocation,
     _definitions,
+    _hosts,
     _isolation,
     _keys,
     _pods,
@@ -52,10 +54,10 @@ from steersman_cli.compose.notes import Finding, Notes
 from steersman_cli.compose.project import Project, ProjectError
 from steersman_cli.compose.storage import PodStorage, Storage, object_name
 from steersman_common.annotations import DNS_ALIASES
+from steersman_common.pods import compose
 
-IMAGE_DIGEST_ANNOTATION: Final = "compose.steersman.io/image"  # on a pod: its image's digest in the cluster's registry
-# Annotation of a pod: the hash of its template, configs and secrets.
-CONFIG_HASH: Final = "compose.steersman.io/config-hash"
+IMAGE_DIGEST_ANNOTATION: Final = compose.IMAGE_DIGEST
+CONFIG_HASH: Final = compose.CONFIG_HASH
 _UNLIMITED: Final = 2**31 - 1  # the backoffLimit of a Job that retries forever
 STOP_GRACE_S: Final = 10  # Docker's default
 JOB_RESTART_POLICIES: Final = ("no", "on-failure")
@@ -77,6 +79,7 @@ class Conversion:
         definitions: by service, the keys that were converted.
         strict: see `convert`.
         image_volumes: see `convert`.
+        publish: see `convert`.
     """
 
     namespace: str
@@ -91,6 +94,7 @@ class Conversion:
     definitions: dict[str, Document] = field(default_factory=dict)
     strict: bool = False
     image_volumes: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    publish: bool = False
 
     @property
     def documents(self) -> list[Document]:
@@ -109,6 +113,7 @@ def convert(
     strict: bool = False,
     allowed_sysctls: Collection[str] = (),
     image_volumes: Mapping[str, Sequence[str]] | None = None,
+    publish: bool = False,
 ) -> Conversion:
     """Convert a project to Kubernetes objects. Nothing is changed on this machine.
 
@@ -122,6 +127,7 @@ def convert(
         strict: add the confinement that Docker implies, such as a seccomp profile and isolation from other projects.
         allowed_sysctls: the unsafe sysctls that the nodes allow.
         image_volumes: the VOLUME directories of the images, by service. They become anonymous volumes.
+        publish: make the hosts in `x-ports` public.
 
     Raises:
         OSError: the file of a config or secret cannot be read.
@@ -134,6 +140,7 @@ def convert(
     order = project.with_dependencies(project.services)
     notes = {name: Notes(name) for name in project.services}
     sharing = _sharing.plan(project)
+    hosts = _hosts.plan(project, notes, confirmed=publish)
     project = _definitions.effective(project, sharing, notes, strict=strict)
 
     storage = Storage(
@@ -159,6 +166,7 @@ def convert(
         labelled=labelled,
         storage_objects=storage.objects,
         digests=built or {},
+        hosts=hosts,
         allowed_sysctls=allowed_sysctls,
         local=local,
         strict=strict,
@@ -182,6 +190,7 @@ def convert(
         definitions=project.services,
         strict=strict,
         image_volumes=dict(image_volumes or {}),
+        publish=publish,
     )
 
 
@@ -249,6 +258,7 @@ class _ServiceConverter:
     Attributes:
         storage_objects: the project's claims, ConfigMaps and Secrets.
         digests: those of the images in the cluster's registry, by service.
+        hosts: the public host names, by service.
         isolated: whether NetworkPolicies restrict who can connect to the services.
     """
 
@@ -256,15 +266,17 @@ class _ServiceConverter:
     labelled: networking.Labelled
     storage_objects: Sequence[Document]
     digests: Mapping[str, str]
+    hosts: Mapping[str, list[_hosts.Host]]
     allowed_sysctls: Collection[str]
     local: bool
     strict: bool
     isolated: bool
 
     def objects(self, name: str, storage: PodStorage, sharing: _sharing.Sharing, notes: Notes) -> tuple[Document, ...]:
-        """Return the Services and policy of a service, and its workload last."""
+        """Return the Services, policies and Ingresses of a service, and its workload last."""
         service = self.project.services[name]
         networking.check_service(service, notes, local=self.local)
+        scheduling.check_rollback(service, notes, is_job=self._is_job(name))
         workload = self._workload(name, self._pod_template(name, storage, sharing, notes))
         ports = published_ports(
             name,
@@ -279,7 +291,9 @@ class _ServiceConverter:
             ports[0]["spec"]["publishNotReadyAddresses"] = True  # as with Docker, an unhealthy container still answers
         if "network" in sharing.joins:  # as with Docker, it is reached by the name of the network's owner
             return (*ports, workload)
-        return (*self._headless_services(name), *ports, workload)
+        selector = _selector(self.project, name)
+        hosts = _hosts.objects(name, self.hosts.get(name, []), selector, self.labelled, isolated=self.isolated)
+        return (*self._headless_services(name), *ports, *hosts, workload)
 
     # --- names ---
 

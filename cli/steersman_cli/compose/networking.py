@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import ipaddress
+import re
 from collections.abc import Iterable
 from typing import Final
 
@@ -28,6 +29,8 @@ _DEFAULT_OPTIONS: Final = {
     "bridge.enable_ip_masquerade": "true",
     "bridge.host_binding_ipv4": "0.0.0.0",
 }
+MAX_EXPOSED_PORTS: Final = 100  # with more, a Service would need several EndpointSlices for each pod
+_EXPOSED: Final = re.compile(r"([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/(TCP|UDP|SCTP))?")
 _ASSIGNED_PORTS: Final = range(61000, 65536)  # above the ports that Linux gives to outgoing connections
 
 
@@ -63,8 +66,23 @@ def headless_services(
     for service_name in names(name, service, linked):
         headless = labelled("v1", "Service", service_name)
         headless["spec"] = {"clusterIP": "None", "publishNotReadyAddresses": True, "selector": selector}
+        if ports := _exposed_ports(service)[:MAX_EXPOSED_PORTS]:
+            headless["spec"]["ports"] = [
+                {"name": f"{protocol.lower()}-{port}", "port": port, "protocol": protocol} for port, protocol in ports
+            ]
         services.append(headless)
     return services
+
+
+def _exposed_ports(service: Document) -> list[tuple[int, str]]:
+    """Return the number and protocol of the ports in `expose`, by which an Ingress can name them."""
+    ports: dict[tuple[int, str], None] = {}
+    for entry in service.get("expose") or ():
+        if match := _EXPOSED.fullmatch(str(entry).upper()):
+            first, last = int(match[1]), int(match[2] or match[1])
+            numbers = range(max(first, 1), min(last, 65535) + 1)[: MAX_EXPOSED_PORTS + 1]
+            ports |= dict.fromkeys((number, match[3] or "TCP") for number in numbers)
+    return list(ports)
 
 
 def published(name: str, service: Document, selector: Document, labelled: Labelled, *, local: bool) -> Document | None:
@@ -121,6 +139,8 @@ def check_service(service: Document, notes: Notes, *, local: bool) -> None:
         elif address.strip("[]") not in ("", "0.0.0.0", "::", "127.0.0.1"):
             actual = "127.0.0.1" if local else "the load balancer's address"
             notes.change(f"the port is published on {actual}, not on {address}", "ports", unsafe=not local)
+    if len(_exposed_ports(service)) > MAX_EXPOSED_PORTS:
+        notes.change(f"containers reach all these ports, but an Ingress only the first {MAX_EXPOSED_PORTS}", "expose")
     if service.get("network_mode") == "host":
         difference = (
             "the service uses a lab node's network. The ports that it listens on answer on this machine's localhost, "

@@ -21,6 +21,10 @@ from steersman_common.text import terminal
 RESTART_POLICY = "no|always|unless-stopped|on-failure(:[0-9]+)?"
 RESTART_CONDITION = "none|no|any|always|unless-stopped|on-failure"
 
+# A service's keys for Uncloud: its host names, and its configuration for Caddy.
+PORTS_KEY: Final = "x-ports"
+CADDY_KEY: Final = "x-caddy"
+
 DEFAULT_FILE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 
 
@@ -148,11 +152,14 @@ def _read(compose: _runner.DockerCompose, profiles: Sequence[str], named: Sequen
     try:
         unresolved = compose.config(["*"], ["--no-env-resolution", "--no-consistency"]).get("services") or {}
         document = compose.config(_enabled_profiles(profiles, named, unresolved), warn=True)
+        extensions = compose.service_keys((PORTS_KEY, CADDY_KEY))
     except _runner.ComposeError as error:
         _sources.check_syntax((*files, *included))  # our syntax errors are more helpful than docker-compose's
         raise ProjectError(_with_unknown_key(str(error), (*reversed(files), *included))) from None
     active = document.get("services") or {}
     _check_env_files(unresolved[name] for name in active)
+    for name, keys in extensions.items():
+        active.get(name, unresolved[name]).update(keys)
     inactive = {name: service for name, service in unresolved.items() if name not in active}
     return Project(document["name"], document, files, inactive, included)
 

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
@@ -20,22 +19,26 @@ from steersman_cli.compose import (
     _imagevolumes,
     _legacy,
     _namespace,
+    _publication,
     _removal,
     _replacements,
+    _rollback,
     _sharing,
     _states,
     _unsaved,
+    _waiting,
     networking,
 )
 from steersman_cli.compose._claims import MANAGED_BY  # noqa: F401 - a released name here
 from steersman_cli.compose._removal import MANAGER_NAME, VOLUMES  # noqa: F401 - a released name here
 from steersman_cli.compose._states import POLL_S
+from steersman_cli.compose._waiting import StartError as StartError  # noqa: PLC0414 - a released name here
 from steersman_cli.compose.convert import PROJECT, SERVICE, Conversion
 from steersman_cli.compose.project import Project
 from steersman_common import newdefaults, notfound
 from steersman_common.annotations import DNS_GROUP
 from steersman_common.backups import savedobjects
-from steersman_common.pods import exits
+from steersman_common.pods import compose, exits
 from steersman_common.text import shell
 
 Say = Callable[[str], None]
@@ -44,11 +47,6 @@ Say = Callable[[str], None]
 KINDS: Final = (*_states.WORKLOADS, "services", "networkpolicies", "configmaps", "secrets")
 FAILURE_REASONS: Final = (*_states.CANNOT_START, "CrashLoopBackOff")
 START_TIMEOUT_S: Final = 300.0  # for commands without --wait-timeout; it includes pulling images
-_STARTED, _HEALTHY, _COMPLETED = "service_started", "service_healthy", "service_completed_successfully"
-
-
-class StartError(Exception):
-    """A service doesn't start; the message says which and why."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +78,7 @@ class ProjectRunner:
         self._namespace = namespace
         self._say = say
         self._remover = _removal.Remover(client, project, namespace, say)
-        self._delays: dict[str, str] = {}  # for each awaited service, why it has not started
+        self._waiter = _waiting.Waiter(self._remover, namespace, say)
 
     async def up(
         self,
@@ -131,36 +129,70 @@ class ProjectRunner:
             await self._drop_anonymous_volumes(conversion, named)
             existing = await self._remover.services()
         await self._keep_ports_open(conversion, existing)
-        await self._apply(conversion.shared)
+        await self._apply(_with_confirmation(document, conversion) for document in conversion.shared)
         await self._remover.prune([None], conversion.shared)
+        release = _rollback.Release(self._client, self._remover, self._waiter, self._namespace, self._say)
+        try:
+            async with self._waiter.deadline(timeout_s):
+                await self._start_in_order(release, conversion, project, order, named, retained, existing, options)
+                awaited = order if options.wait else release.trials
+                await self._waiter.wait(
+                    {name: _waiting.COMPLETED if _is_awaited(project, name) else _waiting.HEALTHY for name in awaited}
+                )
+            await release.monitor()
+        except (StartError, ApiError) as error:
+            if outcome := await release.fail(getattr(error, "service", ""), timeout_s):
+                raise StartError(
+                    "\n".join((error.message if isinstance(error, ApiError) else str(error), *outcome))
+                ) from None
+            raise
+        except asyncio.CancelledError:
+            for name in release.trials:
+                self._say(f"Warning: the new release of service {name} stays unchecked. Repeat `up` to check it")
+            raise
+        await release.accept()
+        if not wanted and not options.no_recreate:
+            await self._remover.prune_files(conversion.shared)
+
+    async def _start_in_order(
+        self,
+        release: _rollback.Release,
+        conversion: Conversion,
+        project: Project,
+        order: Sequence[str],
+        named: Sequence[str],
+        retained: Mapping[str, _states.Service],
+        existing: dict[str, _states.Service],
+        options: UpOptions,
+    ) -> None:
+        """Start each service once its dependencies are met. `retained` services keep their containers."""
         # `pending` services wait for their dependencies, and `unconfirmed` services for their containers to start.
         # `replaced` services got new containers.
         pending, unconfirmed, replaced = list(order), set[str](), set[str]()
-        async with self._start_deadline(timeout_s):
-            while pending or unconfirmed:
-                unconfirmed = {name for name in unconfirmed if not self._meets(existing, name, _STARTED)}
-                for name in [name for name in pending if self._may_start(project, name, order, pending, existing)]:
-                    pending.remove(name)
-                    if options.only_dependencies and name in named:
-                        continue
-                    if name in retained:
-                        await self._update_legacy(conversion, name, retained[name], update=not options.no_recreate)
-                        continue
-                    if name in existing and replaced.intersection(project.owners(name).values()):
-                        await self._remover.halt(existing[name])  # its container is in its owner's old namespaces
-                        existing = await self._remover.services()
-                    restart = any(
-                        dependency.get("restart") and other in replaced
-                        for other, dependency in project.dependencies(name).items()
-                    )
-                    force = restart or (options.force_recreate and name in named)
-                    if await self._start(conversion, project, name, existing.get(name), force=force, options=options):
-                        replaced.add(name)
-                    unconfirmed.add(name)
-                await asyncio.sleep(POLL_S if pending or unconfirmed else 0)
-                existing = await self._remover.services()
-            if options.wait:
-                await self._wait({name: _COMPLETED if _is_awaited(project, name) else _HEALTHY for name in order})
+        while pending or unconfirmed:
+            unconfirmed = {name for name in unconfirmed if not self._waiter.meets(existing, name, _waiting.STARTED)}
+            for name in [name for name in pending if self._may_start(project, name, order, pending, existing)]:
+                pending.remove(name)
+                if options.only_dependencies and name in named:
+                    continue
+                if name in retained:
+                    await self._update_legacy(conversion, name, retained[name], update=not options.no_recreate)
+                    continue
+                if name in existing and replaced.intersection(project.owners(name).values()):
+                    await self._remover.halt(existing[name])  # its container is in its owner's old namespaces
+                    existing = await self._remover.services()
+                restart = any(
+                    dependency.get("restart") and other in replaced
+                    for other, dependency in project.dependencies(name).items()
+                )
+                force = restart or (options.force_recreate and name in named)
+                if await self._start(
+                    release, conversion, project, name, existing.get(name), force=force, options=options
+                ):
+                    replaced.add(name)
+                unconfirmed.add(name)
+            await asyncio.sleep(POLL_S if pending or unconfirmed else 0)
+            existing = await self._remover.services()
 
     async def _check_unsaved(
         self,
@@ -189,7 +221,8 @@ class ProjectRunner:
         new = {(document["kind"], document["metadata"]["name"]): document for document in documents}
         volumes = [service.workload["spec"]["template"]["spec"].get("volumes") for service in existing.values()]
         mounted = {name for field in ("name", "secretName") for name in savedobjects.field_values(volumes, field)}
-        for kind in (kind for kind in KINDS if kind != "networkpolicies"):
+        hosts = [_removal.INGRESSES] if any(kind == "Ingress" for kind, _ in new) else []
+        for kind in (kind for kind in (*KINDS, *hosts) if kind != "networkpolicies"):
             for other in (await self._client.list(kind, self._namespace, labels=PROJECT)).items:
                 name, owner = other["metadata"]["name"], _claims.project_of(other)
                 own = new.get((other["kind"], name)) if owner != self._project else None
@@ -258,7 +291,8 @@ class ProjectRunner:
         for other, dependency in project.dependencies(name).items():
             try:
                 if other in pending or (
-                    other in selected and not self._meets(existing, other, dependency.get("condition", _STARTED))
+                    other in selected
+                    and not self._waiter.meets(existing, other, dependency.get("condition", _waiting.STARTED))
                 ):
                     return False
             except StartError as error:
@@ -269,6 +303,7 @@ class ProjectRunner:
 
     async def _start(
         self,
+        release: _rollback.Release,
         conversion: Conversion,
         project: Project,
         name: str,
@@ -288,6 +323,9 @@ class ProjectRunner:
             return old.is_stopped
         await self.check_mounts(conversion, name)
         changed = old is None or (not keep and _states.config_hash(old.workload) != _states.config_hash(workload))
+        changed |= (
+            old is not None and not keep and _digest_of(old.workload) != _digest_of(workload) and old.kind != "jobs"
+        )
         if old is not None and "jobs" in (old.kind, f"{workload['kind'].lower()}s"):
             # A Job is immutable. A finished Job runs again, as an exited container does with Docker.
             runs = old.kind == "jobs" and old.current and all(container.state == "running" for container in old.current)
@@ -297,6 +335,7 @@ class ProjectRunner:
                 or not runs
                 or old.workload["spec"]["parallelism"] != workload["spec"].get("parallelism")
             )
+        recorded = await release.add(name, project.services[name], workload, old)
         if old is not None and changed and not keep:
             await self._report_dropped_volumes(name, old, workload)
         if old is not None and (old.workload["kind"] != workload["kind"] or (old.kind == "jobs" and changed)):
@@ -308,14 +347,14 @@ class ProjectRunner:
         elif old is not None and not changed:
             changed = await self._remover.rerun_exited(old)
         await self._remover.prune([name], others)
-        recorded = {_states.FILES: ",".join(str(file.absolute()) for file in project.files)}
+        recorded[_states.FILES] = ",".join(str(file.absolute()) for file in project.files)
         recorded[exits.KEEP_EXITED] = "true"
         if name in conversion.image_volumes:
             recorded[_imagevolumes.RECORD] = _imagevolumes.record(conversion.image_volumes[name])
         if conversion.strict:
             recorded[newdefaults.STRICT_COMPOSE] = "true"
-        metadata = workload["metadata"] | {"annotations": workload["metadata"].get("annotations", {}) | recorded}
-        await self._apply([*others, workload | {"metadata": metadata}] if old is None or old.kind != "jobs" else others)
+        annotated = _with_confirmation(_annotated(workload, recorded), conversion)
+        await self._apply([*others, annotated] if old is None or old.kind != "jobs" else others)
         if old is not None:
             await self._resume(old, workload["spec"].get("replicas"), keep=False)
         fresh = changed or force or old is None or old.is_stopped
@@ -408,57 +447,17 @@ class ProjectRunner:
             )
 
     async def _apply(self, documents: Iterable[Document]) -> None:
-        await self._client.apply(list(documents), namespace=self._namespace, check=True)
+        for document in documents:
+            results = await self._client.apply([document], namespace=self._namespace, check=True)
+            if document["kind"] == "Ingress" and results[0].outcome == "CREATED":
+                self._say(f"{_publication.url_of(document)} is now public: everyone who reaches the cluster can use it")
 
     # --- waiting ---
 
     async def ready(self, services: Sequence[str], timeout_s: float, *, ended: bool = False) -> None:
         """Wait until services are running and healthy, or with `ended` until they complete. Raises StartError."""
-        async with self._start_deadline(timeout_s):
-            await self._wait(dict.fromkeys(services, _COMPLETED if ended else _HEALTHY))
-
-    async def _wait(self, conditions: dict[str, str]) -> None:
-        while True:
-            existing = await self._remover.services()
-            done = {name for name, service in existing.items() if service.has_condition("Complete")}
-            conditions = {
-                name: condition
-                for name, condition in conditions.items()
-                if name not in done and not self._meets(existing, name, condition)
-            }
-            if not conditions:
-                return
-            await asyncio.sleep(POLL_S)
-
-    def _meets(self, existing: dict[str, _states.Service], name: str, condition: str) -> bool:
-        """Whether a service meets a condition. Reports new reasons for a delay. Raises StartError."""
-        service = existing.get(name)
-        try:
-            met = service is not None and _states.meets(service, condition)
-        except _states.UnmetError as error:
-            raise StartError(f"service {name} {error}") from None
-        if met:
-            self._delays.pop(name, None)
-            return True
-        containers = service.containers if service is not None else ()
-        stopping = any(container.pod.deleting for container in containers)  # new pods may be waiting for these
-        delay = "" if stopping else next((container.delay for container in containers if container.delay), "")
-        if delay and delay != self._delays.get(name):
-            self._say(f"service/{name}: {delay}")
-        self._delays[name] = delay or next((container.summary for container in containers), "no container exists yet")
-        return False
-
-    @asynccontextmanager
-    async def _start_deadline(self, timeout_s: float) -> AsyncIterator[None]:
-        try:
-            async with asyncio.timeout(timeout_s):
-                yield
-        except TimeoutError:
-            reasons = "; ".join(f"{name}: {delay}" for name, delay in sorted(self._delays.items()))
-            raise StartError(
-                f"not running after {timeout_s:g} s: {reasons or 'old containers are still stopping'}. "
-                f"See `{shell.shell_command('steer -n {} events', self._namespace)}`"
-            ) from None
+        async with self._waiter.deadline(timeout_s):
+            await self._waiter.wait(dict.fromkeys(services, _waiting.COMPLETED if ended else _waiting.HEALTHY))
 
     # --- down ---
 
@@ -473,9 +472,26 @@ def _refusal(risks: Mapping[str, Sequence[str]]) -> StartError:
     )
 
 
+def _annotated(document: Document, annotations: Mapping[str, str]) -> Document:
+    metadata = document["metadata"]
+    return document | {"metadata": metadata | {"annotations": {**metadata.get("annotations", {}), **annotations}}}
+
+
+def _with_confirmation(document: Document, conversion: Conversion) -> Document:
+    """Record on a workload or a claim that its project may publish hosts."""
+    is_marked = conversion.publish and document["kind"] in ("Deployment", "DaemonSet", "Job", "PersistentVolumeClaim")
+    return _annotated(document, {_publication.CONFIRMED: "true"}) if is_marked else document
+
+
+def _digest_of(workload: Document) -> str:
+    return compose.image_of(workload["spec"]["template"])[1]
+
+
 def _is_awaited(project: Project, name: str) -> bool:
     """Whether another service waits for this one to complete."""
-    return any(project.dependencies(other).get(name, {}).get("condition") == _COMPLETED for other in project.services)
+    return any(
+        project.dependencies(other).get(name, {}).get("condition") == _waiting.COMPLETED for other in project.services
+    )
 
 
 def _prepare_sources(service: str, sources: dict[str, bool]) -> None:

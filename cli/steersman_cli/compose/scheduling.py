@@ -106,6 +106,22 @@ def protect_data(service: Document, pod: Document, selector: Document, notes: No
         pod.setdefault("affinity", {})["podAntiAffinity"] = {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
 
 
+def rolls_back(service: Document) -> bool:
+    """Whether `up` takes back a failed release of a service."""
+    return ((service.get("deploy") or {}).get("update_config") or {}).get("failure_action") == "rollback"
+
+
+def check_rollback(service: Document, notes: Notes, *, is_job: bool) -> None:
+    """Warn about the keys for a failed update that have no effect."""
+    update = (service.get("deploy") or {}).get("update_config") or {}
+    if rolls_back(service) and not is_job:
+        return
+    reason = "a service that runs once is never undone" if is_job else "only `failure_action: rollback` is supported"
+    for key in ("failure_action", "monitor"):
+        if update.get(key):
+            notes.leave_out(reason, "deploy", "update_config", key)
+
+
 def strategy(service: Document, *, keeps_data: bool) -> Document:
     """Choose a Deployment's update strategy. Old and new pods never write to a volume at the same time.
 

@@ -18,7 +18,7 @@ from control.ingress.acme.ledger import Ledger, key_of
 from control.ingress.acme.orders import Challenge, HostsFailedError, OrderError, wait_for_proxies
 from control.ingress.acme.requests import Request
 from control.ingress.acme.secrets import RENEW_AT, URGENT_AT, Certificate
-from control.ingress.acme.settings import FAILED, ISSUED, ORDERED, AcmeSettings
+from control.ingress.acme.settings import ISSUED, ORDERED, AcmeSettings
 from control.ingress.acme.storage import Storage
 from control.ingress.ingresses import HTTP_PORT
 from control.ingress.rules import Rule
@@ -31,6 +31,7 @@ from steersman.clock import Clock, rfc3339
 from steersman.types import Secret
 from steersman.types.proxy import Port
 from steersman_common.annotations import EVENT_SECRET
+from steersman_common.network.ingressevents import CERTIFICATE_FAILED
 
 if TYPE_CHECKING:
     from control.ingress.acme.client import Account
@@ -320,7 +321,7 @@ class Issuer:
             for obj in request.objects.values():
                 if self._reported.get((secret, obj.uid)) != message:
                     self._events.record(
-                        reference(obj), "Warning", FAILED, message, annotations={EVENT_SECRET: request.name}
+                        reference(obj), "Warning", CERTIFICATE_FAILED, message, annotations={EVENT_SECRET: request.name}
                     )
                 reported[secret, obj.uid] = message
         self._reported = reported

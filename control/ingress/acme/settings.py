@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 LETS_ENCRYPT: Final = "https://acme-v02.api.letsencrypt.org/directory"
-ORDERED, ISSUED, FAILED = "CertificateOrdered", "CertificateIssued", "CertificateFailed"  # the reasons of events
+ORDERED, ISSUED = "CertificateOrdered", "CertificateIssued"  # the reasons of events
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,8 +7,8 @@ from enum import Enum, auto
 from typing import Final
 
 from control.ingress import traefik
+from control.ingress.acme.awaited import is_automatic
 from control.ingress.nginx.values import PREFIX
-from control.ingress.reports import HOST_CONFLICT
 from control.ingress.takenports import STATUS_ERROR, ports_used_by
 from control.insight.health import certificates, foreignsettings, policies
 from control.insight.health.cluster import Cluster
@@ -19,6 +19,7 @@ from steersman.types import Event, Secret, Service
 from steersman.types.ingress import Ingress, IngressClass, IngressServiceBackend
 from steersman_common.components.ingressclass import Rule, class_of
 from steersman_common.network import nodebalancer
+from steersman_common.network.ingressevents import HOST_CONFLICT
 
 PROXIES: Final = Ref(Service.KIND, *nodebalancer.PROXY_SERVICE.split("/"))
 
@@ -70,7 +71,9 @@ def whole_refusal(ingress: Ingress, cluster: Cluster) -> Event | None:
 
 def tls_faults(ingress: Ingress, cluster: Cluster) -> list[certificates.Fault]:
     names = [entry.secret_name for entry in ingress.spec.tls if entry.secret_name]
-    return list(certificates.faults(ingress, names, cluster))
+    faults = certificates.faults(ingress, names, cluster)
+    # An automatic certificate is missing if the cluster has no CA. The default certificate is then intended.
+    return [fault for fault in faults if fault.case is not certificates.Case.MISSING or not is_automatic(ingress)]
 
 
 def controllers(cluster: Cluster) -> dict[str, str]:

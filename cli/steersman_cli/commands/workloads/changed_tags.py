@@ -17,9 +17,9 @@ from steersman.config import ConfigError
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.undoing import Undoing
-from steersman_cli.commands.workloads.rollout_history import current_revision, revision_of_template, revisions
 from steersman_cli.framework.session import Session
 from steersman_cli.images import reach
+from steersman_cli.revisions import current_revision, revision_of_template, revisions
 from steersman_common.images import namespaces
 from steersman_common.images.reference import ImageNameError, Reference
 from steersman_common.notfound import ignoring

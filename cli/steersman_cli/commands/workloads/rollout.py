@@ -17,13 +17,14 @@ from steersman.types import Deployment
 from steersman_cli.commands.objects.descriptions.workloads import template_text
 from steersman_cli.commands.objects.selection import SELECTION_PARAMETERS, select_objects, selection_options
 from steersman_cli.commands.objects.writes import WriteOptions, run_all, write_options
-from steersman_cli.commands.workloads.rollout_history import Rollback, current_revision, revisions
+from steersman_cli.commands.workloads.rollout_history import Rollback
 from steersman_cli.formats.documents import managed_fields_option, output_option
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.options import option_group
 from steersman_cli.framework.output import print_line, print_rows, print_warnings
 from steersman_cli.framework.session import Session, Target
 from steersman_cli.framework.units import optional_timeout
+from steersman_cli.revisions import current_revision, revisions
 from steersman_common.wellknown import RESTARTED_AT
 from steersman_storage.errors import OperationError
 from steersman_storage.updates import Change, Update

@@ -24,7 +24,7 @@ def test_the_namespace_is_deleted_unless_it_has_objects_of_the_user(has_secret):
         metadata = {"name": "p", "labels": {MANAGED_BY: MANAGER_NAME}}
         await client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
         for document in convert(project, local=False).services["web"]:
-            await client.create(document, namespace="p")
+            await client.apply(document, namespace="p", check=True)
         if has_secret:
             await client.create({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "key", "namespace": "p"}})
         await cluster.settle()

@@ -5,6 +5,7 @@ import datetime as dt
 import json
 import os
 import random
+from contextlib import nullcontext
 from unittest.mock import AsyncMock
 
 import msgspec
@@ -16,6 +17,7 @@ from control.images.names import ImageNames
 from control.images.quota import Quotas
 from control.images.scopes import CLUSTER, Scope
 from control.images.service import ImageRegistry, NotKeptError
+from control.store.interface import Cause, Put, Txn
 from control.store.local import LocalStore
 from steersman.clock import ManualClock, SystemEntropy
 from steersman_common.images.namespaces import QUOTA
@@ -119,7 +121,7 @@ async def test_a_reader_that_knows_no_history_sees_only_the_current_image(world)
         digest: str
 
     digests = [await world.push(version) for version in range(2)]
-    (record,) = world.registry.names._store.present("/images/").kvs
+    (record,) = world.registry.names.store.present("/images/").kvs
     assert msgspec.json.decode(record.value, type=Released).digest == digests[1]
 
 
@@ -191,3 +193,37 @@ async def test_every_tag_and_kept_image_stays_complete(world, seed):
             for entry in (image, *world.registry.kept(image)):
                 parts = await world.registry.parts(entry)
                 assert [await world.registry.has(part) for part in parts] == [True, True]
+
+
+async def name_in(world, prefix, digest, namespace="shop"):
+    document = msgspec.json.encode({"spec": {"containers": [{"image": f"web:1@{digest}"}]}})
+    await world.registry.names.store.commit([Txn((Put(f"{prefix}{namespace}/web", document),), Cause(0, "alice"))])
+
+
+@pytest.mark.parametrize("prefix", ["/apps/deployments/", "/apps/replicasets/"])
+async def test_an_image_that_is_named_by_digest_outlasts_later_pushes_and_the_week(world, prefix):
+    first = await world.push(0)
+    await name_in(world, prefix, first)
+    for version in range(1, 15):
+        await world.push(version)
+    world.clock.advance(8 * 24 * 3600)
+    await world.collect()
+    assert world.kept() == [first]
+    assert await world.registry.can_use(CLUSTER, first)
+
+
+@pytest.mark.parametrize(("prefix", "gives_way"), [("/apps/deployments/", False), ("/apps/replicasets/", True)])
+async def test_a_push_takes_the_room_of_a_revision_but_not_of_a_workload(world, prefix, gives_way):
+    first = await world.push(0, size=4 * SIZE)
+    await name_in(world, prefix, first)
+    await world.push(1)
+    with nullcontext() if gives_way else pytest.raises(RegistryFullError):
+        await world.push(2, size=3 * SIZE)
+    assert (first in world.kept()) != gives_way
+
+
+async def test_a_workload_of_another_namespace_keeps_no_image_of_a_namespace(world):
+    await name_in(world, "/core/pods/", await world.push(0, SHOP), "blog")
+    await world.push(1, SHOP)
+    world.clock.advance(8 * 24 * 3600)
+    assert world.kept(SHOP) == []

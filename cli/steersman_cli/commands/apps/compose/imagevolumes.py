@@ -12,10 +12,12 @@ from collections.abc import Collection, Mapping, Sequence
 import click
 
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman_cli.commands.apps.compose import findings
 from steersman_cli.commands.apps.compose.invocation import Invocation, say
-from steersman_cli.compose import _imagevolumes, _inspection, _namespace, _replacements, _unsaved
+from steersman_cli.compose import _imagevolumes, _inspection, _namespace, _pinning, _replacements, _unsaved
+from steersman_cli.compose._removal import FILES
 from steersman_cli.compose._states import Service
 from steersman_cli.compose.convert import IMAGE_DIGEST_ANNOTATION, Conversion, image_of
 from steersman_cli.compose.project import Project
@@ -31,13 +33,15 @@ def converted(
     services: Sequence[str],
     *,
     forced: Collection[str] = (),
+    restarted: Collection[str] = (),
     one_off: str = "",
     timeout_s: float = START_TIMEOUT_S,
 ) -> Conversion:
     """Convert a project in order to start `services`. Raises click.ClickException.
 
     The containers of `forced` services are replaced even if nothing has changed. `one_off` is the service of `run`.
-    Its node gives that container new volumes, so its image is not inspected.
+    Its node gives that container new volumes, so its image is not inspected. `restarted` services keep their
+    template, but read their configs and secrets again.
     """
     existing = invocation.run(lambda client: invocation.remover(client).services())
     volumes = {}
@@ -71,7 +75,17 @@ def converted(
     else:
         conversion = invocation.converted(project, (), image_volumes=volumes)
     _report(invocation, project, conversion, [name for name in services if name != one_off], unchanged)
+    if invocation.is_recent:
+        staying = {name: service for name, service in existing.items() if name not in forced}
+        conversion = _pinning.with_digests(conversion, _pinning.built_images(project), staying)
+    stored = invocation.run(lambda client: _stored_files(client, invocation.namespace))
+    conversion, warnings = _pinning.with_files(conversion, stored, existing, released=services, restarted=restarted)
+    print_warnings(warnings)
     return conversion
+
+
+async def _stored_files(client: AsyncClient, namespace: str) -> list[Document]:
+    return [document for kind in FILES for document in (await client.list(kind, namespace)).items]
 
 
 def _kept(

@@ -12,7 +12,7 @@ from steersman.client import AsyncClient
 from steersman.config import ConfigError
 from steersman_cli.commands.apps.compose import findings
 from steersman_cli.commands.apps.compose.invocation import Invocation, converted
-from steersman_cli.compose import _states
+from steersman_cli.compose import _publication, _states
 from steersman_cli.compose.convert import PROJECT, SERVICE
 from steersman_cli.compose.storage import object_name
 from steersman_cli.framework.output import (
@@ -105,7 +105,7 @@ def ps(
     """
     invocation.select(services)
 
-    async def work(client: AsyncClient) -> tuple[list[dict[str, str]], list[PublishedPort]]:
+    async def work(client: AsyncClient) -> tuple[list[dict[str, str]], list[tuple[str, str]]]:
         containers = await invocation.containers(client)
         existing = await invocation.remover(client).services()
         exited = {pod: (name, code) for name, service in existing.items() for pod, code in service.exited.items()}
@@ -132,15 +132,17 @@ def ps(
             for pod, (name, code) in exited.items()
             if pod not in present
         ]
-        return rows, await published_ports(invocation, client)
+        lines = [(port.service, str(port)) for port in await published_ports(invocation, client)]
+        lines += [(name, f"{name}: {url}") for name, url in await _publication.urls(invocation.remover(client))]
+        return rows, lines
 
-    rows, ports = invocation.run(work)
+    rows, lines = invocation.run(work)
     states = states or (() if everything else ("created", "running", "restarting"))
     rows = [
         row for row in rows if (not services or row["service"] in services) and (not states or row["state"] in states)
     ]
     rows.sort(key=lambda row: row["service"])
-    published = [str(port) for port in ports if any(row["service"] == port.service for row in rows)]
+    published = [line for name, line in lines if any(row["service"] == name for row in rows)]
     if output in DATA_FORMATS:
         print_data(output, {"containers": rows, "published": published})
     elif quiet or only_services:
@@ -279,7 +281,7 @@ def convert(invocation: Invocation, target: str | None, output: str) -> None:
     with suppress(ConfigError):
         local = local or (target is None and invocation.is_local)
     namespace = invocation.session.namespace or object_name(project.name)
-    conversion = converted(project, local=local, namespace=namespace, strict=True)
+    conversion = converted(project, local=local, namespace=namespace, strict=True, publish=True)
     findings.warn(project, conversion.findings)
     print_warnings(["the images were not read: mount a volume at each VOLUME whose data must outlive its container"])
     documents = conversion.documents

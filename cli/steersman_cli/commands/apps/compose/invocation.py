@@ -18,7 +18,7 @@ from steersman.errors import ApiError
 from steersman.kubeconfig import server_of
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_cli.commands.apps.compose import findings
-from steersman_cli.compose import _cluster, _states
+from steersman_cli.compose import _cluster, _publication, _states
 from steersman_cli.compose import project as projects
 from steersman_cli.compose._removal import Remover
 from steersman_cli.compose.builds import digests
@@ -28,8 +28,11 @@ from steersman_cli.compose.running import ProjectRunner, StartError
 from steersman_cli.compose.storage import object_name
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import R, Session
+from steersman_common.cluster import versions
 from steersman_common.pods import sysctls
+from steersman_common.pods.compose import PINNED_SINCE
 from steersman_common.volumes.local import SELECTED_NODE, node_of
+from steersman_storage.images.cluster_registry import ClusterRegistry
 
 
 def say(text: str) -> None:
@@ -48,6 +51,7 @@ class Invocation:
     env_files: tuple[Path, ...]
     named: tuple[str, ...] = ()
     allow_unsupported: bool = False
+    publish: bool = False
 
     def select(self, services: Sequence[str]) -> tuple[str, ...]:
         """Return the named services, or all enabled services.
@@ -103,12 +107,22 @@ class Invocation:
         self.session.namespace = self.namespace
         try:
             return self.session.run(work)
-        except StartError as error:
+        except (StartError, _publication.NotServedError) as error:
             raise click.ClickException(str(error)) from None
 
     @cached_property
     def is_strict(self) -> bool:
         return self.run(lambda client: _cluster.is_strict(client, self.namespace, self.project.name))
+
+    @cached_property
+    def _may_publish(self) -> bool:
+        return self.publish or self.run(lambda client: _publication.is_confirmed(self.remover(client)))
+
+    @cached_property
+    def is_recent(self) -> bool:
+        """Whether the cluster keeps the digests that workloads name, and says when it has no ACME CA."""
+        with ClusterRegistry.of(self.cluster) as registry:
+            return registry.member_version() >= versions.parse(PINNED_SINCE)
 
     @cached_property
     def _allowed_sysctls(self) -> set[str]:
@@ -139,6 +153,7 @@ class Invocation:
             strict=self.is_strict,
             allowed_sysctls=self._allowed_sysctls,
             image_volumes=image_volumes,
+            publish=self._may_publish,
         )
         outdated = self.run(lambda client: _cluster.ignored_by_agents(client, conversion)) if services else []
         found = findings.concerning(project, (*conversion.findings, *outdated), services)

@@ -4,23 +4,26 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import nullcontext
 from typing import Any, Final
 
 import click
 
 from steersman.client import AsyncClient
-from steersman_cli.commands.apps.compose import imagevolumes, watch
+from steersman_cli.commands.apps.compose import imagevolumes, tags, watch
 from steersman_cli.commands.apps.compose.images import build_services, pull_services
 from steersman_cli.commands.apps.compose.inspection import published_ports
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, say
 from steersman_cli.commands.apps.compose.logs import LogFollower, LogStyle
 from steersman_cli.commands.apps.compose.stopping import stop_services, timeout_option
+from steersman_cli.compose import _publication
 from steersman_cli.compose._sharing import missing_owner
 from steersman_cli.compose._states import POLL_S, not_stopped
 from steersman_cli.compose.convert import SERVICE, Conversion
 from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.units import duration_option
+from steersman_common.pods.compose import PINNED_SINCE
 from steersman_common.process.cancellation import cancel_and_wait
 
 EVENT_POLLS: Final = 15  # a node may drop events, so `up` waits only a few seconds for them
@@ -81,6 +84,11 @@ wait_timeout_option = duration_option(
 @click.option(
     "-w", "--watch", is_flag=True, help="Update the services when their files change, as `compose watch` does."
 )
+@click.option(
+    "--publish",
+    is_flag=True,
+    help="Confirm that `x-ports` makes this project public. Needed once, if version 0.8.0 or earlier started it.",
+)
 @allow_unsupported_option
 @click.pass_obj
 def up(invocation: Invocation, /, services: tuple[str, ...], **flags: Any) -> int:
@@ -88,6 +96,9 @@ def up(invocation: Invocation, /, services: tuple[str, ...], **flags: Any) -> in
 
     Only containers whose configuration or image has changed are replaced. Nothing is started if the file has a key
     that is not supported and is unsafe to ignore.
+
+    If the release fails, the services with `deploy.update_config.failure_action: rollback` go back to their previous
+    one. `up` waits for them even with --detach.
 
     \b
     Examples:
@@ -98,6 +109,7 @@ def up(invocation: Invocation, /, services: tuple[str, ...], **flags: Any) -> in
     for first, second in _CONFLICTS:
         if flags[first] and flags[second]:
             raise click.UsageError(f"--{first} and --{second} cannot be used together".replace("_", "-"))
+    invocation.publish = flags["publish"]
     named = invocation.select(services)
     selected = named if flags["no_deps"] else invocation.project.with_dependencies(named)
     if flags["exit_code_from"] not in (None, *selected):
@@ -108,6 +120,18 @@ def up(invocation: Invocation, /, services: tuple[str, ...], **flags: Any) -> in
         for name in selected:
             invocation.project = invocation.project.with_service(name, pull_policy=flags["pull"])
     invocation.converted(invocation.project, selected, watching=flags["watch"])  # refuses the file before any build
+    with nullcontext() if flags["no_recreate"] else tags.restored_on_failure(invocation, selected):
+        return _release(invocation, named, selected, flags, watcher)
+
+
+def _release(
+    invocation: Invocation,
+    named: Sequence[str],
+    selected: Sequence[str],
+    flags: dict[str, Any],
+    watcher: watch.Watcher | None,
+) -> int:
+    """Build and start the `selected` services. Returns the exit code."""
     if flags["pull"] == "always":
         pull_services(invocation, selected)
     if not flags["no_build"]:
@@ -135,7 +159,7 @@ def up(invocation: Invocation, /, services: tuple[str, ...], **flags: Any) -> in
     except KeyboardInterrupt:
         say("\nStopping the services. Use `up --detach` to leave them running.")
         invocation.run(lambda client: stop_services(invocation, client, named))
-        return 130
+        raise click.exceptions.Exit(130) from None
 
 
 def _created(invocation: Invocation, services: Sequence[str]) -> list[str]:
@@ -158,13 +182,23 @@ def _scale(invocation: Invocation, requests: Sequence[str]) -> None:
 async def _start(
     invocation: Invocation, client: AsyncClient, conversion: Conversion, options: UpOptions, timeout_s: float
 ) -> None:
-    """Start the services, and print their published ports and the cluster's warnings about them."""
+    """Start the services, and print their published ports and URLs, and the cluster's warnings about them."""
     earlier = {container.pod.uid for container in await invocation.containers(client)}
     await invocation.runner(client).up(conversion, invocation.project, invocation.named, timeout_s, options)
     warnings = await _warnings(invocation, client, earlier)
     for port in await published_ports(invocation, client):
         print_line(str(port))
     print_warnings(warnings)
+    remover = invocation.remover(client)
+    if urls := await _publication.urls(remover):
+        started = invocation.named if options.no_deps else invocation.project.with_dependencies(invocation.named)
+        waits = options.wait and invocation.is_recent
+        if options.wait and not waits:
+            print_warnings([f"not waiting for certificates, because that needs version {PINNED_SINCE} on the members"])
+        services = started or invocation.project.services
+        await _publication.check(client, remover, services, say, certificate_s=timeout_s if waits else None)
+        for service, url in urls:
+            print_line(f"{service}: {url}")
 
 
 async def _warnings(invocation: Invocation, client: AsyncClient, earlier: set[str]) -> list[str]:
@@ -261,7 +295,9 @@ def start(invocation: Invocation, services: tuple[str, ...], wait: bool, wait_ti
     created = _created(invocation, selected)
     invocation.converted(invocation.project, created)  # refuses the file before any build
     build_services(invocation, selected, rebuild=False)
-    conversion = imagevolumes.converted(invocation, invocation.project, created, timeout_s=wait_timeout)
+    conversion = imagevolumes.converted(
+        invocation, invocation.project, created, restarted=selected, timeout_s=wait_timeout
+    )
     options = UpOptions(wait=wait, no_recreate=True)
     invocation.run(lambda client: _start(invocation, client, conversion, options, wait_timeout))
 
@@ -294,7 +330,7 @@ def restart(invocation: Invocation, services: tuple[str, ...], no_deps: bool, ti
         raise click.ClickException(problem)
     jobs = [name for name in selected if name in existing and existing[name].kind == "jobs"]  # created from the file
     invocation.converted(project, jobs)
-    conversion = imagevolumes.converted(invocation, project, jobs, forced=jobs)
+    conversion = imagevolumes.converted(invocation, project, jobs, forced=jobs, restarted=selected)
 
     async def work(client: AsyncClient) -> list[str]:
         stopped = await stop_services(invocation, client, selected, timeout)

@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from control.ingress.reports import HOST_CONFLICT, NOT_SERVED, PORT_CONFLICT
+from control.ingress.reports import NOT_SERVED, PORT_CONFLICT
 from control.ingress.takenports import PORT_TAKEN
 from control.insight.health import ingresses
 from control.insight.health.ingresses import Server
@@ -31,6 +31,7 @@ from steersman.types.ingress import Ingress
 from steersman_common.components import conflicts
 from steersman_common.components.ingressclass import ADOPTED, class_of
 from steersman_common.foreign.values import entry_points
+from steersman_common.network.ingressevents import HOST_CONFLICT
 from steersman_common.network.ingressproxy import BUILT_IN_CONTROLLER
 from steersman_common.nodes.inspections import Url
 

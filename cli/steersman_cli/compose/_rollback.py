@@ -1,0 +1,245 @@
+"""Records what one `up` replaces, and takes back the services with `failure_action: rollback` if the release fails.
+
+Such a service is on trial from its update until it has been healthy for `update_config.monitor`. Its workload records
+the last release that passed, so that an `up` after an interrupted one still knows where to go back to.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import json
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Final
+
+from steersman._client.rollouts import WORKLOADS
+from steersman.client import AsyncClient
+from steersman.document import Document
+from steersman.errors import ApiError
+from steersman_cli import revisions
+from steersman_cli.compose import _ownership, _states
+from steersman_cli.compose._removal import Remover
+from steersman_cli.compose._states import POLL_S, Service
+from steersman_cli.compose._waiting import HEALTHY, StartError, Waiter
+from steersman_cli.compose.scheduling import rolls_back
+from steersman_common.changes import LAST_APPLIED
+from steersman_common.notfound import ignoring
+from steersman_common.pods import compose
+from steersman_common.text.durations import parse_duration
+from steersman_common.text.shell import shell_command
+from steersman_common.text.terminal import printable
+from steersman_common.wellknown import DEPLOYMENT_REVISION, RESTARTED_AT
+from steersman_storage.errors import OperationError
+from steersman_storage.updates import update_object
+
+ACCEPTED: Final = "compose.steersman.io/accepted"  # annotation of a workload: the config hash of that release
+DEFAULT_MONITOR: Final = "10s"
+LOG_LINES: Final = 40
+_NO_RELEASE: Final = "none"
+
+
+@dataclass(frozen=True, slots=True)
+class Trial:
+    """A service's new release.
+
+    Attributes:
+        workload: as `up` applies it.
+        previous: the workload to go back to, if there is one.
+        previous_objects: the manifests of that release's Services, policies and Ingresses.
+    """
+
+    workload: Document
+    monitor_s: float
+    previous: Document | None
+    previous_objects: list[Document]
+
+
+@dataclass(slots=True)
+class Release:
+    """The changes of one `up`.
+
+    Attributes:
+        trials: by service.
+        replaced: the other workloads that have a new revision, as KIND/NAME.
+        jobs: the services that were started to run once.
+    """
+
+    client: AsyncClient
+    remover: Remover
+    waiter: Waiter
+    namespace: str
+    say: Callable[[str], None]
+    trials: dict[str, Trial] = field(default_factory=dict)
+    replaced: list[str] = field(default_factory=list)
+    jobs: list[str] = field(default_factory=list)
+
+    async def add(self, name: str, definition: Document, workload: Document, old: Service | None) -> dict[str, str]:
+        """Record that a workload is about to be applied. Return the annotations to apply with it."""
+        new_hash = _states.config_hash(workload)
+        if old is not None and old.workload["kind"] != workload["kind"]:
+            old = None
+        if workload["kind"] == "Job":
+            self.jobs.append(name)
+            return {}
+        if not rolls_back(definition):
+            if old is not None and _states.config_hash(old.workload) != new_hash:
+                self.replaced.append(_label(workload))
+            return {}
+        accepted = _accepted(old) if old is not None else _NO_RELEASE
+        if accepted != new_hash:
+            monitor = definition["deploy"]["update_config"].get("monitor") or DEFAULT_MONITOR
+            previous = await self._previous(old, accepted, workload) if old is not None else None
+            objects = [_ownership.applied(document) for document in await self.remover.parts_of([name])]
+            self.trials[name] = Trial(workload, parse_duration(monitor, default_unit="s"), previous, objects)
+        return {ACCEPTED: accepted}
+
+    async def _previous(self, old: Service, accepted: str, new: Document) -> Document | None:
+        """Return the workload as it was in the accepted release."""
+        previous = copy.deepcopy(old.workload)
+        digest = old.image_digest
+        if accepted != (_states.config_hash(previous) or ""):
+            matches = await self._revisions(previous, accepted)
+            if not matches:
+                return None
+            manifest = _ownership.applied(previous)
+            revisions.restore(previous, matches[-1])
+            template = copy.deepcopy(previous["spec"]["template"])
+            template["metadata"]["annotations"].pop(RESTARTED_AT, None)
+            manifest.setdefault("spec", {})["template"] = template  # the next `up` removes only what it finds here
+            previous["metadata"].setdefault("annotations", {})[LAST_APPLIED] = json.dumps(manifest)
+            digest = template["metadata"]["annotations"].get(compose.IMAGE_DIGEST, "")
+        before, after = previous["spec"]["template"], new["spec"]["template"]
+        has_tag_moved = digest != after["metadata"]["annotations"].get(compose.IMAGE_DIGEST, digest)
+        if digest and has_tag_moved and compose.image_of(before) == (compose.image_of(after)[0], ""):
+            compose.pin(before, digest)
+        return previous
+
+    async def _revisions(self, workload: Document, config_hash: str | None) -> list[revisions.Revision]:
+        history = await revisions.revisions(self.client, WORKLOADS[workload["kind"]].from_dict(workload))
+        hashes = {number: each.template["metadata"].get("annotations", {}) for number, each in history.items()}
+        return [history[number] for number in history if hashes[number].get(compose.CONFIG_HASH) == config_hash]
+
+    async def monitor(self) -> None:
+        """Watch the healthy services on trial, each for its `monitor` period. Raises StartError."""
+        clock = asyncio.get_running_loop()
+        ends = {name: clock.time() + trial.monitor_s for name, trial in self.trials.items()}
+        for name, trial in self.trials.items():
+            self.say(f"service/{name} is healthy, and is watched for {trial.monitor_s:g} s")
+        while ends:
+            existing = await self.remover.services()
+            for name in ends:
+                if name in existing and not _states.stays_up(existing[name]):
+                    code = next(each.exit_code for each in existing[name].current if each.exit_code is not None)
+                    raise StartError(f"service {name} exited with code {code}", service=name)
+                self.waiter.meets(existing, name, HEALTHY)
+            ends = {name: end for name, end in ends.items() if clock.time() < end}
+            await asyncio.sleep(POLL_S if ends else 0)
+
+    async def fail(self, failed: str, timeout_s: float) -> list[str]:
+        """After a failure, restore the previous release of the services on trial. Return what the user must know."""
+        outcome = []
+        if self.trials:
+            existing = await self.remover.services()
+            for name in existing.keys() & ([failed] if failed else self.trials):
+                await self._print_log(existing[name])
+        obstacles = {name: await self._take_back(name) for name in self.trials}
+        for name, obstacle in obstacles.items():
+            if obstacle:
+                outcome.append(f"Service {name} was not rolled back: {obstacle}")
+                continue
+            try:
+                async with self.waiter.deadline(timeout_s):
+                    await self.waiter.wait({name: HEALTHY})
+            except StartError as error:
+                outcome.append(f"Service {name} was rolled back, but its previous release fails too: {error}")
+                continue
+            await self._forget(name)
+            outcome.append(f"Service {name} runs its previous release again")
+            if failed in (name, ""):
+                outcome.append(f"The failed release's log stays readable: `{self._log_command(name)}`")
+        if self.replaced:
+            outcome.append(f"To go back to the previous release, run `{self._undo_command()}`")
+        if self.replaced or "" in obstacles.values():
+            outcome += [f"What service {name} has done is not undone" for name in self.jobs]
+        return outcome
+
+    async def accept(self) -> None:
+        """End the trials, which have all passed."""
+        for trial in self.trials.values():
+            patch = {"metadata": {"annotations": {ACCEPTED: _states.config_hash(trial.workload)}}}
+            await self.client.patch(_kind(trial.workload), trial.workload["metadata"]["name"], patch, self.namespace)
+
+    async def _print_log(self, service: Service) -> None:
+        """Print the end of the log of a service's failed container, before that is removed."""
+        started = [each for each in service.current if each.status.state.running or each.exit_code is not None]
+        for container in sorted(started, key=lambda each: (each.exit_code is None, each.pod.ready))[:1]:
+            is_restarted = container.status.state.running is not None and container.exit_code is not None
+            self.say(f"service/{container.service}: the end of the log of {container.pod.name}:")
+            try:
+                async for line in self.client.logs(container.pod, tail=LOG_LINES, previous=is_restarted):
+                    self.say(f"  {printable(line)}")
+            except ApiError as error:
+                self.say(f"Warning: cannot read the log: {error.message}")
+
+    async def _take_back(self, name: str) -> str:
+        """Restore a service's previous release. Return why that is impossible, or ""."""
+        trial = self.trials[name]
+        if (previous := trial.previous) is None:
+            return "it has no earlier release"
+        hashes = (_states.config_hash(trial.workload), _states.config_hash(previous))
+
+        def restore(workload: Document) -> None:
+            if _states.config_hash(workload) not in hashes:
+                raise OperationError("someone else has changed it meanwhile")
+            number = workload["metadata"].get("annotations", {}).get(DEPLOYMENT_REVISION)
+            annotations = previous["metadata"].get("annotations", {}) | (
+                {DEPLOYMENT_REVISION: number} if number else {}
+            )
+            workload["metadata"]["annotations"] = annotations
+            workload["spec"] = copy.deepcopy(previous["spec"])
+
+        self.say(f"service/{name}: going back to the previous release")
+        metadata = previous["metadata"]
+        try:
+            await update_object(
+                self.client, _kind(previous), metadata["name"], self.namespace, restore, uid=metadata["uid"]
+            )
+            await self.remover.prune([name], trial.previous_objects)
+            await self.client.apply(trial.previous_objects, namespace=self.namespace, check=True)
+        except (ApiError, OperationError) as error:
+            return error.message
+        return ""
+
+    async def _forget(self, name: str) -> None:
+        """Delete the revision of a release that was taken back, so that no `rollout undo` starts it."""
+        trial = self.trials[name]
+        assert trial.previous is not None
+        with ignoring("Forbidden"):
+            for revision in await self._revisions(trial.previous, _states.config_hash(trial.workload)):
+                await self.remover.delete(_kind(revision.source), revision.source["metadata"]["name"])
+
+    def _log_command(self, name: str) -> str:
+        return shell_command("steer logs {} --deleted", _label(self.trials[name].workload), namespace=self.namespace)
+
+    def _undo_command(self) -> str:
+        """Return the command that takes back the replaced services that were not on trial."""
+        return shell_command("steer rollout undo {}", self.replaced, namespace=self.namespace)
+
+
+def _accepted(old: Service) -> str:
+    """Return the config hash of a service's last good release. A release that runs well is good."""
+    running = _states.config_hash(old.workload) or ""
+    with suppress(_states.UnmetError):
+        if _states.stays_up(old) and _states.meets(old, HEALTHY) and not old.is_stopped:
+            return running
+    return str(old.workload["metadata"].get("annotations", {}).get(ACCEPTED, running))
+
+
+def _kind(document: Document) -> str:
+    return f"{document['kind'].lower()}s"
+
+
+def _label(workload: Document) -> str:
+    return f"{workload['kind'].lower()}/{workload['metadata']['name']}"
