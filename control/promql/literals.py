@@ -16,6 +16,8 @@ _DOUBLE_QUOTED: Final = rf'"(?:[^"\\\n]|\\(?:"|{_ESCAPE}))*"'
 _SINGLE_QUOTED: Final = _DOUBLE_QUOTED.replace('"', "'")
 # A comment, a string, or the quote that starts an invalid string.
 _LEXEME: Final = re2.compile(rf"(#[^\r\n]*)|({_DOUBLE_QUOTED}|{_SINGLE_QUOTED}|`[^`]*`)|[\"'`]")
+_WORD: Final = re.compile(r"[\w:.]+")
+_DIGIT_SEPARATOR: Final = re.compile(r"(?<=[0-9a-fA-FxX])_(?=[0-9a-fA-F])")  # as in 1_000; the parser does not know it
 _INVALID_CHARACTER: Final = re.compile("[\0\ud800-\udfff\ufffd]")
 PLACEHOLDER: Final = "&"  # starts a placeholder; PromQL has this character only in strings
 
@@ -31,7 +33,8 @@ class Literals:
         if invalid := _INVALID_CHARACTER.search(query):
             raise QueryError(f"must not contain the character {invalid[0]!a}")
         self._written: dict[str, str] = {}
-        self.masked = _LEXEME.sub(self._mask, query)
+        masked = _LEXEME.sub(self._mask, query)
+        self.masked: str = _WORD.sub(_without_digit_separators, masked)
 
     def _mask(self, lexeme: re.Match[str]) -> str:
         comment, string = lexeme.groups()
@@ -62,3 +65,8 @@ class Literals:
     def restored(self, message: str) -> str:
         """Put the strings into a message of the parser."""
         return re.sub(rf"{PLACEHOLDER}\d+", lambda placeholder: self.value(placeholder[0]), message)
+
+
+def _without_digit_separators(word: re.Match[str]) -> str:
+    is_number = word[0][0] in "0123456789."
+    return _DIGIT_SEPARATOR.sub("", word[0]) if is_number else word[0]

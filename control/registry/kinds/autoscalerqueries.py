@@ -7,10 +7,12 @@ from typing import Final
 from control.promql.annotations import PREFIX, queries_in
 from control.promql.confinement import confine
 from control.promql.literals import QueryError
+from control.promql.printer import experimental
 from control.registry.fielderrors import ErrorList, at, keyed
 from steersman.document import Document
 
 MAX_QUERIES: Final = 5  # of one autoscaler; each is parsed during the request, and runs in every round
+EXPERIMENTAL_FUNCTIONS: Final = frozenset({"first_over_time"})  # in Prometheus 3.13, but not for the parser
 
 
 def validate_queries(autoscaler: Document, errors: ErrorList) -> None:
@@ -33,6 +35,10 @@ def validate_queries(autoscaler: Document, errors: ErrorList) -> None:
         if name not in used:
             errors.forbidden(path, f"no metric in spec.metrics is named {name}: add one, or remove the annotation")
         try:
-            confine(query, metadata.get("namespace", ""))
+            confined = confine(query, metadata.get("namespace", ""))
         except QueryError as error:
             errors.invalid(path, query, str(error))
+            continue
+        with errors.stricter():
+            for function in sorted(confined.functions & EXPERIMENTAL_FUNCTIONS):
+                errors.invalid(path, query, str(experimental(function)))

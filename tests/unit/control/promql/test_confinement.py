@@ -10,6 +10,7 @@ from control.promql.literals import QueryError
     ("query", "text"),
     [
         ("jobs # of {all} 'queues", '{namespace="shop",__name__="jobs"}'),
+        ("a:1_0 > 1_000.5_0", '{namespace="shop",__name__="a:1_0"} > 1000.5'),
         ("1 + 2", "vector(1.0 + 2.0)"),
         (r'{"a.b", "c d"=~`\d"`}', r'{namespace="shop",__name__="a.b","c d"=~`\d"`}'),
         ('jobs{namespace=~"shop|bank"}', '{namespace="shop",__name__="jobs",namespace=~"shop|bank"}'),

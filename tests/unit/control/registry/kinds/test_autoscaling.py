@@ -142,6 +142,7 @@ def test_a_metric_cannot_lead_out_of_the_path_that_adapters_are_asked_by(client:
         ({"q": 'jobs{namespace="bank"}'}, "metadata.annotations[query.steersman.io/q]", "series of namespace ka"),
         ({"p": "jobs"}, "metadata.annotations[query.steersman.io/p]", "no metric in spec.metrics is named p"),
         ({"hits": "jobs"}, "spec.metrics[2].object.metric.selector", "put the labels into the query"),
+        ({"q": "first_over_time(jobs[1m])"}, "metadata.annotations[query.steersman.io/q]", "experimental"),
         (dict.fromkeys("abcdef", "jobs"), "metadata.annotations", "at most 5 queries"),
     ],
 )
