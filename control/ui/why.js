@@ -12,6 +12,7 @@ import { scope, store } from './store.js'
 
 const POLL_MS = 30000 // for problems that show in no status
 const OVERVIEW_APART_MS = 5000 // at least, because the member examines every workload
+const PASSIVE = 'passive=true' // an open page must not send requests to applications
 const OUTCOME_POLL_MS = 3000
 const DETAILS = { log: 'Log', setting: 'Setting', change: 'Change', context: 'Also' } // by kind
 // A clause can start with a name, whose case must stay.
@@ -32,7 +33,7 @@ export function Why({ parts, object, about, pods }) {
   const podStates = pods.map((pod) => pod.word + pod.ready).join() // a pod can fail without a change to its workload
   const at = store.past?.revision || ''
   const { value: answer } = usePolled(
-    () => get(`/why${apiPath(parts)}${at && `?at=${at}`}`),
+    () => get(`/why${apiPath(parts)}?${PASSIVE}${at && `&at=${at}`}`),
     [resourceVersion, at, podStates],
     POLL_MS,
   )
@@ -69,7 +70,7 @@ export function useProblems() {
     new URLSearchParams({ namespace: store.live.of.pods.limited ? scope() : store.namespace, at: store.past?.revision || '' }),
   )
   const load = async () => {
-    const answer = await get(`/why?${query}`)
+    const answer = await get(`/why?${PASSIVE}&${query}`)
     // During an upgrade, a member of the previous release sends only findings.
     const problems =
       answer.problems || (answer.findings || []).map(({ text, findings }) => ({ problem: text, findings, state: answer.state }))

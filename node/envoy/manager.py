@@ -83,7 +83,7 @@ class EnvoyManager:
     ) -> None:
         self._program = program  # None: the bundled Envoy
         self.process = EnvoyProcess(folder, node, pod_namespaces)
-        self._statistics = Statistics(self.process)
+        self.statistics = Statistics(self.process)
         self._folder = folder
         self._node = node
         self._assignments = assignments
@@ -123,7 +123,7 @@ class EnvoyManager:
         is_needed = proxy_ports is not None and (proxy_ports.ports or self.member() is not None)
         if not is_needed and not self.process.pid:
             return b""
-        return await self._statistics.read(self._assignments.objects[ProxyHost.KIND].values())
+        return await self.statistics.read(self._assignments.objects[ProxyHost.KIND].values())
 
     async def _start_counting(self) -> None:
         """Take a first reading of an adopted Envoy, so that the next scrape does not show its routes as idle."""

@@ -9,6 +9,9 @@ when Envoy answers it without having forwarded it. The counters do not say which
 answer is therefore matched with a request that was forwarded in the same interval or in the one before. A longer memory
 would let abandoned requests hide new ones. The price is that a slower request counts twice if no other one begins
 while it ends.
+
+The requests of `steer why` are taken off. They carry no mark that a visitor could copy: the agent sends them itself,
+and takes off at most one request for each, from the route that it went to.
 """
 
 from __future__ import annotations
@@ -16,6 +19,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Hashable, Iterable
+from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from node.envoy.owners import KINDS
@@ -23,6 +27,7 @@ from node.envoy.owners import KINDS
 SAMPLE: Final = re.compile(
     rb'\nenvoy_vhost_route_upstream_rq_(total|retry|completed)\{envoy_virtual_host="([^"]*)",envoy_route="([^"]*)"\} (\d+)'
 )
+MAX_OWN_REQUESTS: Final = 1000  # remembered between two readings; without a Prometheus, there may be no reading
 
 
 class RouteCounter(NamedTuple):
@@ -42,6 +47,23 @@ def counters_in(page: bytes) -> dict[RouteCounter, int]:
     return counters
 
 
+@dataclass(eq=False, slots=True)
+class OwnRequest:
+    """A request that the agent sends. `share` is what it may still add to each kind of its route's counters."""
+
+    route: str
+    share: dict[str, int] = field(default_factory=lambda: {"total": 1, "completed": 1})
+    has_ended: bool = False
+
+    def end(self, before: dict[RouteCounter, int] | None, after: dict[RouteCounter, int] | None) -> None:
+        """Take the readings around the request, if Envoy gave them. One that the proxy refused has changed no counter."""
+        self.has_ended = True
+        if before is None or after is None:
+            return
+        grown = {key.kind for key, value in after.items() if key.route == self.route and value != before.get(key, 0)}
+        self.share = {kind: count for kind, count in self.share.items() if kind in grown}
+
+
 class RequestCounts:
     """The requests by route since the agent started.
 
@@ -54,10 +76,16 @@ class RequestCounts:
         self._previous: dict[RouteCounter, int] | None = None
         self._unanswered: Counter[str] = Counter()  # of the requests that were forwarded in the last interval
         self._requests: Counter[str] = Counter()
+        self._own: list[OwnRequest] = []
+
+    def leave_out(self, request: OwnRequest) -> None:
+        """Do not count a request that is about to be sent."""
+        self._own = [*self._own[1 - MAX_OWN_REQUESTS :], request]
 
     def update(self, envoy: Hashable, counters: dict[RouteCounter, int], routes: Iterable[str]) -> dict[str, int]:
         """Take a reading. Return the counts of those `routes` that belong to an object, by their labels."""
         growth = self._growth(envoy, counters)
+        self._take_off_own(growth)
         unanswered: Counter[str] = Counter()
         requests: Counter[str] = Counter()
         for route in sorted(set(routes)):
@@ -70,6 +98,14 @@ class RequestCounts:
         self._unanswered = unanswered
         self._requests = requests
         return {_labels(route): count for route, count in requests.items()}
+
+    def _take_off_own(self, growth: Counter[tuple[str, str]]) -> None:
+        for request in self._own:
+            for kind, count in request.share.items():
+                taken = min(count, growth[kind, request.route])
+                growth[kind, request.route] -= taken
+                request.share[kind] -= taken
+        self._own = [request for request in self._own if not request.has_ended]
 
     def _growth(self, envoy: Hashable, counters: dict[RouteCounter, int]) -> Counter[tuple[str, str]]:
         """Return how much the counters have grown, by their kind and route."""

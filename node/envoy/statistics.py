@@ -10,11 +10,13 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import AsyncIterator, Iterable, Mapping
+from contextlib import asynccontextmanager
 from typing import Final
+from urllib.parse import quote
 
 from node.envoy.process import EnvoyProcess
-from node.envoy.requests import RequestCounts, counters_in
+from node.envoy.requests import OwnRequest, RequestCounts, RouteCounter, counters_in
 from steersman.types.proxy import ProxyHost
 from steersman_common.network.proxymetrics import REQUESTS_METRIC
 
@@ -56,6 +58,28 @@ class Statistics:
         errors = {f'{{envoy_route="{route.decode()}"}}': int(count) for route, count in ERROR_COUNTER.findall(page)}
         own = _family(UP, {"": 1}) + _family(ROUTE_ERRORS, errors) + _family(REQUESTS_METRIC, requests)
         return own + await asyncio.to_thread(_without_deleted_routes, page, totals)
+
+    @asynccontextmanager
+    async def uncounted(self, route: str) -> AsyncIterator[None]:
+        """Leave the one request that the caller sends along a route out of REQUESTS_METRIC."""
+        request = OwnRequest(route)
+        async with self._reading:
+            before = await self._counters_of(route)
+            self._requests.leave_out(request)
+        after = None
+        try:
+            yield
+            async with self._reading:
+                after = await self._counters_of(route)
+        finally:
+            request.end(before, after)
+
+    async def _counters_of(self, route: str) -> dict[RouteCounter, int] | None:
+        pattern = re.escape(route.replace(".", "_")) + r"\.upstream_rq_(total|completed)$"
+        try:
+            return counters_in(b"\n" + await self._process.ask(f"/stats/prometheus?filter={quote(pattern, safe='')}"))
+        except OSError:
+            return None
 
 
 def _family(name: str, values: Mapping[str, int]) -> bytes:

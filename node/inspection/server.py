@@ -176,7 +176,8 @@ class InspectionServer:
         for port in proxy.ports_for(question.url, question.gateway, self._envoy):
             if obstacle := proxy.obstacle(port, question.url):
                 raise InspectionError(obstacle)
-            return await requests.send(question.url, port.number)
+            async with self._envoy.statistics.uncounted(question.route.name):
+                return await requests.send(question.url, port.number)
         raise InspectionError(CHANGED)
 
 

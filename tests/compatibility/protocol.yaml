@@ -982,6 +982,7 @@ steersman.v1.WhyRequest.at: 4 string
 steersman.v1.WhyRequest.client: 6 string
 steersman.v1.WhyRequest.name: 3 string
 steersman.v1.WhyRequest.namespace: 2 string
+steersman.v1.WhyRequest.passive: 10 bool
 steersman.v1.WhyRequest.refusal: 8 string
 steersman.v1.WhyRequest.since: 5 string
 steersman.v1.WhyRequest.type: 1 steersman.v1.Type

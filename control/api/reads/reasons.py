@@ -86,7 +86,7 @@ class ReasonReader:
         self._context.require(caller, "get", resource, request.namespace, request.name)
         point = await self._history.at(request.at or "0s")
         since = (await self._history.at(request.since, or_start=True)).revision if request.since else 0
-        view = self._view(caller, point, present=not request.at)
+        view = self._view(caller, point, present=not request.at, passive=request.passive)
         ask = partial(questions.answer, since=since, client=request.client)
         answer = await self.run_rule(ask, view, resource, request.namespace, request.name)
         return pb.WhyResponse(json=answer.encode())
@@ -99,13 +99,16 @@ class ReasonReader:
             url = Url.parse(request.url)
         except ValueError as error:
             raise bad_request(f"invalid URL {request.url!r}: {error}") from None
-        return await self.run_rule(questions.answer_url, await self.view(caller), url, request.namespace or "default")
+        view = self._view(caller, await self._history.at("0s"), present=True, passive=request.passive)
+        return await self.run_rule(questions.answer_url, view, url, request.namespace or "default")
 
     async def _overview(self, request: pb.WhyRequest, caller: Caller) -> Answer:
         """List all problems."""
         if request.name or request.since or request.client or request.verb or request.refusal:
             raise bad_request("specify an object: only a namespace and a time apply to the list of all problems")
-        view = self._view(caller, await self._history.at(request.at or "0s"), present=not request.at)
+        view = self._view(
+            caller, await self._history.at(request.at or "0s"), present=not request.at, passive=request.passive
+        )
         backups = await backup_schedule.problems(self._context, caller, view.revision, view.now)
         clock = self._context.clock
         deadline = clock.monotonic() + OVERVIEW_TIMEOUT_S
@@ -215,7 +218,7 @@ class ReasonReader:
         state = StateSource(self._history.retained(), None, lambda *_: True, revision, lambda: 0)
         return LoopSource(state, asyncio.get_running_loop())
 
-    def _view(self, caller: Caller, point: PointInTime, *, present: bool) -> View:
+    def _view(self, caller: Caller, point: PointInTime, *, present: bool, passive: bool = False) -> View:
         context = self._context
         now = context.clock.now() if present or point.time is None else point.time
 
@@ -251,7 +254,8 @@ class ReasonReader:
         link = None
         if present and self.open_stream is not None:
             link = AgentLink(context, caller, self.open_stream, self._unrestricted_source(point.revision))
-        view = View(LoopSource(state, loop), context.registry, now, measure if present else None, Inspector(link))
+        inspector = Inspector(link, passive=passive)
+        view = View(LoopSource(state, loop), context.registry, now, measure if present else None, inspector)
         if link is not None:  # a simulation has no agents, and would wait for its own loop
             view.kept_logs = KeptLogsForWhy(self.kept_logs, caller)
             view.request_log = request_log = self._log_reader(caller)

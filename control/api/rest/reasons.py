@@ -15,6 +15,7 @@ The parameters:
 - `/why/PATH`: `at`, `since`, `client`, `verb`, `refusal`.
 - `/why`: `namespace`, and `at` or `url`. The answer's `problems` and `notes` have an answer for each row, and a problem
   has its effects in its own `problems`.
+- Both take `passive=true`, with which no request is sent through an Ingress or Gateway.
 - `/problems`: `namespace`, `since`.
 - `/changes`: `namespace`, `limit`. The findings come newest first.
 - `/undo`: `dryRun=All`, `partial=true`, `confirm`. `confirm=all` accepts any losses. An undo by revision is always safe
@@ -69,9 +70,13 @@ class ReasonRoutes:
                 namespace=parameters.get("namespace", ""), limit=number(parameters, "limit") or 0
             )
             return _document((await handlers.changes(changes, caller)).json)
+        passive = parameters.get("passive") == "true"
         if endpoint == "why" and not subpath:
             question = pb.WhyRequest(
-                url=parameters.get("url", ""), namespace=parameters.get("namespace", ""), at=parameters.get("at", "")
+                url=parameters.get("url", ""),
+                namespace=parameters.get("namespace", ""),
+                at=parameters.get("at", ""),
+                passive=passive,
             )
             return _document((await handlers.why(question, caller)).json)
         if endpoint == "why":
@@ -80,6 +85,7 @@ class ReasonRoutes:
                 type=_type(info),
                 namespace=info.namespace,
                 name=info.name,
+                passive=passive,
                 **{name: parameters.get(name, "") for name in ("at", "since", "client", "verb", "refusal")},
             )
             return _document((await handlers.why(question, caller)).json)

@@ -11,7 +11,9 @@ from aiohttp import web
 from msgspec.structs import replace
 from prometheus_client.parser import text_string_to_metric_families
 
+from node.inspection import requests
 from steersman_common.network.proxymetrics import REQUESTS_METRIC
+from steersman_common.nodes.inspections import Url
 from tests.integration.envoy.conftest import Node, echo
 from tests.support.patience import until
 from tests.unit.control.ingress.asking import ingress, rule
@@ -112,10 +114,10 @@ async def test_slow_request_counts_once_when_it_begins(node, session, hanging) -
 async def test_abandoned_requests_count_and_hide_no_later_ones(node, session, hanging) -> None:
     received, _ = hanging
     await until_ready(node, session)
-    requests = [asyncio.create_task(send(session, node, "shop.example", 1)) for _ in range(4)]
+    visits = [asyncio.create_task(send(session, node, "shop.example", 1)) for _ in range(4)]
     await until(lambda: len(received) == 4)
-    for request in requests:
-        request.cancel()
+    for visit in visits:
+        visit.cancel()
     assert await counts(node) == {"default/ingress/shop": 4}
 
     node.service("web")
@@ -155,6 +157,49 @@ async def test_count_continues_when_a_host_is_removed_and_returns(node, session)
 
     node.serve(READY)
     assert await counts(node) == {}
+
+
+async def send_own(node: Node, host: str = "shop.example") -> int:
+    """Send a request as the agent does for `steer why`, and return its status."""
+    async with node.proxy.statistics.uncounted("ingress/default/shop"):
+        return (await requests.send(Url.parse(f"http://{host}/"), node.ports[80])).status
+
+
+@pytest.mark.parametrize("status", [200, 503])
+async def test_own_requests_do_not_count_but_their_imitations_do(node, session, status) -> None:
+    node.service("web", *([await node.backend(echo)] if status == 200 else []))
+    node.serve(READY, SHOP)
+    await until_ready(node, session)
+    assert await asyncio.gather(*(send_own(node) for _ in range(3))) == 3 * [status]
+    assert await counts(node) == {"default/ingress/shop": 0}
+
+    await asyncio.gather(send_own(node), requests.send(Url.parse("http://shop.example/"), node.ports[80]))
+    assert await counts(node) == {"default/ingress/shop": 1}
+    await send(session, node, "shop.example", 1)
+    assert await counts(node) == {"default/ingress/shop": 2}
+
+
+async def test_own_request_does_not_count_while_it_waits(node, session, hanging) -> None:
+    received, release = hanging
+    await until_ready(node, session)
+    request = asyncio.create_task(send_own(node))
+    await until(lambda: received)
+    for _ in range(2):
+        assert await counts(node) == {"default/ingress/shop": 0}
+    release.set()
+    assert await request == 200
+    assert await counts(node) == {"default/ingress/shop": 0}
+
+
+async def test_own_request_that_the_proxy_refuses_hides_no_visitor(node, session) -> None:
+    node.service("web", await node.backend(echo))
+    node.serve(READY, ingress(rule("/", host="shop.example"), "shop", whitelist_source_range="127.0.0.2/32"))
+    await until_ready(node, session)
+    async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(local_addr=("127.0.0.2", 0))) as visitor:
+        assert await send(visitor, node, "shop.example", 1) == {200}
+        assert await send_own(node) == 403
+        assert await send(visitor, node, "shop.example", 1) == {200}
+    assert await counts(node) == {"default/ingress/shop": 2}
 
 
 @pytest.mark.slow

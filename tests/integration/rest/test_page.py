@@ -341,6 +341,17 @@ async def test_a_measured_problem_marks_its_service(rest: Rest, place: str, open
         await page.get_by_role("row").filter(has_text="no listener").get_by_role("img", name="failing").wait_for()
 
 
+async def test_the_dashboard_asks_why_without_sending_requests(rest: Rest, place: str, opened: Open) -> None:
+    await rest.made(f"{place}/configmaps", {"metadata": {"name": "asked"}})
+    namespace = place.rpartition("/")[2]
+    async with opened() as page:
+        async with page.expect_request("**/why?*") as overview, page.expect_request("**/why/api/**") as single:
+            await page.evaluate(GO, f"configmaps?namespace={namespace}")
+            await page.get_by_role("link", name="asked").click()
+        for request in (await overview.value, await single.value):
+            assert "passive=true" in request.url
+
+
 @pytest.mark.slow
 async def test_commands_run_with_the_users_own_permissions(opened: Open) -> None:
     async def add_user(page: Page) -> None:

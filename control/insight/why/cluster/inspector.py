@@ -71,14 +71,19 @@ class Link(Protocol):
 
 
 NO_LINK: Final = Unchecked("nodes can be asked only about the present")
+PASSIVE: Final = Unchecked("the dashboard sends no requests, but `steer why` does")
 DEFERRED: Final = Unchecked("there was no time to ask the node")
 
 
 class Inspector:
-    """Queries node agents. Replies are cached, so that all rules of one answer see the same state."""
+    """Queries node agents. Replies are cached, so that all rules of one answer see the same state.
 
-    def __init__(self, link: Link | None = None) -> None:
+    If it is `passive`, it sends no request through a proxy.
+    """
+
+    def __init__(self, link: Link | None = None, *, passive: bool = False) -> None:
         self._link = link
+        self._passive = passive
         self.silent: set[str] = set()  # nodes that did not answer in time, and whose logs would take as long
         self._rights: dict[Right, bool] = {}
         self._replies: dict[tuple[str, Question], Any] = {}
@@ -184,7 +189,7 @@ class Inspector:
         """Send a GET request through these nodes' proxies. All backends must be Services with a selector."""
         services = (backend.service.partition("/") for backend in route.backends)
         denials = (self._denial(Right("get", "services", "proxy", namespace, name)) for namespace, _, name in services)
-        denial = next(filter(None, denials), None)
+        denial = PASSIVE if self._passive else next(filter(None, denials), None)
         return self._ask([denial or (node, inspections.SendRequest(url, route, gateway)) for node in nodes], Response)
 
     def _from(self, client: Pod, question: Question) -> tuple[str, Question] | Unchecked:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from control.insight.why.answer import questions
+from control.insight.why.answer import overview, questions
+from control.insight.why.cluster.inspector import Inspector
 from steersman.answers import Answer
 from steersman_common.nodes.inspections import FindRoute, Response, Routing, SendRequest, Url
 from tests.unit.control.insight.why.situations import DAY, ROUTING, site, with_certificate
@@ -83,6 +84,15 @@ def test_without_a_request_nothing_is_called_served(obstacle: str) -> None:
     assert ask(world).state == "unknown"
     assert "no request was sent" in world.why("Ingress", "shop").problem
     assert not any(isinstance(question, SendRequest) for question in world.agents.asked)
+
+
+def test_a_passive_question_checks_the_route_and_sends_no_request() -> None:
+    world = site()
+    view = world.view()
+    view.nodes = Inspector(world.agents, passive=True)
+    assert overview.answer(view, "default", lambda: False, ()).state == "fine"
+    asked = {type(question) for question in world.agents.asked}
+    assert (FindRoute in asked, SendRequest in asked) == (True, False)
 
 
 @pytest.mark.parametrize(
