@@ -28,6 +28,7 @@ UNREACHABLE_TAINT: Final = "node.kubernetes.io/unreachable"
 UNSCHEDULABLE_TAINT: Final = "node.kubernetes.io/unschedulable"
 DISK_PRESSURE_TAINT: Final = "node.kubernetes.io/disk-pressure"
 MEMORY_PRESSURE_TAINT: Final = "node.kubernetes.io/memory-pressure"
+OUT_OF_SERVICE_TAINT: Final = "node.kubernetes.io/out-of-service"
 PID_PRESSURE_TAINT: Final = "node.kubernetes.io/pid-pressure"
 NETWORK_UNAVAILABLE_TAINT: Final = "node.kubernetes.io/network-unavailable"
 CACHE_TTL: Final = "node.alpha.kubernetes.io/ttl"  # how many seconds a node may cache Secrets and ConfigMaps

@@ -13,7 +13,8 @@ from urllib.parse import quote, urlencode
 
 import msgspec
 
-from control.autoscale.replicas import Sample, UnusableMetricError
+from control.autoscale.replicas import Sample
+from control.autoscale.steps import UnusableMetricError
 from steersman import quantity
 from steersman.clock import parse_time
 from steersman.selectors import Selector

@@ -12,8 +12,8 @@ from weakref import WeakValueDictionary
 from control.autoscale.adapters import Adapters
 from control.autoscale.metrics_cache import MetricsCache
 from control.autoscale.prometheus.source import NOT_CONNECTED, Prometheus
-from control.autoscale.replicas import Sample, UnusableMetricError
-from control.autoscale.steps import Step, StepError
+from control.autoscale.replicas import Sample
+from control.autoscale.steps import PartialValueError, Step, StepError, UnusableMetricError
 from steersman.selectors import Selector
 from steersman.types.autoscaling import CrossVersionObjectReference
 
@@ -25,8 +25,8 @@ PodNames = Callable[[str, Selector], Iterable[str]]
 class ClusterSources:
     """Every kind of metric that an autoscaler can name.
 
-    A source that has no value raises `UnusableMetricError`, whose message appears in the autoscaler's conditions. Values
-    are in thousandths of the metric's unit.
+    A source that has no value raises `UnusableMetricError`, whose message appears in the autoscaler's conditions. A total
+    that lacks a share raises `PartialValueError`. Values are in thousandths of the metric's unit.
 
     Args:
         metrics_cache: the usage samples that agents send to the leader.
@@ -100,13 +100,19 @@ class ClusterSources:
             raise UnusableMetricError(
                 f"no metrics returned from custom metrics API: {metric} has no series for {reference.kind}/{name}"
             )
-        return samples[name].value
+        sample = samples[name]
+        if sample.gap:
+            raise PartialValueError(sample.gap, sample.value)
+        return sample.value
 
     async def external(self, namespace: str, metric: str, labels: Selector | None) -> int:
         """The sum of an external metric's series; having no series does not count as zero."""
         values = await self._adapters.external(namespace, metric, labels)
         if values is None:
-            values = [series.millis for series in await self._client().external(namespace, metric, labels)]
+            result = await self._client().external(namespace, metric, labels)
+            values = [series.millis for series in result]
+            if result and result[0].gap:
+                raise PartialValueError(result[0].gap, sum(values))
         if not values:
             raise UnusableMetricError(f"no metrics returned from external metrics API: {metric} has no series")
         return sum(values)

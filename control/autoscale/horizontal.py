@@ -14,6 +14,7 @@ Deliberate differences from Kubernetes:
 - A workload that was scaled to zero, and then started and stopped by hand, stays stopped.
 - At zero, scale-up policies that are all of type `Percent` start one pod. In Kubernetes they never start any.
 - With a `Value` target and `minReplicas: 0`, pods that are not ready yet are kept while there is load.
+- A metric that lacks a source scales only up (`gaps`). For a silent node, the condition ScalingLimited says so.
 - Two autoscalers with the same target both stop at once, so they do not undo each other's changes.
 """
 
@@ -24,6 +25,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
+from control.autoscale import gaps
 from control.autoscale.behaviour import (
     DEFAULT_DOWN,
     DEFAULT_UP,
@@ -46,7 +48,8 @@ from control.autoscale.proposals import (
     status_of,
     value_of,
 )
-from control.autoscale.replicas import Proposal, Tolerances, UnusableMetricError
+from control.autoscale.replicas import Proposal, Tolerances
+from control.autoscale.steps import Gap, Step, UnusableMetricError
 from steersman import quantity
 from steersman.types.autoscaling import HorizontalPodAutoscaler, HPAScalingRules
 from steersman_common import scaledtozero
@@ -87,11 +90,28 @@ class Problem(NamedTuple):
     Attributes:
         reason, message: for the event and the condition.
         value: names the missing value, such as "cpu resource metric value".
+        gap: the gap that makes the value unusable, if there is a value.
     """
 
     reason: str
     message: str
     value: str
+    gap: Gap | None = None
+
+
+class _Proposals(NamedTuple):
+    """What an autoscaler's metrics propose.
+
+    Attributes:
+        counts: each usable metric's proposal and name.
+        statuses: status.currentMetrics.
+        silences: the gaps of silent nodes for which a proposal was raised to the current count.
+    """
+
+    counts: list[tuple[Proposal, str]]
+    statuses: tuple[dict[str, Any], ...]
+    problems: tuple[Problem, ...]
+    silences: list[Gap]
 
 
 GOT_SCALE: Final = Condition(
@@ -156,7 +176,7 @@ def evaluate(
             conditions=(_rescale_condition(bounded.replicas),),
             history=_updated_history(history, current, bounded.replicas, now, *rules_of(autoscaler)),
         )
-    proposals, metrics, problems = _proposals(autoscaler, scale, measured, now)
+    proposals, metrics, problems, silences = _proposals(autoscaler, scale, measured, now)
     best, name = max(proposals, key=lambda entry: entry[0].replicas, default=(None, ""))
     if best is None or (problems and best.replicas < current):
         # Do not scale down: the unavailable metric might need these pods.
@@ -176,6 +196,9 @@ def evaluate(
         up = replace(up, policies=tuple(replace(each, period=dt.timedelta(seconds=round_s)) for each in up.policies))
     decision = decide(current, best.replicas, (low, high), history.recommendations, history.changes, now, up, down)
     remembered = History((*history.recommendations, Recommendation(now, best.replicas)), history.changes)
+    limited = Condition("ScalingLimited", *decision.limited)
+    if silences and best.replicas == current == decision.replicas:
+        limited = Condition("ScalingLimited", True, silences[0].step.value, silences[0].message)
     if decision.replicas == current:
         reason, new_replicas = "", None
         able_to_scale = Condition("AbleToScale", True, *decision.stable)
@@ -188,7 +211,7 @@ def evaluate(
         decision.replicas,
         reason,
         metrics,
-        (able_to_scale, active, Condition("ScalingLimited", *decision.limited)),
+        (able_to_scale, active, limited),
         problems,
         _updated_history(remembered, current, decision.replicas, now, up, down),
     )
@@ -234,9 +257,8 @@ def _proposals(
     scale: Scale,
     measured: Sequence[Measurement],
     now: dt.datetime,
-) -> tuple[list[tuple[Proposal, str]], tuple[dict[str, Any], ...], tuple[Problem, ...]]:
-    """Return the proposals with their metrics' names, the status entries, and the unavailable metrics."""
-    proposals, statuses, problems = [], [], []
+) -> _Proposals:
+    proposals, statuses, problems, silences = [], [], [], []
     for metric, measurement in zip(autoscaler.spec.metrics, measured, strict=True):
         if scale.spec_replicas == 0 and metric.type not in ("Object", "External"):
             statuses.append(UNMEASURED)  # without pods, that is no problem
@@ -252,9 +274,19 @@ def _proposals(
         if autoscaler.spec.min_replicas == 0 and proposal.replicas == 0 and (proposal.value or 0) > 0:
             # A target of type Value multiplies the ready pods. There is load, so let the new ones become ready.
             proposal = replace(proposal, replicas=scale.spec_replicas)
+        gap = measurement.gap
+        if gap and gaps.matters(gap, proposal.replicas, scale.spec_replicas, autoscaler.spec.min_replicas):
+            if gap.step is not Step.NODE_SILENT:
+                message = f"unable to get {metric_key(metric)}: {gap.message}"
+                problems.append(Problem(f"FailedGet{metric.type}Metric", message, value_of(metric), gap))
+                statuses.append(UNMEASURED)
+                continue
+            # As a recommendation, this also starts the stabilization window anew when the node returns.
+            proposal = replace(proposal, replicas=scale.spec_replicas)
+            silences.append(gap)
         proposals.append((proposal, name_of(metric)))
         statuses.append(status_of(metric, proposal))
-    return proposals, tuple(statuses), tuple(problems)
+    return _Proposals(proposals, tuple(statuses), tuple(problems), silences)
 
 
 def _rescale_condition(replicas: int) -> Condition:

@@ -12,13 +12,12 @@ from control.autoscale.replicas import (
     Proposal,
     Sample,
     Tolerances,
-    UnusableMetricError,
     by_average,
     by_total,
     by_utilization,
     by_value,
 )
-from control.autoscale.steps import Step
+from control.autoscale.steps import Gap, Step, UnusableMetricError
 from steersman import quantity
 from steersman.types.autoscaling import MetricSpec, MetricTarget
 
@@ -42,6 +41,7 @@ class Measurement:
         problem: the error, if the query failed.
         pods: the target's pods, with their requests for the measured resource.
         step: the step that failed, if the metric comes from Prometheus.
+        gap: why the samples or the value lack a share, if they do.
     """
 
     samples: Mapping[str, Sample] = field(default_factory=dict)
@@ -49,6 +49,7 @@ class Measurement:
     problem: str = ""
     pods: tuple[PodMetricsInfo, ...] = ()
     step: Step | None = None
+    gap: Gap | None = None
 
 
 def source_of(metric: MetricSpec) -> Any:

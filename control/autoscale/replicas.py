@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from control.autoscale.steps import Gap, UnusableMetricError
 from steersman._wallclock import is_future
 
 # For this long after a pod's start, a CPU sample counts only if the pod was ready for the sample's whole window.
@@ -38,11 +39,13 @@ class Sample:
         value: in thousandths of the metric's unit.
         at: the end of the window.
         window: the period over which the value was averaged.
+        gap: why a total lacks a share, if it does.
     """
 
     value: int
     at: dt.datetime
     window: dt.timedelta = dt.timedelta(seconds=30)
+    gap: Gap | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,10 +99,6 @@ class Proposal:
     average: int | None = None
     utilization: int | None = None
     value: int | None = None
-
-
-class UnusableMetricError(ValueError):
-    """A metric is unavailable, or cannot give a replica count. The message says why."""
 
 
 class MissingRequestError(UnusableMetricError):

@@ -7,9 +7,7 @@ also gets the condition `CONDITION`, whose reason is the step. `steer why` choos
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import Final
-
-from control.autoscale.replicas import UnusableMetricError
+from typing import Final, NamedTuple
 
 CONDITION: Final = "PrometheusMetricsAvailable"
 
@@ -24,11 +22,23 @@ class Step(StrEnum):
     NOT_SCRAPED = "PodNotScraped"
     SCRAPE_FAILS = "ScrapeFailed"
     PROXY_NOT_SCRAPED = "ProxyNotScraped"
+    NODE_SILENT = "NodeSilent"
     NO_SUCH_NAME = "MetricNotFound"
     NO_MATCH = "SelectorMatchesNothing"
     NO_VALUE = "NoValueYet"
     EMPTY_RULE = "RuleReturnsNothing"
     EMPTY_QUERY = "QueryReturnsNothing"
+
+
+class Gap(NamedTuple):
+    """Why a metric lacks the share of one of its sources. See `gaps`."""
+
+    step: Step
+    message: str
+
+
+class UnusableMetricError(ValueError):
+    """A metric is unavailable, or cannot give a replica count. The message says why."""
 
 
 class StepError(UnusableMetricError):
@@ -37,3 +47,12 @@ class StepError(UnusableMetricError):
     def __init__(self, step: Step, message: str) -> None:
         super().__init__(message)
         self.step = step
+
+
+class PartialValueError(StepError):
+    """A total has a gap. `value` is that of the other sources, in thousandths."""
+
+    def __init__(self, gap: Gap, value: int) -> None:
+        super().__init__(*gap)
+        self.gap = gap
+        self.value = value

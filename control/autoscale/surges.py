@@ -17,7 +17,8 @@ from dataclasses import replace
 from typing import Final
 
 from control.autoscale.proposals import Measurement
-from control.autoscale.replicas import CPU_INITIALIZATION, Sample, UnusableMetricError, group, request_of
+from control.autoscale.replicas import CPU_INITIALIZATION, Sample, group, request_of
+from control.autoscale.steps import UnusableMetricError
 from steersman import quantity
 from steersman.clock import Clock
 from steersman.types.autoscaling import MetricTarget

@@ -136,6 +136,7 @@ code memory-stall: produced
 code metric-has-no-value: produced
 code metric-invalid: produced
 code metric-not-found: produced
+code metric-on-silent-node: produced
 code metric-query-empty: produced
 code metric-query-failed: produced
 code metric-rule-empty: produced

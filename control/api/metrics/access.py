@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import datetime as dt
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import urlencode
@@ -38,6 +39,13 @@ class PrometheusAccess:
     def __init__(self, context: ApiContext, client: WebhookClient) -> None:
         self._context = context
         self._client = client
+
+    def now(self) -> dt.datetime:
+        return self._context.clock.now()
+
+    def find(self, kind: str, namespace: str, name: str) -> Document | None:
+        """Return an object of a built-in kind, if it exists."""
+        return self._context.find(kind, namespace, name)
 
     def secret(self) -> Document | None:
         """Return the Secret that names a Prometheus, if it exists. Raises InvalidConnectionError."""

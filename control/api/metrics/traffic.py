@@ -1,16 +1,18 @@
 """The request rate of an Ingress during one hour, from Prometheus, for the dashboard's graph.
 
 The nodes' proxies count the requests, so reading the rate sends none to the application. Every proxy has only its own
-share. While Prometheus fails to scrape one of them, the rate is therefore unknown, unless that proxy's node has failed.
+share. While Prometheus fails to scrape one of them, the rate is therefore unknown, also if its node is silent.
 """
 
 from __future__ import annotations
 
+import datetime as dt
 from typing import Final, NamedTuple
 
 from control.autoscale.prometheus import promql
-from control.autoscale.prometheus.proxies import FAILED_NODES
+from control.autoscale.prometheus.scrapes import REMEMBERED
 from control.autoscale.prometheus.source import Prometheus
+from control.promql import history
 from steersman_common.network.proxymetrics import REQUESTS_METRIC
 
 PERIOD_S: Final = 3600
@@ -30,17 +32,22 @@ def rate_query(namespace: str, ingress: str) -> str:
     counters = promql.series_in(namespace, promql.named(REQUESTS_METRIC), promql.matcher("ingress", "=", ingress))
     # A series that has ended still has samples in the range. Several jobs may scrape one proxy.
     by_proxy = f"max by (instance) (rate({counters}[{RATE_RANGE}]) and {counters})"
-    failed_scrapes = f"up == 0 and on (job, instance) last_over_time({counters}[{PERIOD_S}s])"
-    return f"sum({by_proxy}) unless on () ({failed_scrapes} unless on (node) {FAILED_NODES})"
+    failed_scrapes = f"up == 0 and on (job, instance) last_over_time({counters}[{REMEMBERED}])"
+    return f"sum({by_proxy}) unless on () ({failed_scrapes})"
 
 
 async def request_rates(prometheus: Prometheus, namespace: str, ingress: str, created: int, end: int) -> list[Sample]:
     """Return the samples of the hour before `end`, oldest first. Raises StepError.
 
-    They begin no earlier than `created`, because an earlier Ingress of this name may have been someone else's.
+    No count from before `created` is read, because an earlier Ingress of this name may have been someone else's.
     """
     times = sorted(range(end, max(created, end - PERIOD_S) - 1, -STEP_S))
     if not times:
         return []
-    rates = await prometheus.values_over_time(rate_query(namespace, ingress), times[0], end, STEP_S)
+    first_second = created + 1  # `created` is rounded down
+    start = history.Start(
+        dt.datetime.fromtimestamp(first_second, dt.UTC), dt.timedelta(seconds=times[0] - first_second)
+    )
+    query = history.cut(rate_query(namespace, ingress), namespace, start)
+    rates = await prometheus.values_over_time(query, times[0], end, STEP_S)
     return [Sample(time, rates.get(time)) for time in times]

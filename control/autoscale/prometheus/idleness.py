@@ -2,19 +2,15 @@
 
 A counter with labels has no series until its first use, but most client libraries declare it at once, with a line
 `# TYPE`. Prometheus keeps these declarations for each target. A target that is up and declares a counter without series
-has counted nothing. A target that is down may have counted anything.
+has counted nothing. A target that is down may have counted anything (`scrapes`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
 
 from control.autoscale.prometheus import names, promql
 from control.autoscale.prometheus.server import Series, Server
-from control.autoscale.steps import Step, StepError
-
-REMEMBERED: Final = "1h"  # how long a failing target counts as a source of the series that it had
 
 
 def address(series: Series) -> tuple[str, str]:
@@ -44,19 +40,3 @@ async def _hiding(server: Server, namespace: str, family: str, series: str) -> s
     dropping = f"{select('scrape_samples_scraped')} > {select('scrape_samples_post_metric_relabeling')}"
     query = f"count by (job, instance) (({relatives} or {dropping}) unless on (job, instance) {select(series)})"
     return {address(target) for target in await server.query(query)}
-
-
-async def require_no_failed_source(server: Server, namespace: str, selector: str) -> None:
-    """Raise StepError if Prometheus fails to scrape a target that has recently had some of the selected series."""
-    up = promql.series_in(namespace, promql.named("up"))
-    if failing := await server.query(f"{up} == 0 and on (job, instance) last_over_time({selector}[{REMEMBERED}])"):
-        raise scrape_failure(failing)
-
-
-def scrape_failure(targets: Sequence[Series]) -> StepError:
-    """Name the first of some targets that are down, and count the others."""
-    first = min(targets, key=lambda target: sorted(target.labels.items())).labels
-    instance = first.get("instance", "an unknown address")
-    text = f"pod {first['pod']} at {instance}" if "pod" in first else instance
-    others = f" and {len(targets) - 1} more" if len(targets) > 1 else ""
-    return StepError(Step.SCRAPE_FAILS, f"Prometheus fails to scrape {text}{others}")

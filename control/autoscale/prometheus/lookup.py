@@ -13,14 +13,15 @@ from __future__ import annotations
 import asyncio
 import os.path
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
-from control.autoscale.prometheus import duplicates, idleness, names, promql, proxies
+from control.autoscale.prometheus import duplicates, idleness, names, promql
 from control.autoscale.prometheus.duplicates import Targets
 from control.autoscale.prometheus.names import Reading
+from control.autoscale.prometheus.scrapes import Scrapes, no_request_count
 from control.autoscale.prometheus.server import Series, Server
-from control.autoscale.steps import Step, StepError
+from control.autoscale.steps import PartialValueError, Step, StepError
 from steersman.selectors import Selector
 from steersman_common.network.proxymetrics import REQUESTS_METRIC
 
@@ -79,8 +80,9 @@ class Scope:
 class Lookup:
     """Looks for one metric in one scope. Its methods raise StepError."""
 
-    def __init__(self, server: Server, scope: Scope, metric: str, labels: Selector | None) -> None:
+    def __init__(self, server: Server, scrapes: Scrapes, scope: Scope, metric: str, labels: Selector | None) -> None:
         self._server = server
+        self._scrapes = scrapes
         self._scope = scope
         self._metric = metric
         self._labels = labels
@@ -94,7 +96,7 @@ class Lookup:
         targets = await self._targets()
         reading = await self._reading() or await self._declared_reading(targets)
         if reading is None:
-            raise await why_absent(self._server, self._scope, self._metric, targets.up)
+            raise await why_absent(self._server, self._scrapes, self._scope, self._metric, targets.up)
         selected = self._scope.select(promql.named(reading.series), selector)
         # A removed target has samples in the range for minutes, but no current value.
         query = f"(irate({selected}[{RATE_RANGE}]) and {selected})" if reading.is_rate else selected
@@ -110,11 +112,19 @@ class Lookup:
             series += await self._unused(reading, selected, targets, series)
         if not series:
             raise await self._why_empty(reading, selected)
-        if self._scope.is_total and not any(entry.millis for entry in series):
-            await idleness.require_no_failed_source(self._server, self._scope.namespace, selected)
-        if reading.series == REQUESTS_METRIC:
-            await proxies.check_zero(self._server, series)
+        if self._scope.is_total:
+            series = await self._with_gap(series, reading, selected)
         return duplicates.without_pod_totals(series) if is_cadvisor else series, targets
+
+    async def _with_gap(self, series: list[Series], reading: Reading, selected: str) -> list[Series]:
+        """Mark the series of a total that lacks a source. Without any load, nothing of that total is known."""
+        rate_range = RATE_RANGE if reading.is_rate else ""
+        gap = await self._scrapes.gap(selected, rate_range=rate_range, of_proxies=reading.series == REQUESTS_METRIC)
+        if gap is None:
+            return series
+        if not any(entry.millis for entry in series):
+            raise PartialValueError(gap, 0)
+        return [replace(entry, gap=gap) for entry in series]
 
     async def _targets(self) -> Targets:
         scope = self._scope
@@ -123,8 +133,7 @@ class Lookup:
         return Targets(await self._server.query(promql.series_in(scope.namespace, promql.named("up"))))
 
     async def _reading(self) -> Reading | None:
-        relevant = promql.matcher("__name__", "=~", promql.any_of(names.relevant(self._metric)))
-        existing = await series_names(self._server, self._scope.select(relevant))
+        existing = await series_names(self._server, self._scope.select(_any_name(self._metric)))
         if self._metric in existing and self._metric.endswith(names.TOTAL) and await self._is_declared_gauge():
             return Reading(self._metric, is_rate=False)
         return names.choose(self._metric, existing)
@@ -184,13 +193,18 @@ class Lookup:
         return StepError(Step.NO_VALUE, f"the value of {reading.series} is NaN or infinite")
 
 
+def _any_name(metric: str) -> str:
+    """Return the matcher for the series that may provide a metric."""
+    return promql.matcher("__name__", "=~", promql.any_of(names.relevant(metric)))
+
+
 async def series_names(server: Server, query: str) -> Collection[str]:
     """Return the names of the current series in a query's result. Raises StepError."""
     return {series.labels["__name__"] for series in await server.query(f"count by (__name__) ({query})")}
 
 
 async def why_absent(
-    server: Server, scope: Scope, metric: str, up: Sequence[Series], *, as_series: bool = False
+    server: Server, scrapes: Scrapes, scope: Scope, metric: str, up: Sequence[Series], *, as_series: bool = False
 ) -> StepError:
     """Explain why a scope with the targets `up` lacks a metric or, with `as_series`, the series of that name."""
     existing = await series_names(server, scope.select())
@@ -201,13 +215,16 @@ async def why_absent(
     if metric in existing and not as_series:
         return StepError(Step.NO_SUCH_NAME, f"{metric} only ever grows, so use its rate{hint}")
     if REQUESTS_METRIC in names.relevant(metric):
-        return proxies.absent(scope.subject)
-    failing = [target for target in up if not target.value]
+        return no_request_count(scope.subject)
+    up = scrapes.expected(up)
+    gap = scrapes.gap_among(up)
     if scope.is_scraped_itself and not up:
         needs = 'pods need prometheus.io/scrape: "true" or a ServiceMonitor, and the series labels namespace and pod'
         return StepError(Step.NOT_SCRAPED, f"Prometheus does not scrape {scope.subject} ({needs}){hint}")
-    if scope.is_scraped_itself and len(failing) == len(up):
-        return idleness.scrape_failure(failing)
-    if failing:
-        hint += f"; {idleness.scrape_failure(failing)}"
+    if gap and scope.is_scraped_itself and not any(target.value for target in up):
+        return StepError(*gap)
+    if scope.is_total and (lost := await scrapes.gap(scope.select(_any_name(metric)))):
+        return StepError(*lost)
+    if gap:
+        hint += f"; {gap.message}"
     return StepError(Step.NO_SUCH_NAME, f"Prometheus has no metric {metric} for {scope.subject}{hint}")

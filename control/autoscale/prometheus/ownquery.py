@@ -3,6 +3,7 @@
 PromQL cannot tell an idle application from a mistyped name or a failed scrape: `… or vector(0)` gives 0 for all three.
 So a result without load is believed only if each metric that the query reads is exported or declared, none of its
 targets is down, and each rate has two samples. An empty result counts as 0 if the query reads nothing but unused counters.
+A result with load has the gaps of the metrics that it reads.
 """
 
 from __future__ import annotations
@@ -11,10 +12,12 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import Final
 
-from control.autoscale.prometheus import idleness, promql, proxies
+from control.autoscale import gaps
+from control.autoscale.prometheus import idleness, promql
 from control.autoscale.prometheus.lookup import Scope, series_names, why_absent
+from control.autoscale.prometheus.scrapes import Scrapes, no_request_count
 from control.autoscale.prometheus.server import Series, Server
-from control.autoscale.steps import Step, StepError
+from control.autoscale.steps import Gap, PartialValueError, Step, StepError
 from control.promql.confinement import Source, confine
 from control.promql.literals import QueryError
 from steersman_common.network.proxymetrics import REQUESTS_METRIC
@@ -26,8 +29,9 @@ TIMEOUT_S: Final = 3  # after which Prometheus abandons the query; a round of al
 class OwnQuery:
     """An autoscaler's query, restricted to its namespace. Creating and running it raise StepError."""
 
-    def __init__(self, server: Server, namespace: str, query: str) -> None:
+    def __init__(self, server: Server, scrapes: Scrapes, namespace: str, query: str) -> None:
         self._server = server
+        self._scrapes = scrapes
         self._namespace = namespace
         try:
             self._query = confine(query, namespace)
@@ -37,11 +41,14 @@ class OwnQuery:
     async def total(self) -> Series:
         """Return the query's only series. A sum of several would be wrong for a quantile, a ratio or a maximum."""
         result = await self._run(limit=1, remedy="aggregate them, as with sum() or max()")
+        gap = await self._gap(self._query.sources)
         if not any(series.is_usable and series.millis > 0 for series in result):
             unused = await self._check_sources(Scope.of_namespace(self._namespace))
             if unused and not result:
-                return Series({}, 0, unused[0].at)
-        return _usable(result)[0]
+                return Series({}, 0, unused[0].at, gap)
+        if gap and not any(series.is_usable for series in result):
+            raise StepError(*gap)
+        return replace(_usable(result)[0], gap=gap)
 
     async def by_pod(self, pods: Sequence[str]) -> dict[str, Series]:
         """Return the series of each pod that has one."""
@@ -65,7 +72,16 @@ class OwnQuery:
                     by_pod.pop(target.labels["pod"], None)
             if not any(series.is_usable and series.millis > 0 for series in by_pod.values()):
                 await self._check_sources(scope)
-        return {series.labels["pod"]: series for series in _usable(by_pod.values())}
+        # A pod without a value counts as missing. The proxies' requests belong to no pod.
+        gap = await self._gap([source for source in self._query.sources if source.name == REQUESTS_METRIC])
+        return {series.labels["pod"]: replace(series, gap=gap) for series in _usable(by_pod.values())}
+
+    async def _gap(self, sources: Sequence[Source]) -> Gap | None:
+        found = [
+            await self._scrapes.gap(selector, rate_range=rate_range, of_proxies=name == REQUESTS_METRIC)
+            for name, selector, _, rate_range in sources
+        ]
+        return gaps.most_serious(found)
 
     async def _run(self, *, limit: int, remedy: str) -> list[Series]:
         result = await self._server.unfiltered(f"topk({limit + 1}, {self._query.text})", TIMEOUT_S)
@@ -88,19 +104,17 @@ class OwnQuery:
                     Step.NO_VALUE, f"the rate of {source.name} needs two scrapes within {source.rate_range}"
                 )
         if source.name == REQUESTS_METRIC:  # it starts at 0, so an Ingress without series does not exist
-            if not (jobs := await server.query(f"0 * count by (job) ({source.selector})")):
-                raise proxies.absent("the query's selector")
-            await proxies.check_zero(server, jobs)
+            if not await series_names(server, source.selector):
+                raise no_request_count("the query's selector")
             return []
-        if scope.is_total:
-            await idleness.require_no_failed_source(server, namespace, source.selector)
         if await series_names(server, source.selector):
             return []
         up = await server.query(self._select("up", source.targets))
         if source.targets:
             scope = replace(scope, subject=f"the targets with {source.targets.removeprefix(',')}")
-            if scope.is_total and (failing := [target for target in up if not target.value]):
-                raise idleness.scrape_failure(failing)
+            if scope.is_total and (gap := self._scrapes.gap_among(up)):
+                is_idle = await idleness.declaring(server, namespace, source.name, [t for t in up if t.value])
+                raise PartialValueError(gap, 0) if is_idle else StepError(*gap)
         if declaring := await idleness.declaring(server, namespace, source.name, [t for t in up if t.value]):
             return declaring
         # Only the labels may match nothing, as for a queue that exists only while it has jobs. If the metric comes from
@@ -108,7 +122,7 @@ class OwnQuery:
         from_outside = f"{self._select(source.name)} unless on (job, instance) {self._select('up')}"
         if await series_names(server, f"{self._select(source.name, source.targets)} or {from_outside}"):
             return []
-        raise await why_absent(server, scope, source.name, scope.narrow(up), as_series=True)
+        raise await why_absent(server, self._scrapes, scope, source.name, scope.narrow(up), as_series=True)
 
     def _select(self, name: str, matchers: str = "") -> str:
         return promql.series_in(self._namespace, promql.named(name), matchers)

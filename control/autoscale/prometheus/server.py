@@ -10,7 +10,8 @@ from typing import Any, Final, NamedTuple, TypeVar
 import msgspec
 
 from control.autoscale.prometheus import promql
-from control.autoscale.steps import Step, StepError
+from control.autoscale.steps import Gap, Step, StepError
+from control.promql import history
 from steersman_common.prometheusconnection import Connection
 
 QUERY_ROUTE: Final = "/api/v1/query"
@@ -25,11 +26,12 @@ Fetch = Callable[[Connection, str, Mapping[str, str]], Awaitable[tuple[int, byte
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """One series of a query result."""
+    """One series of a query result. `gap` is that of the total which it is a part of."""
 
     labels: Mapping[str, str]
     value: float
     at: dt.datetime
+    gap: Gap | None = None
 
     @property
     def millis(self) -> int:
@@ -49,20 +51,29 @@ class Declaration(NamedTuple):
     type: str
 
 
-@dataclass(frozen=True, slots=True)
 class Server:
-    """One Prometheus. Its methods raise StepError."""
+    """One Prometheus, for the queries of one measurement. Its methods raise StepError.
 
-    connection: Connection
-    fetch: Fetch
+    With an `age`, instant queries read only those samples of `namespace` that are at most that old now.
+    """
+
+    def __init__(
+        self, connection: Connection, fetch: Fetch, namespace: str = "", age: dt.timedelta | None = None
+    ) -> None:
+        self._connection = connection
+        self._fetch = fetch
+        self._namespace = namespace
+        self._age = age
+        self._start: history.Start | None = None
 
     async def query(self, query: str) -> list[Series]:
         """Return the series of an instant query, without those that are NaN or infinite."""
-        return [series for series in await self._ask(QUERY_ROUTE, {"query": query}, _series) if series.is_usable]
+        parameters = {"query": await self._cut(query)}
+        return [series for series in await self._ask(QUERY_ROUTE, parameters, _series) if series.is_usable]
 
     async def unfiltered(self, query: str, timeout_s: int) -> list[Series]:
         """Return all series of an instant query, which Prometheus abandons after `timeout_s`."""
-        return await self._ask(QUERY_ROUTE, {"query": query, "timeout": f"{timeout_s}s"}, _series)
+        return await self._ask(QUERY_ROUTE, {"query": await self._cut(query), "timeout": f"{timeout_s}s"}, _series)
 
     async def values_over_time(self, query: str, start: int, end: int, step_s: int) -> dict[int, float]:
         """Return the finite values of a query for one series, by their time in seconds since 1970."""
@@ -77,10 +88,18 @@ class Server:
         except StepError:
             return []
 
+    async def _cut(self, query: str) -> str:
+        if self._age is None or history.reach(query, self._namespace) <= self._age:
+            return query
+        if self._start is None:  # samples have the time of Prometheus' clock, which may differ from this member's
+            clock = await self._ask(QUERY_ROUTE, {"query": "time()"}, lambda data: _series(data)[0])
+            self._start = history.Start(clock.at - self._age, self._age)
+        return history.cut(query, self._namespace, self._start)
+
     async def _ask(self, route: str, parameters: Mapping[str, str], parse: Callable[[Any], T]) -> T:
-        server = f"Prometheus at {self.connection.url}"
+        server = f"Prometheus at {self._connection.url}"
         try:
-            status, body = await self.fetch(self.connection, route, parameters)
+            status, body = await self._fetch(self._connection, route, parameters)
         except (OSError, TimeoutError) as error:
             message = f"cannot query {server}: {str(error) or 'timed out'}"
             raise StepError(Step.UNREACHABLE, message) from None
@@ -93,7 +112,7 @@ class Server:
             return parse(response["data"])
         except StepError:
             raise
-        except (msgspec.DecodeError, KeyError, TypeError, ValueError):
+        except (msgspec.DecodeError, LookupError, TypeError, ValueError):
             # The body is not quoted: it may come from another server, and the autoscaler's users read this message.
             raise StepError(Step.UNREACHABLE, f"invalid response from {server} (status {status})") from None
 

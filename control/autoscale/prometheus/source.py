@@ -1,14 +1,15 @@
 """Decides which Prometheus answers a metric, and how.
 
 A rule of `--autoscaler-metrics` answers its own metric, from the file's Prometheus. An autoscaler's own query and a
-lookup by name go to the Prometheus that the cluster's Secret names or, without that Secret, to the file's.
+lookup by name go to the Prometheus that the cluster's Secret names or, without that Secret, to the file's. These two read
+no sample from before their namespace was created.
 """
 
 from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, Protocol
 
 from control.autoscale.prometheus import names as metric_names
@@ -16,9 +17,13 @@ from control.autoscale.prometheus import promql
 from control.autoscale.prometheus.lookup import Lookup, Scope, series_names
 from control.autoscale.prometheus.ownquery import OwnQuery
 from control.autoscale.prometheus.rules import Configuration, CustomRule, ExternalRule, substitute
+from control.autoscale.prometheus.scrapes import Objects, Scrapes
 from control.autoscale.prometheus.server import Series, Server
 from control.autoscale.replicas import Sample
-from control.autoscale.steps import Step, StepError
+from control.autoscale.steps import PartialValueError, Step, StepError
+from control.promql.history import LOOKBACK
+from steersman._wallclock import is_future
+from steersman.clock import parse_time
 from steersman.document import Document
 from steersman.selectors import Selector
 from steersman_common import prometheusconnection
@@ -27,10 +32,11 @@ from steersman_common.prometheusconnection import Connection, InvalidConnectionE
 WINDOW: Final = dt.timedelta(minutes=1)  # the assumed averaging window; the real one is part of the query
 SECRET: Final = f"Secret {prometheusconnection.NAMESPACE}/{prometheusconnection.NAME}"
 NOT_CONNECTED: Final = "no Prometheus is connected to the autoscaler (steer monitoring install)"
+TIMESTAMP_PRECISION: Final = dt.timedelta(seconds=1)  # a creationTimestamp is rounded down
 OTHER_LABELS: Final = {"jobs.batch": "job_name"}  # as in kube-state-metrics; `job` is the scrape's
 
 
-class Cluster(Protocol):
+class Cluster(Objects, Protocol):
     """What a member knows and can reach."""
 
     def secret(self) -> Document | None:
@@ -89,9 +95,7 @@ class Prometheus:
         """Return the series of an external metric."""
         rule = self.external_rule(metric)
         if rule is None:
-            series, targets = await Lookup(self._server(), Scope.of_namespace(namespace), metric, labels).series(
-                itemized=True
-            )
+            series, targets = await self._lookup(Scope.of_namespace(namespace), metric, labels).series(itemized=True)
             return targets.once(series)
         series = await self._server_of_rules().query(substitute(rule.query, namespace, ".*", labels))
         if not series:
@@ -99,12 +103,15 @@ class Prometheus:
         return series
 
     async def query_total(self, namespace: str, query: str) -> int:
-        """Return the value of an autoscaler's own query, in thousandths."""
-        return (await OwnQuery(self._server(), namespace, query).total()).millis
+        """Return the value of an autoscaler's own query, in thousandths. Raises PartialValueError if it has a gap."""
+        series = await self._own_query(namespace, query).total()
+        if series.gap:
+            raise PartialValueError(series.gap, series.millis)
+        return series.millis
 
     async def query_by_pod(self, namespace: str, query: str, pods: Sequence[str]) -> Mapping[str, Sample]:
         """Return the values of an autoscaler's own query by pod name, omitting pods without one."""
-        by_pod = await OwnQuery(self._server(), namespace, query).by_pod(pods)
+        by_pod = await self._own_query(namespace, query).by_pod(pods)
         return {pod: _sum([series]) for pod, series in by_pod.items()}
 
     async def values_over_time(self, query: str, start: int, end: int, step_s: int) -> dict[int, float]:
@@ -113,9 +120,15 @@ class Prometheus:
 
     async def available(self, namespaces: Collection[str] | None, label: str) -> set[str]:
         """Return the metrics that need no rule, of the series that have a label. None stands for all namespaces."""
-        within = ".+" if namespaces is None else promql.any_of(namespaces)
-        terms = promql.matcher("namespace", "=~", within) + promql.matcher(label, "!=", "")
-        existing = await series_names(self._server(), f"{{{terms.removeprefix(',')}}}")
+        labelled = promql.matcher(label, "!=", "")
+        new = {name for name in namespaces or () if (age := self._age(name)) is not None and age < LOOKBACK}
+        within = ".+" if namespaces is None else promql.any_of(name for name in namespaces if name not in new)
+        existing: set[str] = set()
+        if within:
+            terms = promql.matcher("namespace", "=~", within) + labelled
+            existing.update(await series_names(self._server(), f"{{{terms.removeprefix(',')}}}"))
+        for name in new:
+            existing.update(await series_names(self._server(name), promql.series_in(name, labelled)))
         return metric_names.offered(existing, aliases=True)
 
     async def _by_rule(
@@ -134,7 +147,7 @@ class Prometheus:
         return samples
 
     async def _by_label(self, scope: Scope, metric: str, labels: Selector | None) -> dict[str, Sample]:
-        series, targets = await Lookup(self._server(), scope, metric, labels).series()
+        series, targets = await self._lookup(scope, metric, labels).series()
         by_object: dict[str, list[Series]] = {}
         for entry in series:
             by_object.setdefault(entry.labels.get(scope.label, scope.namespace), []).append(entry)
@@ -166,23 +179,42 @@ class Prometheus:
             raise failure
         for name, of_service in backends.items():
             if measured := [by_pod[pod] for pod in set(of_service) if pod in by_pod]:
-                samples[name] = Sample(sum(sample.value for sample in measured), measured[0].at, WINDOW)
+                samples[name] = replace(measured[0], value=sum(sample.value for sample in measured))
         return samples
 
-    def _server(self) -> Server:
+    def _lookup(self, scope: Scope, metric: str, labels: Selector | None) -> Lookup:
+        server = self._server(scope.namespace)
+        return Lookup(server, Scrapes(server, self.cluster, scope.namespace), scope, metric, labels)
+
+    def _own_query(self, namespace: str, query: str) -> OwnQuery:
+        server = self._server(namespace)
+        return OwnQuery(server, Scrapes(server, self.cluster, namespace), namespace, query)
+
+    def _age(self, namespace: str) -> dt.timedelta | None:
+        """Return the time for which a namespace has certainly existed. A wrong clock must not hide it for years."""
+        document = self.cluster.find("Namespace", "", namespace) if namespace else None
+        if document is None:
+            return None
+        created = parse_time(document["metadata"]["creationTimestamp"])
+        now = self.cluster.now()
+        return None if is_future(created, now) else now - created - TIMESTAMP_PRECISION
+
+    def _server(self, namespace: str = "") -> Server:
         try:
             secret = self.cluster.secret()
-            if secret is not None:
-                return Server(prometheusconnection.from_secret(secret), self.cluster.fetch)
+            connection = self._connection_of_rules() if secret is None else prometheusconnection.from_secret(secret)
         except InvalidConnectionError as error:
             raise StepError(Step.INVALID_CONNECTION, f"{SECRET} is invalid: {error}") from None
-        return self._server_of_rules()
+        return Server(connection, self.cluster.fetch, namespace, self._age(namespace))
 
     def _server_of_rules(self) -> Server:
+        return Server(self._connection_of_rules(), self.cluster.fetch)
+
+    def _connection_of_rules(self) -> Connection:
         if self.configuration is None:
             raise StepError(Step.NOT_CONNECTED, NOT_CONNECTED)
         try:
-            return Server(prometheusconnection.parse(self.configuration.prometheus), self.cluster.fetch)
+            return prometheusconnection.parse(self.configuration.prometheus)
         except InvalidConnectionError as error:
             raise StepError(Step.INVALID_CONNECTION, f"--autoscaler-metrics is invalid: {error}") from None
 
@@ -194,7 +226,7 @@ def _subject(label: str, names: Sequence[str]) -> str:
 
 
 def _sum(series: Sequence[Series]) -> Sample:
-    return Sample(sum(entry.millis for entry in series), series[0].at, WINDOW)
+    return Sample(sum(entry.millis for entry in series), series[0].at, WINDOW, series[0].gap)
 
 
 def _empty(rule: CustomRule | ExternalRule) -> StepError:

@@ -36,9 +36,9 @@ from steersman.types.core import ObjectReference, Taint, Toleration
 from steersman.types.meta import Condition
 from steersman_common.annotations import fenced_by_lease
 from steersman_common.pods import failover
-from steersman_common.wellknown import UNREACHABLE_TAINT
+from steersman_common.wellknown import OUT_OF_SERVICE_TAINT, UNREACHABLE_TAINT
 
-OUT_OF_SERVICE: Final = "node.kubernetes.io/out-of-service"
+OUT_OF_SERVICE: Final = OUT_OF_SERVICE_TAINT
 PER_ROUND: Final = 200  # the most evictions in one reconcile
 LOST: Final = Taint(key=UNREACHABLE_TAINT, effect=NO_EXECUTE)
 DEFAULT_TOLERATION: Final = Toleration(

@@ -19,14 +19,15 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from control.autoscale import steps
+from control.autoscale import gaps, steps
 from control.autoscale.adapters import Adapters, Ask
 from control.autoscale.cluster_sources import ClusterSources
 from control.autoscale.horizontal import GOT_SCALE, Condition, History, Outcome, evaluate, tolerances_of
 from control.autoscale.metrics_cache import MetricsCache
 from control.autoscale.prometheus.source import Prometheus
 from control.autoscale.proposals import Measurement, Scale, source_of
-from control.autoscale.replicas import PodMetricsInfo, UnusableMetricError
+from control.autoscale.replicas import PodMetricsInfo
+from control.autoscale.steps import UnusableMetricError
 from control.autoscale.surges import thresholds_of, without_start_ups
 from control.controllers.framework import conditions
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
@@ -46,7 +47,7 @@ from steersman._reconciliation.intents import (
 )
 from steersman.clock import parse_time, rfc3339
 from steersman.selectors import Selector, from_label_selector, parse
-from steersman.types import Namespace
+from steersman.types import Namespace, Node
 from steersman.types.autoscaling import CrossVersionObjectReference, HorizontalPodAutoscaler, MetricSpec
 from steersman_common import scaledtozero
 from steersman_common.newdefaults import is_on
@@ -166,7 +167,7 @@ def _write_status(view: View, outcome: Outcome, now: dt.datetime, plan: Plan) ->
     autoscaler = view.autoscaler
     status = autoscaler.status
     updated: Sequence[Any] = status.conditions
-    failed_step = _failed_step(view)
+    failed_step = _failed_step(view, outcome)
     if not failed_step:
         updated = conditions.drop(updated, steps.CONDITION)
     for condition in (*outcome.conditions, *_zero_condition(view, outcome), *failed_step):
@@ -206,12 +207,15 @@ def _zero_condition(view: View, outcome: Outcome) -> tuple[Condition, ...]:
     return ()
 
 
-def _failed_step(view: View) -> tuple[Condition, ...]:
+def _failed_step(view: View, outcome: Outcome) -> tuple[Condition, ...]:
     """Return the condition for the first metric that Prometheus could not provide, if there is one."""
     is_at_zero = view.scale is not None and view.scale.spec_replicas == 0
     for metric, measurement in zip(view.autoscaler.spec.metrics, view.measured, strict=False):
         if measurement.step is not None and not (is_at_zero and metric.type == "Pods"):
             return (Condition(steps.CONDITION, False, measurement.step.value, measurement.problem),)
+    for problem in outcome.problems:
+        if problem.gap is not None:
+            return (Condition(steps.CONDITION, False, problem.gap.step.value, problem.gap.message),)
     return ()
 
 
@@ -279,6 +283,8 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
         self._informers = context.informers
         self._autoscalers = context.cache(HorizontalPodAutoscaler)
         self._pods = context.cache(Pod)
+        self._nodes = context.cache(Node)
+        self._clock = context.clock
         self._namespaces = context.cache(Namespace)
         self._surges = options.metrics_cache.surges
         adapters = Adapters(options.ask_adapters)
@@ -359,7 +365,20 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
         measured = await asyncio.gather(
             *(self._measure(autoscaler, selector, metric, pods) for metric in autoscaler.spec.metrics)
         )
-        return self._with_surges(replace(view, measured=tuple(measured)))
+        return self._with_surges(replace(view, measured=tuple(map(self._with_gap, measured))))
+
+    def _with_gap(self, measurement: Measurement) -> Measurement:
+        """Find the gap in a metric of pods. One without a sample counts as missing anyway, but not if it was replaced."""
+        samples = measurement.samples
+        if not samples:
+            return measurement
+        unreported = [
+            gaps.Unreported(f"pod {pod.name}", self._nodes.get("", pod.node))
+            for pod in measurement.pods
+            if pod.name not in samples and pod.phase == "Running"
+        ]
+        of_pods = gaps.first_gap(unreported, self._clock.now())
+        return replace(measurement, gap=gaps.most_serious([of_pods, *(sample.gap for sample in samples.values())]))
 
     def _with_surges(self, view: View) -> View:
         """Set an autoscaler's CPU thresholds, and put the current surges into its measurements."""
@@ -416,6 +435,8 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
                     case "External":
                         value = await sources.external(namespace, source.metric.name, _metric_selector(source))
                         return Measurement(value=value, pods=pod_infos)
+        except steps.PartialValueError as error:
+            return Measurement(value=error.value, pods=pod_infos, gap=error.gap)
         except steps.StepError as error:
             return Measurement(problem=_step_problem(error, metric, pods), pods=pod_infos, step=error.step)
         except UnusableMetricError as error:

@@ -52,6 +52,8 @@ def _is_warming_up(autoscaler: HorizontalPodAutoscaler, failed: Condition, clust
     """Whether a failed step may only mean that the pods are new. A rate needs several scrapes."""
     if failed.reason == steps.Step.NO_VALUE:
         return not cluster.has_passed(2 * FIRST_SCRAPE_S, failed.last_transition_time)
+    if failed.reason == steps.Step.NODE_SILENT:  # until the node returns, or its pods are replaced
+        return True
     if failed.reason not in (steps.Step.NOT_SCRAPED, steps.Step.SCRAPE_FAILS):
         return False
     newest = max((pod.status.start_time or "" for pod in cluster.objects.list(Pod, autoscaler.namespace)), default="")

@@ -47,6 +47,8 @@ GAUGES: dict[str, dict[str, Any]] = {
     "filtered": {"# TYPE dropped_total": "counter", "dropped_total": 5},
     "empty": {"waiting": 0},
     "dies": {"waiting": 9},
+    "quiet": {"waiting": 1},
+    "lost": {"waiting": 9},
 }
 RATES: dict[str, dict[str, int]] = {
     "web": {
@@ -89,6 +91,8 @@ TARGETS: list[tuple[str, dict[str, str]]] = [
     ("filtered", _target("filtered", "idle")),
     ("empty", _target("a", "shards")),
     ("dies", _target("b", "shards")),
+    ("quiet", _target("a", "partial")),
+    ("lost", _target("b", "partial")),
     ("stays", _target("stays", "rollout")),
     ("leaves", _target("leaves", "rollout")),
 ]

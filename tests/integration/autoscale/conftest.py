@@ -12,7 +12,7 @@ import pytest
 from aiohttp import web
 
 from steersman_common import prometheusconnection
-from tests.integration.autoscale.applications import PREFIX, SECRETS, TARGETS, page, publish
+from tests.integration.autoscale.applications import PREFIX, SECRETS, TARGETS, page, publish, total
 from tests.integration.served import InProcessCluster
 from tests.support.ports import free_ports
 
@@ -59,7 +59,7 @@ async def prometheus_port(tmp_path_factory: Any, vanished: set[str]) -> AsyncIte
 
 @pytest.fixture(scope="session")
 async def connected(prometheus_port: int, tmp_path_factory: Any) -> AsyncIterator[InProcessCluster]:
-    """A member that reaches Prometheus through a Service, once every target has been scraped three times."""
+    """A member that reaches Prometheus through a Service, once the namespaces have three scrapes of every target."""
     async with InProcessCluster(tmp_path_factory.mktemp("member"), 1, autoscaler_sync_s=1.0) as cluster:
         rest = cluster.rest()
         for namespace in {labels["namespace"] for _, labels in TARGETS}:
@@ -68,5 +68,6 @@ async def connected(prometheus_port: int, tmp_path_factory: Any) -> AsyncIterato
         url = f"http://prometheus.default.svc.cluster.local:9090{PREFIX}"
         await rest.made(SECRETS, prometheusconnection.secret(url))
         path = "/apis/external.metrics.k8s.io/v1beta1/namespaces/shop/seconds_since_start"
-        await rest.until(path, lambda answer: any(int(item["value"]) >= 4 for item in answer.json.get("items", ())))
+        first = total(await rest.until(path, lambda answer: answer.json.get("items")))
+        await rest.until(path, lambda answer: total(answer) >= first + 4)
         yield cluster

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import datetime as dt
+
 import aiohttp
 import pytest
 
@@ -10,16 +12,25 @@ from control.autoscale.prometheus.rules import Configuration
 from control.autoscale.prometheus.source import Prometheus
 from control.autoscale.steps import Step, StepError
 from control.promql.annotations import PREFIX as ANNOTATION
+from steersman.clock import rfc3339
+from steersman_common.nodes.recovery import RECOVERED_OUTAGE
 from tests.integration.autoscale.applications import EXTERNAL, PREFIX, autoscale
 
 pytestmark = pytest.mark.slow
 LATENCY = "histogram_quantile(0.95, sum by (le) (rate(latency_bucket[1m])))"
 RATE_BY_POD = "sum by (pod) (irate(http_requests_total[1m]))"
+AT_ONCE = {"policies": [{"type": "Pods", "value": 20, "periodSeconds": 1}]}
 METRIC = {"metric": {"name": "longest"}, "target": {"type": "AverageValue", "averageValue": "1"}}
 
 
 class Direct:
     """A cluster that reaches Prometheus at its URL."""
+
+    def now(self):
+        return dt.datetime.now(dt.UTC)
+
+    def find(self, _kind, _namespace, _name):
+        return None
 
     def secret(self):
         return None
@@ -110,6 +121,42 @@ async def test_failed_scrape_of_the_busy_source_is_not_zero(connected, prometheu
     assert "fails to scrape pod b" in answer.message
     with pytest.raises(StepError, match="fails to scrape pod b"):
         await prometheus.query_total("shards", "sum(waiting)")
+
+
+async def test_total_that_lacks_a_source_keeps_the_pods_until_its_node_is_recovered(connected, vanished):
+    """As in KEDA's issue 3065, Prometheus loses a busy target. As in Knative's issue 12484, that target never returns."""
+    rest = connected.rest()
+    metric = {"type": "External", "external": METRIC | {"metric": {"name": "waiting"}}}
+    annotations = {f"{ANNOTATION}waiting": "sum(waiting)"}
+    paths = [
+        await autoscale(rest, "by-name", metric, "partial"),
+        await autoscale(rest, "by-query", metric, "partial", annotations=annotations),
+    ]
+
+    async def merge(path, patch):
+        assert (await rest.ask("PATCH", path, patch, Content_Type="application/merge-patch+json")).status == 200
+
+    async def until(replicas, reason):
+        for path in paths:
+            await rest.until(path, lambda answer: reason in answer.body.decode())
+            await rest.until(path, lambda answer: answer.json["status"]["desiredReplicas"] == replicas)
+
+    for path in paths:
+        await merge(path, {"spec": {"behavior": {"scaleDown": {"stabilizationWindowSeconds": 0}, "scaleUp": AT_ONCE}}})
+    await until(10, "ValidMetricFound")
+    vanished.add("lost")
+    await until(10, "fails to scrape pod b")
+
+    since = rfc3339(dt.datetime.now(dt.UTC))
+    ready = {"type": "Ready", "status": "Unknown", "lastTransitionTime": since}
+    await rest.made("/api/v1/nodes", {"metadata": {"name": "dead"}, "status": {"conditions": [ready]}})
+    spec = {"nodeName": "dead", "containers": [{"name": "c", "image": "i"}]}
+    await rest.made("/api/v1/namespaces/partial/pods", {"metadata": {"name": "b"}, "spec": spec})
+    await until(10, "node dead is silent, so the load of pod b is unknown")
+    assert "FailedGet" not in (await rest.get(paths[0])).body.decode()
+
+    await merge("/api/v1/nodes/dead", {"metadata": {"annotations": {RECOVERED_OUTAGE: since}}})
+    await until(1, "ValidMetricFound")
 
 
 async def test_autoscaler_follows_its_annotation(connected):

@@ -6,6 +6,7 @@ each query. Without their string literals, the queries must equal those for harm
 
 from __future__ import annotations
 
+import datetime as dt
 import json
 import random
 import re
@@ -22,6 +23,7 @@ from tests.integration.autoscale.applications import PREFIX
 
 pytestmark = pytest.mark.slow
 FRAGMENTS = ['"', "'", "`", "\\", "{", "}", ")", ",", "#", "\n", "|", ".*", " or ", 'namespace="bank"', "\ufffd", "\0"]
+NODE_TARGETS = '{__name__="up",namespace=""}'  # only their failures are revealed
 CASES = 10  # for each resource
 LITERAL = re.compile(r'"(?:[^"\\]|\\.)*"')
 
@@ -32,6 +34,12 @@ class Recorder:
     def __init__(self, series):
         self.series = series
         self.queries = []
+
+    def now(self):
+        return dt.datetime.now(dt.UTC)
+
+    def find(self, _kind, _namespace, _name):
+        return None
 
     def secret(self):
         return None
@@ -70,6 +78,7 @@ async def structure(session, query):
     async with session.get(f"{PREFIX}/api/v1/format_query", params={"query": query}) as response:
         assert response.status == 200, (query, await response.text())
         printed = (await response.json())["data"]
+    printed = printed.replace(NODE_TARGETS, "up")
     masked = LITERAL.sub(lambda literal: "SHOP" if literal[0] == '"shop"' else "TEXT", printed)
     selectors = re.findall(r"\{[^{}]*\}", masked)
     assert selectors

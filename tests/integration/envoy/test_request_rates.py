@@ -15,6 +15,7 @@ import yaml
 from aiohttp import web
 
 from control.insight.targets import Objects, groups
+from steersman.clock import SystemClock, rfc3339
 from steersman_common import prometheusconnection
 from tests.integration.autoscale.applications import CUSTOM, EXTERNAL, SECRETS, total
 from tests.integration.envoy.conftest import Node
@@ -30,6 +31,7 @@ EXTERNAL_RATE = f"{EXTERNAL}/namespaces/default/{METRIC}?labelSelector=ingress%3
 INGRESS_RATE = f"{CUSTOM}/namespaces/default/ingresses.networking.k8s.io/shop.v2/{METRIC}"
 ROUTE_RATE = f"{CUSTOM}/namespaces/default/httproutes.gateway.networking.k8s.io/web/{METRIC}"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
+AUTOSCALERS = "/apis/autoscaling/v2/namespaces/default/horizontalpodautoscalers"
 QUERY = 'sum(rate(steersman_ingress_requests_total{ingress="shop.v2"}[4s]))'
 SHOP = {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "name": "shop.v2"}
 SOURCES = {  # by the name of a Deployment
@@ -39,14 +41,17 @@ SOURCES = {  # by the name of a Deployment
 }
 
 
+def reasons(autoscaler: Any) -> dict[str, str]:
+    return {entry["type"]: entry["reason"] for entry in autoscaler["status"].get("conditions", ())}
+
+
 @dataclass
 class Cluster:
-    """Two nodes, whose Service web has no pod. Scrapes of the `unreachable` fail, and the `failed` are not ready."""
+    """Two nodes, whose Service web has no pod. Scrapes of the `unreachable` fail."""
 
     nodes: dict[str, Node]
     rest: Any = None
     unreachable: set[str] = field(default_factory=set)
-    failed: set[str] = field(default_factory=set)
 
     async def serve_prometheus(self, request: web.Request) -> web.Response:
         """Answer Prometheus in the place of the control plane."""
@@ -54,9 +59,6 @@ class Cluster:
             status = {"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}]}
             nodes = [{"metadata": {"name": name}, "status": status} for name in self.nodes]
             return web.json_response(groups("node", Objects({"Node": nodes})))
-        if request.path == "/metrics/state":
-            series = 'kube_node_status_condition{{node="{}",condition="Ready",status="true"}} {:d}\n'
-            return web.Response(text="".join(series.format(name, name not in self.failed) for name in self.nodes))
         name = request.path.split("/")[4]
         if name in self.unreachable:
             return web.Response(status=503)
@@ -87,12 +89,21 @@ class Cluster:
             "behavior": {"scaleDown": {"stabilizationWindowSeconds": 0}},
         }
         metadata = {"name": name, "annotations": {"query.steersman.io/requests": QUERY} if name == "query" else {}}
-        autoscalers = "/apis/autoscaling/v2/namespaces/default/horizontalpodautoscalers"
-        await self.rest.made(autoscalers, {"metadata": metadata, "spec": spec})
+        await self.rest.made(AUTOSCALERS, {"metadata": metadata, "spec": spec})
 
     async def until_replicas(self, replicas: int) -> None:
         for name in SOURCES:
             await self.rest.until(f"{DEPLOYMENTS}/{name}", lambda answer: answer.json["spec"]["replicas"] == replicas)
+
+    async def until_condition(self, kind: str, reason: str) -> None:
+        for name in SOURCES:
+            await self.rest.until(f"{AUTOSCALERS}/{name}", lambda answer: reasons(answer.json).get(kind) == reason)
+
+    async def silence(self, name: str) -> None:
+        """Make a node silent, while its proxy goes on serving."""
+        ready = {"type": "Ready", "status": "Unknown", "lastTransitionTime": rfc3339(SystemClock().now())}
+        await self.rest.made("/api/v1/nodes", {"metadata": {"name": name}, "status": {"conditions": [ready]}})
+        self.unreachable.add(name)
 
     @asynccontextmanager
     async def load(self, session: aiohttp.ClientSession, name: str) -> AsyncIterator[None]:
@@ -119,8 +130,7 @@ async def cluster(tmp_path: Path) -> AsyncIterator[Cluster]:
         control_plane = f"127.0.0.1:{await node.backend(cluster.serve_prometheus)}"
         address = f"127.0.0.1:{free_ports(1)[0]}"
         config = yaml.safe_load(local_configuration(2, control_plane, address))
-        jobs = ("envoy", "kube-state-metrics")
-        config["scrape_configs"] = [job for job in config["scrape_configs"] if job["job_name"] in jobs]
+        config["scrape_configs"] = [job for job in config["scrape_configs"] if job["job_name"] == "envoy"]
         (tmp_path / "prometheus.yml").write_text(yaml.safe_dump(config))
         prometheus = await asyncio.create_subprocess_exec(
             "prometheus",
@@ -171,9 +181,25 @@ async def test_failed_scrape_is_no_zero(cluster: Cluster, session: aiohttp.Clien
     async with cluster.load(session, "b"):
         await cluster.until_rate(INGRESS_RATE)
 
-    cluster.failed = {"a"}
-    await cluster.until_zero(INGRESS_RATE)
-
     cluster.unreachable = {"a", "b"}
     for path in (INGRESS_RATE, EXTERNAL_RATE):
         await cluster.until_error(path, "none is scraped")
+
+
+async def test_silent_proxy_blocks_only_scaling_down(cluster: Cluster, session: aiohttp.ClientSession) -> None:
+    """As in Knative's issue 8610 and KEDA's issue 3065, where lost scrapes counted as no load."""
+    for name in SOURCES:
+        await cluster.autoscale(name)
+    await cluster.until_replicas(0)
+    await cluster.silence("a")
+    await cluster.until_condition("ScalingLimited", "NodeSilent")
+    async with cluster.load(session, "b"):
+        await cluster.until_replicas(3)
+        await cluster.until_condition("ScalingLimited", "TooManyReplicas")
+    await cluster.until_condition("ScalingLimited", "NodeSilent")
+    await cluster.until_condition("ScalingActive", "ValidMetricFound")
+    await cluster.until_replicas(3)
+
+    assert (await cluster.rest.ask("DELETE", "/api/v1/nodes/a")).status == 200
+    await cluster.nodes.pop("a").stop()
+    await cluster.until_replicas(0)

@@ -34,7 +34,7 @@ NODE_FAILED = {'kube_node_status_condition{condition="Ready",status="true",node=
         pytest.param(requests("a", "7x40"), 0, id="idle"),
         pytest.param(requests("a", "0+15x36 stale"), None, id="no longer reported"),
         pytest.param(FIRST | NOT_SCRAPED, None, id="a proxy is not scraped"),
-        pytest.param(FIRST | NOT_SCRAPED | NODE_FAILED, 1, id="a failed node serves nothing"),
+        pytest.param(FIRST | NOT_SCRAPED | NODE_FAILED, None, id="a silent node may still serve"),
     ],
 )
 def test_rate_is_complete_or_absent(tmp_path: Path, series: Series, rate: float | None) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import datetime as dt
 import json
 from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Any
@@ -32,6 +33,12 @@ class Monitoring:
     def __init__(self) -> None:
         self.dead = False
         self.series: dict[str, list[tuple[dict[str, str], float]]] = {}
+
+    def now(self) -> dt.datetime:
+        return dt.datetime.now(dt.UTC)
+
+    def find(self, _kind: str, _namespace: str, _name: str) -> None:
+        return None
 
     def secret(self) -> None:
         return None
@@ -215,6 +222,44 @@ async def test_the_silence_of_a_lost_node_is_no_reason_to_scale(scaled: Scaled, 
         await scaled.rounds(1)
         assert await scaled.replicas() == 4
     assert not lost & {pod.name for pod in scaled.world.ready()}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("ending", ["deleted", "an hour"])
+async def test_replaced_pods_of_a_silent_node_block_scaling_down_by_cpu(scaled: Scaled, ending: str) -> None:
+    await scaled.by(CPU)
+    scaled.world.nodes.alive.discard("node-2")
+    await scaled.world.advance(700, step=10.0)
+    assert len(scaled.world.ready(app="web")) == 4
+    scaled.loaded(20)
+    await scaled.rounds(4)
+    conditions = await scaled.conditions()
+    assert await scaled.replicas() == 4
+    assert (conditions["ScalingActive"][0], conditions["ScalingLimited"][1]) == ("True", "NodeSilent")
+    if ending == "deleted":
+        await scaled.world.client.delete("nodes", "node-2")
+    else:
+        await scaled.world.advance(3000, step=30.0)
+    await scaled.rounds(4)
+    assert await scaled.replicas() == 1
+
+
+async def test_silent_node_does_not_block_a_metric_that_it_cannot_carry(scaled: Scaled) -> None:
+    scaled.world.nodes.alive.discard("node-2")
+    await scaled.rounds()
+    scaled.monitoring.series = {"queue": [({}, 1.0)]}
+    await scaled.by(QUEUE)
+    assert await scaled.replicas() == 1
+
+
+async def test_lowering_min_replicas_while_prometheus_is_down_removes_no_pod(scaled: Scaled) -> None:
+    """Kubernetes' issues 105187 and 99394."""
+    scaled.loaded(20)
+    scaled.monitoring.series = {"queue": [({}, 1.0)]}
+    await scaled.by(CPU, QUEUE, low=4)
+    scaled.monitoring.dead = True
+    await scaled.by(CPU, QUEUE, low=1)
+    assert await scaled.replicas() == 4
 
 
 async def test_two_autoscalers_of_the_same_pods_stop_and_name_each_other(scaled: Scaled) -> None:

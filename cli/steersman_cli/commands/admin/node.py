@@ -14,7 +14,7 @@ from steersman import config as configuration
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy, parse_time
 from steersman.errors import ApiError
-from steersman.types import Pod
+from steersman.types import Node, Pod
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.commands.admin.reboots.steps import reboot_step
 from steersman_cli.framework.confirmation import confirm, yes_option
@@ -23,7 +23,17 @@ from steersman_cli.framework.output import DATA_FORMATS, aligned, format_option,
 from steersman_cli.framework.progress import TransferProgress, on_interrupt, transfer_progress
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
-from steersman_common.nodes.recovery import BLOCKED, DELETE, DONE, KEEP, REPLACE, RESTORE, START_EMPTY
+from steersman_common.nodes.recovery import (
+    BLOCKED,
+    DELETE,
+    DONE,
+    KEEP,
+    RECOVERED_OUTAGE,
+    REPLACE,
+    RESTORE,
+    START_EMPTY,
+    outage_of,
+)
 from steersman_common.notfound import or_none
 from steersman_common.text.durations import human_duration
 from steersman_common.text.shell import shell_command
@@ -134,11 +144,24 @@ def recover(
             print_line(line, err=output in DATA_FORMATS)
     elif not has_work and not problems:
         print_line(f"Nothing is left to recover from {name}.", err=output in DATA_FORMATS)
+    if not dry_run and (has_work or not problems):
+        print_warnings(session.run(lambda client: _declare_dead(client, name)))
     if output in DATA_FORMATS:
         print_data(output, MessageToDict(plan))
     if problems:
         verb = "cannot be" if dry_run or not has_work else "was not"
         raise click.ClickException("\n  ".join([f"{name} {verb} recovered completely:", *problems]))
+
+
+async def _declare_dead(client: AsyncClient, name: str) -> list[str]:
+    """Let autoscalers stop waiting for a node's metrics. Return the warnings."""
+    try:
+        node = await or_none(client.get(Node, name))
+        if node is not None and (outage := outage_of(node)):
+            await client.patch(Node, name, {"metadata": {"annotations": {RECOVERED_OUTAGE: outage}}})
+    except ApiError as error:
+        return [f"autoscalers may not scale down during the first hour of the outage: cannot annotate {name}: {error}"]
+    return []
 
 
 def _claim_key(claim: str, namespace: str) -> str:

@@ -82,7 +82,7 @@ def test_a_metric_that_is_missing_never_lowers_the_number() -> None:
     assert up.replicas == 4
     assert up.metrics[1] == {"type": ""}, "the place of the second metric"
     why = "unable to get external metric queue: no metrics returned from the query"
-    assert up.problems == (("FailedGetExternalMetric", why, "queue external metric value"),)
+    assert up.problems == (("FailedGetExternalMetric", why, "queue external metric value", None),)
 
 
 @pytest.mark.parametrize("measured", [Measurement(problem="the Prometheus at … does not answer"), use()])

@@ -17,7 +17,7 @@ from control.autoscale.prometheus.rules import (
     read_configuration,
 )
 from control.autoscale.prometheus.source import Prometheus
-from control.autoscale.replicas import UnusableMetricError
+from control.autoscale.steps import UnusableMetricError
 from steersman.selectors import parse
 
 CONFIGURATION = Configuration(

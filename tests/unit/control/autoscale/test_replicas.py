@@ -11,12 +11,12 @@ from control.autoscale.replicas import (
     PodMetricsInfo,
     Sample,
     Tolerances,
-    UnusableMetricError,
     by_average,
     by_total,
     by_utilization,
     by_value,
 )
+from control.autoscale.steps import UnusableMetricError
 
 NOW = dt.datetime(2026, 3, 1, 12, tzinfo=dt.UTC)
 LONG_AGO = NOW - dt.timedelta(hours=1)

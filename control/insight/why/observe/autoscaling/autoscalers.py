@@ -10,7 +10,8 @@ from control.autoscale import steps
 from control.autoscale.adapters import CUSTOM, EXTERNAL
 from control.autoscale.proposals import source_of
 from control.autoscale.reasons import choice_of
-from control.autoscale.replicas import MissingRequestError, UnusableMetricError, request_of
+from control.autoscale.replicas import MissingRequestError, request_of
+from control.autoscale.steps import UnusableMetricError
 from control.controllers.workloads.podautoscaler import kind_of, metrics_info
 from control.insight.health.autoscalers import lacks_pods
 from control.insight.ref import Ref
@@ -144,6 +145,9 @@ def _choice(view: View, autoscaler: HorizontalPodAutoscaler) -> Explanation:
     stored = view.get(autoscaler.KIND, autoscaler.namespace, autoscaler.name) or {}
     choice = choice_of(autoscaler, stored.get("status", {}).get("currentMetrics") or ())
     state = f"keeps {target.kind} {target.name} at {several(autoscaler.status.current_replicas, 'pod')}"
+    limited = _condition(autoscaler, "ScalingLimited")
+    if limited is not None and limited.reason == steps.Step.NODE_SILENT:
+        return note(state, quoted("metric-on-silent-node", limited.message), custommetrics.for_silence())
     if not choice.limit:
         return Explanation(grade=Grade.FINE, state=state, cause=quoted("follows-metrics", choice.reason))
     if choice.limit == "minReplicas":

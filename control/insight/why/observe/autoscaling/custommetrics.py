@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import datetime as dt
 from collections.abc import Sequence
 from dataclasses import replace
 
+from control.autoscale.gaps import MAX_SILENCE
 from control.autoscale.proposals import custom_metric_names
 from control.autoscale.steps import Step
 from control.controllers.workloads.podautoscaler import kind_of
@@ -21,6 +23,7 @@ from steersman.types import Pod, Service
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.meta import Condition
 from steersman_common import prometheusconnection
+from steersman_common.nodes.recovery import RECOVER
 from steersman_common.wellknown import PROMETHEUS_SCRAPE
 
 
@@ -33,6 +36,14 @@ def _misnamed_query(autoscaler: HorizontalPodAutoscaler) -> tuple[str, str] | No
             if is_misnamed and PREFIX + name not in annotations:
                 return key, PREFIX + name
     return None
+
+
+def for_silence() -> str:
+    """Return the remedy for a metric that lacks the share of a silent node."""
+    minutes = MAX_SILENCE // dt.timedelta(minutes=1)
+    return (
+        f"start or repair that node. If it is dead, run `{RECOVER}`, or wait until it is silent for {minutes} minutes"
+    )
 
 
 def explain(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, state: str) -> Explanation:
@@ -72,6 +83,9 @@ def explain(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, 
         case Step.PROXY_NOT_SCRAPED:
             text = "check the name of the Ingress or route, and that Prometheus scrapes the job envoy on every node"
             return wrong(state, quoted("proxy-not-scraped", message), advise(text, "steer monitoring status"))
+        case Step.NODE_SILENT:
+            is_waiting = of_autoscaler(autoscaler, cluster_of(view)).state is State.WAITING
+            return (waiting if is_waiting else wrong)(state, quoted("metric-on-silent-node", message), for_silence())
         case Step.NO_SUCH_NAME:
             cause = quoted("metric-not-found", message)
             return wrong(state, cause, Fix("correct the metric's name, or make the application export it", own))

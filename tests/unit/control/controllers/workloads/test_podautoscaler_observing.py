@@ -8,7 +8,8 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from control.autoscale.proposals import Measurement, Scale
-from control.autoscale.replicas import PodMetricsInfo, UnusableMetricError
+from control.autoscale.replicas import PodMetricsInfo, Sample
+from control.autoscale.steps import UnusableMetricError
 from control.controllers.workloads import podautoscaler
 from steersman import ApiError
 from steersman._reconciliation.intents import Failure, Patch, RecordEvent
@@ -21,6 +22,8 @@ from tests.unit.control.controllers.workloads.intents import DELETING, NOON, con
 TARGET = {"type": "AverageValue", "averageValue": "1"}
 METRIC = {"metric": {"name": "m", "selector": {"matchLabels": {"a": "b"}}}, "target": TARGET}
 EXTERNAL = {"type": "External", "external": METRIC}
+SAMPLES = {"p": Sample(5000, parse_time(NOON))}
+ANSWERS = {"resource": SAMPLES, "pods": SAMPLES, "object": 5000, "external": 5000}
 SCALE = {"spec": {"replicas": 2}, "status": {"replicas": 3, "selector": "app=web"}}
 GOT_SCALE = "AbleToScale True SucceededGetScale the HPA controller was able to get the target's current scale"
 
@@ -37,10 +40,10 @@ def autoscaler(name="h", target="web", metric=EXTERNAL, status=None, **metadata)
 def cluster():
     """A controller whose metric sources all answer with 5."""
     client, informers = SimpleNamespace(get=AsyncMock(return_value=SCALE)), SimpleNamespace(find=lambda *_: None)
-    caches = Caches(client=client, informers=informers, enqueue=Mock())
+    caches = Caches(client=client, informers=informers, enqueue=Mock(), clock=Mock())
     caches.controller = podautoscaler.HorizontalPodAutoscalerController(caches, podautoscaler.Options(Mock(), sync_s=7))
     caches.sources = caches.controller._sources = SimpleNamespace(
-        **{name: AsyncMock(return_value=5000) for name in ("resource", "pods", "object", "external")}
+        **{name: AsyncMock(return_value=value) for name, value in ANSWERS.items()}
     )
     caches.controller.watch(caches.enqueue)
     caches.observe = lambda name="h", failure=None: caches.controller.observe(("default", name), failure)
@@ -83,7 +86,7 @@ async def test_each_kind_of_metric_asks_its_source(cluster, pod, metric, source,
     )
     assert (view.scale, view.measured, view.sync_s) == (
         Scale(2, 3, "app=web"),
-        (Measurement(pods=(info,), **{field: 5000}),),
+        (Measurement(pods=(info,), **{field: ANSWERS[source]}),),
         7,
     )
 

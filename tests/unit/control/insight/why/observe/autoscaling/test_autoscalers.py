@@ -165,6 +165,17 @@ def test_a_missing_metric_is_reported_while_another_one_works():
     assert (answer.state, answer.cause) == ("wrong", "words")
 
 
+def test_autoscaler_that_waits_for_a_silent_node_is_not_broken():
+    answer = ask(autoscaled(FROM_CPU, ("ScalingLimited", "True", Step.NODE_SILENT.value, "node a is silent")))
+    assert (answer.state, answer.cause) == ("fine", "node a is silent")
+    assert "steer node recover" in answer.fix
+
+
+def test_metric_whose_only_source_is_on_a_silent_node_needs_no_annotation():
+    answer = ask(without_metric(Step.NODE_SILENT))
+    assert (answer.state, answer.code) == ("waiting", "metric-on-silent-node")
+
+
 def at_zero(active):
     conditions = (active, (CONDITION, "False", Step.NOT_SCRAPED.value, "words"), ("ScaledToZero", "True", "", ""))
     world = autoscaled(*conditions, replicas=0, minReplicas=0)
