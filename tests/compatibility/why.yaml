@@ -460,6 +460,7 @@ reason NoStatus: produced
 reason NodeNotReady: produced
 reason NodeProblem: produced
 reason NotBound: produced
+reason NotJudged: produced
 reason NotObserved: produced
 reason NotReady: produced
 reason NotServed: produced

@@ -10,12 +10,12 @@ from __future__ import annotations
 import datetime as dt
 import logging
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from control.insight.health.cluster import Cluster
 from control.insight.health.judge import survey
-from control.insight.health.result import Health, State
+from control.insight.health.result import NOT_JUDGED, Health, State
 from control.insight.health.snapshot import Scope, Snapshot, Stamp, name_of
 from control.insight.ref import Ref
 from control.registry import Resource
@@ -77,15 +77,20 @@ def _is_current(results: Results, snapshot: Snapshot, now: Moment) -> bool:
 def _judge(resource: Resource, namespace: str, snapshot: Snapshot, now: Moment) -> Results:
     snapshot.reads = set()
     cluster = Cluster(snapshot, now.time)
-    counts: Counter[State] = Counter()
-    problems = []
     try:
-        for subject, health in survey(resource, namespace, cluster):
-            counts[health.state] += 1
-            if health.state is not State.FINE:
-                problems.append((subject, health._replace(message="")))
+        judged = list(survey(resource, namespace, cluster))
     except Exception:
-        # A malformed object must not hide the health of other kinds.
+        # A malformed object must not hide the health of other kinds, nor make its own kind look fine.
         log.exception("cannot judge the health of %s in namespace %r", resource.qualified, namespace)
+        judged = [(subject, NOT_JUDGED) for subject in _stored_refs(resource, namespace, snapshot)]
+    counts = Counter(health.state for _, health in judged)
+    problems = [(subject, health._replace(message="")) for subject, health in judged if health.state is not State.FINE]
     stamps = {scope: snapshot.stamp(scope) for scope in snapshot.reads}
     return Results(counts, problems, stamps, now, cluster.next_deadline)
+
+
+def _stored_refs(resource: Resource, namespace: str, snapshot: Snapshot) -> Iterator[Ref]:
+    """Name the objects by their keys, without decoding them."""
+    snapshot.reads.add((name_of(resource), namespace))
+    for kv in snapshot.stored_in(name_of(resource), namespace):
+        yield Ref.to(resource.api_version, resource.kind, namespace, kv.key.rpartition("/")[2])

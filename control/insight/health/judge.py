@@ -52,7 +52,7 @@ from control.insight.health import (
 from control.insight.health.cluster import Cluster
 from control.insight.health.conventions.signs import Sign
 from control.insight.health.relations import workload_of
-from control.insight.health.result import HEALTHY, Health, Reason, State, unknown, worst
+from control.insight.health.result import HEALTHY, NOT_JUDGED, Health, State, worst
 from control.insight.ref import Ref
 from control.registry import Resource
 from steersman import types
@@ -158,7 +158,7 @@ def _guarded(subject: Ref, judge: Callable[..., Health], *arguments: object) -> 
         return judge(*arguments)
     except Exception:
         log.exception("cannot judge the health of %s in namespace %r", subject, subject.namespace)
-        return unknown(Reason.NO_STATUS, "its health cannot be judged: see the member's log")
+        return NOT_JUDGED
 
 
 def _with_parts(document: Document, reported: Health, cluster: Cluster) -> Health:

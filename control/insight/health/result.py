@@ -36,6 +36,7 @@ class Reason(StrEnum):
     # With the state unknown.
     FORBIDDEN = "Forbidden"
     NO_STATUS = "NoStatus"
+    NOT_JUDGED = "NotJudged"
     NOT_UNDERSTOOD = "NotUnderstood"
     # With the state waiting.
     PROGRESSING = "Progressing"
@@ -84,6 +85,7 @@ class Health(NamedTuple):
 
 
 HEALTHY: Final = Health(State.FINE, Reason.HEALTHY)
+NOT_JUDGED: Final = Health(State.UNKNOWN, Reason.NOT_JUDGED, "its health cannot be judged: see the member's log")
 
 
 def fine(reason: Reason, message: str = "") -> Health:

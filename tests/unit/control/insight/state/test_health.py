@@ -1,6 +1,7 @@
 """The health metric: its size is bounded, and a scrape judges only what has changed."""
 
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
@@ -91,6 +92,16 @@ async def test_a_scrape_judges_only_the_namespace_that_has_changed(world, scrape
     world.put(in_namespace("b", pod(state=crashed(1))))
     assert [sample.labels["namespace"] for sample in await scrape()] == ["b"]
     assert surveys == [("Pod", "b")]
+
+
+async def test_objects_that_cannot_be_judged_are_unknown_until_they_change(world, scrape, monkeypatch):
+    world.put(pod("web", crashed(1)))
+    with monkeypatch.context() as patch:
+        patch.setattr(cache, "survey", Mock(side_effect=ValueError("a malformed object")))
+        (sample,) = [sample for sample in await scrape() if sample.labels["kind"] == "Pod"]
+    assert [sample.labels[label] for label in ("object", "state", "reason")] == ["pod/web", "unknown", "NotJudged"]
+    world.put(pod("web", ready=True))
+    assert "Pod" not in [sample.labels["kind"] for sample in await scrape()]
 
 
 async def test_a_result_changes_with_time_alone(world, scrape):
