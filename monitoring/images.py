@@ -8,9 +8,9 @@ import click
 
 from steersman_cli.framework.options import F
 
-GRAFANA_IMAGE: Final = "docker.io/grafana/grafana:13.2.3"
-PROMETHEUS_IMAGE: Final = "docker.io/prom/prometheus:v3.13.2"
-ALERTMANAGER_IMAGE: Final = "docker.io/prom/alertmanager:v0.34.1"
+GRAFANA_IMAGE: Final = "docker.io/grafana/grafana:13.2.5"
+PROMETHEUS_IMAGE: Final = "docker.io/prom/prometheus:v3.13.7"
+ALERTMANAGER_IMAGE: Final = "docker.io/prom/alertmanager:v0.35.1"
 DEFAULTS: Final = {
     "grafana_image": GRAFANA_IMAGE,
     "prometheus_image": PROMETHEUS_IMAGE,

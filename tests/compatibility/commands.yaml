@@ -1690,12 +1690,12 @@ steer lab stop --output: {takes: choice, choices: [text, json, yaml], default: t
 steer lab stop -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer lab up: {does: command}
 steer lab up --alertmanager-config: {takes: filename}
-steer lab up --alertmanager-image: {takes: text, default: 'docker.io/prom/alertmanager:v0.34.1'}
+steer lab up --alertmanager-image: {takes: text, default: 'docker.io/prom/alertmanager:v0.35.1'}
 steer lab up --control: {takes: integer, default: 3}
 steer lab up --control-flag: {takes: text, repeatable: true}
 steer lab up --disable: {takes: text, repeatable: true}
 steer lab up --encrypt-pod-traffic: {takes: nothing}
-steer lab up --grafana-image: {takes: text, default: 'docker.io/grafana/grafana:13.2.3'}
+steer lab up --grafana-image: {takes: text, default: 'docker.io/grafana/grafana:13.2.5'}
 steer lab up --grpc-port: {takes: integer}
 steer lab up --heartbeat-url: {takes: text}
 steer lab up --ip-family: {takes: choice, choices: [ipv4, dual, ipv6], default: ipv4}
@@ -1710,7 +1710,7 @@ steer lab up --offline: {takes: nothing}
 steer lab up --online: {takes: nothing}
 steer lab up --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer lab up --profile: {takes: choice, choices: [default, hardened], default: default}
-steer lab up --prometheus-image: {takes: text, default: 'docker.io/prom/prometheus:v3.13.2'}
+steer lab up --prometheus-image: {takes: text, default: 'docker.io/prom/prometheus:v3.13.7'}
 steer lab up --prometheus-port: {takes: integer, default: 9090}
 steer lab up --rest-port: {takes: integer}
 steer lab up --restore: {takes: directory}
@@ -1786,12 +1786,12 @@ steer migrate <1>: {takes: text, values: -1}
 steer monitoring: {does: group}
 steer monitoring install: {does: command}
 steer monitoring install --alertmanager-config: {takes: filename}
-steer monitoring install --alertmanager-image: {takes: text, default: 'docker.io/prom/alertmanager:v0.34.1'}
-steer monitoring install --grafana-image: {takes: text, default: 'docker.io/grafana/grafana:13.2.3'}
+steer monitoring install --alertmanager-image: {takes: text, default: 'docker.io/prom/alertmanager:v0.35.1'}
+steer monitoring install --grafana-image: {takes: text, default: 'docker.io/grafana/grafana:13.2.5'}
 steer monitoring install --heartbeat-url: {takes: text}
 steer monitoring install --notify: {takes: text, repeatable: true}
 steer monitoring install --output: {takes: choice, choices: [text, json, yaml], default: text}
-steer monitoring install --prometheus-image: {takes: text, default: 'docker.io/prom/prometheus:v3.13.2'}
+steer monitoring install --prometheus-image: {takes: text, default: 'docker.io/prom/prometheus:v3.13.7'}
 steer monitoring install --prometheus-url: {takes: text}
 steer monitoring install --service-type: {takes: choice, choices: [LoadBalancer, NodePort, ClusterIP], default: LoadBalancer}
 steer monitoring install --storage: {takes: text, default: 5Gi}
