@@ -30,6 +30,15 @@ INTERVAL: Final = "10s"
 JOBS: Final = ("apiserver", "kube-state-metrics")
 PRIMARY_JOB: Final = "primary"
 BORROWED_ALERTS: Final = ("SteersmanNoLeader", "SteersmanMemberDown", "KubeNodeNotReady")
+BORROWED_RECORDS: Final = (
+    "target:up:silent",
+    "target:up:unknown",
+    "alert:firing",
+    "alert:held",
+    "node_condition:kube_node_status_condition:recent",
+    "node_condition:kube_node_status_condition:fault",
+)
+BORROWED_CAUSES: Final = ("state", "leader")  # for which unknown.yml holds those alerts
 PRIMARY_DOWN: Final = f'min(up{{job="{PRIMARY_JOB}"}}) == 0'
 RECOVERY: Final = "3m"  # how long the primary may take to start after its host has returned
 PASSING_TAINTS: Final = "node.kubernetes.io/"  # of a node that is drained, down or under pressure
@@ -114,17 +123,28 @@ def _primary_failures_job(settings: Settings) -> dict[str, Any]:
 def _rules(settings: Settings, primary_node: str) -> list[Rule]:
     if not settings.notifications.has_receivers:
         return [_watchdog(f'vector(1) and on () up{{job="{PRIMARY_JOB}"}} == 1')]
-    groups = yaml.safe_load((configuration.DIRECTORY / "rules" / "alerts.yml").read_text())["groups"]
-    alerts = {rule.get("alert", rule.get("record")): rule for group in groups for rule in group["rules"]}
+    rules = [*_primary_rules("unknown.yml"), *_primary_rules("alerts.yml")]
+    alerts = {rule["alert"]: rule for rule in rules if "alert" in rule}
     heartbeat = alerts["Watchdog"]["expr"]
     return [
+        *filter(_is_borrowed_record, rules),
         *(_only_while_primary_is_down(alerts[name]) for name in BORROWED_ALERTS),
         _primary_down(settings, primary_node),
-        alerts[FAILURES],
         alerts[alertmanager.RECEIVER_ALERT],
         # The heartbeat stops only when nobody is left to send a message, or to receive it.
         _watchdog(heartbeat if settings.prometheus_url else f"({heartbeat}) and on () {PRIMARY_DOWN}"),
     ]
+
+
+def _primary_rules(file_name: str) -> list[Rule]:
+    groups = yaml.safe_load((configuration.DIRECTORY / "rules" / file_name).read_text())["groups"]
+    return [rule for group in groups for rule in group["rules"]]
+
+
+def _is_borrowed_record(rule: Rule) -> bool:
+    name = rule.get("record", "")
+    cause = rule.get("labels", {}).get("cause")
+    return name in BORROWED_RECORDS or name.startswith("receiver:") or cause in BORROWED_CAUSES
 
 
 def _only_while_primary_is_down(rule: Rule) -> Rule:

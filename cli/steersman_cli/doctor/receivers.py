@@ -47,7 +47,7 @@ async def check(client: AsyncClient) -> list[Finding]:
     for receiver in sorted({receiver for receiver, count in samples if count > 0}):
         findings.append(error(CHECK, f"messages are not delivered to {receiver}", FIX))
     if samples and not findings:
-        return [ok(CHECK, "no message has failed in the last 2 minutes")]
+        return [ok(CHECK, "no receiver has failed repeatedly")]
     return findings
 
 

@@ -17,6 +17,8 @@
 #
 # A failed scrape makes its target's series stale at once, which would end an alert or restart its timer. So rules read
 # scraped series with last_over_time(…[1m]). Series that are really gone also stay for that minute.
+# After a longer silence, the last line of a rule holds the alerts that were firing. unknown.yml decides when. If a text
+# shows $value, the condition is recorded as alert:value, so that a held alert keeps its number.
 # Rules name the job of metrics that applications may export too, such as a second kube-state-metrics.
 groups:
   - name: control-plane
@@ -29,6 +31,7 @@ groups:
             steersman_raft_is_leader == 0
             or last_over_time(steersman_raft_has_leader[1m]) == 0
             or up{job="kube-state-metrics"} == 0
+            or ALERTS{alertname="SteersmanNoLeader", alertstate="firing"}
           )
         for: 45s
         labels: &cluster
@@ -58,6 +61,7 @@ groups:
             )
             unless on (member) ALERTS{alertname="SteersmanMemberDown", alertstate="firing"}
           )
+          or ignoring (alertname, object) alert:held{alertname="SteersmanMemberDown"}
         for: 45s
         labels:
           severity: critical
@@ -73,7 +77,9 @@ groups:
             one.
 
       - alert: SteersmanSecondCluster
-        expr: sum by (peer) (increase(steersman_raft_foreign_messages_total[5m])) > 0
+        expr: |
+          sum by (peer) (increase(steersman_raft_foreign_messages_total[5m])) > 0
+          or ignoring (alertname, object) alert:held{alertname="SteersmanSecondCluster"}
         labels:
           severity: critical
           rank: "1"
@@ -86,7 +92,9 @@ groups:
             `steer cluster recover --apply` on its host to join the recovered cluster.
 
       - alert: SteersmanDiskFailing
-        expr: increase(steersman_raft_disk_failures_total[5m]) > 0
+        expr: |
+          increase(steersman_raft_disk_failures_total[5m]) > 0
+          or ignoring (alertname, object) alert:held{alertname="SteersmanDiskFailing"}
         labels: &member
           severity: critical
           rank: "1"
@@ -98,8 +106,13 @@ groups:
             The member cannot write its Raft log and does not take part in the cluster. `steer cluster status` shows the error.
             Free disk space, or move the member to a healthy disk.
 
-      - alert: SteersmanMemberDiskFillingUp
+      - record: alert:value
+        labels: {alertname: SteersmanMemberDiskFillingUp}
         expr: instance:member_disk_used:ratio > 0.85
+      - alert: SteersmanMemberDiskFillingUp
+        expr: |
+          alert:value{alertname="SteersmanMemberDiskFillingUp"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanMemberDiskFillingUp"}
         for: 1m
         labels: {<<: *member, severity: warning}
         annotations:
@@ -107,8 +120,15 @@ groups:
           description: >-
             A member leaves the cluster when it cannot write its Raft log. Free space on the disk of its data directory.
 
+      - record: alert:value
+        labels: {alertname: SteersmanSlowDisk}
+        expr: |
+          instance:steersman_raft_save_seconds:p99_5m > 0.5
+          and on (instance) last_over_time(steersman_raft_save_seconds_bucket{le="+Inf"}[1m])
       - alert: SteersmanSlowDisk
-        expr: instance:steersman_raft_save_seconds:p99_5m > 0.5
+        expr: |
+          alert:value{alertname="SteersmanSlowDisk"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanSlowDisk"}
         for: 5m
         labels: {<<: *member, severity: warning}
         annotations:
@@ -119,8 +139,13 @@ groups:
             processes that write to this disk, or move the log to a faster disk.
 
       # Each restart of a member explains one election.
-      - alert: SteersmanLeaderChanges
+      - record: alert:value
+        labels: {alertname: SteersmanLeaderChanges}
         expr: max(increase(steersman_raft_leader_changes_total[15m])) > 3 + scalar(cluster:members_started:count15m)
+      - alert: SteersmanLeaderChanges
+        expr: |
+          alert:value{alertname="SteersmanLeaderChanges"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanLeaderChanges"}
         labels: {<<: *cluster, severity: warning}
         annotations:
           summary: "The leader changed {{ $value | printf \"%.0f\" }} times within 15 minutes"
@@ -128,9 +153,14 @@ groups:
             Writes are blocked during each election. Look for slow disks (SteersmanSlowDisk), CPU starvation on the members, or
             packet loss.
 
-      - alert: SteersmanMemberBehind
+      - record: alert:value
+        labels: {alertname: SteersmanMemberBehind}
         expr: |
           scalar(max(last_over_time(steersman_raft_commit_index[1m]))) - last_over_time(steersman_raft_applied_index[1m]) > 5000
+      - alert: SteersmanMemberBehind
+        expr: |
+          alert:value{alertname="SteersmanMemberBehind"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanMemberBehind"}
         for: 5m
         labels: {<<: *member, severity: warning}
         annotations:
@@ -140,7 +170,9 @@ groups:
             disk, CPU or network is too slow. Check its log.
 
       - alert: SteersmanStoreFull
-        expr: last_over_time(steersman_store_live_bytes[1m]) > last_over_time(steersman_store_quota_bytes[1m])
+        expr: |
+          last_over_time(steersman_store_live_bytes[1m]) > last_over_time(steersman_store_quota_bytes[1m])
+          or ignoring (alertname, object) alert:held{alertname="SteersmanStoreFull"}
         labels: *cluster
         annotations:
           summary: "The store is full and rejects new objects"
@@ -148,8 +180,13 @@ groups:
             Delete unused objects. Common causes are finished Jobs, old ReplicaSets and large ConfigMaps. The "Control plane"
             dashboard shows the size of the store.
 
-      - alert: SteersmanStoreNearQuota
+      - record: alert:value
+        labels: {alertname: SteersmanStoreNearQuota}
         expr: max(last_over_time(steersman_store_live_bytes[1m]) / last_over_time(steersman_store_quota_bytes[1m])) > 0.8
+      - alert: SteersmanStoreNearQuota
+        expr: |
+          alert:value{alertname="SteersmanStoreNearQuota"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanStoreNearQuota"}
         for: 5m
         labels: {<<: *cluster, severity: warning}
         annotations:
@@ -164,6 +201,7 @@ groups:
           time() - last_over_time(steersman_snapshot_last_success_timestamp_seconds[1m])
           > 2 * last_over_time(steersman_snapshot_interval_seconds[1m])
           unless on (instance) time() - last_over_time(process_start_time_seconds{job="apiserver"}[1m]) < 180
+          or ignoring (alertname, object) alert:held{alertname="SteersmanSnapshotTooOld"}
         for: 15m
         labels: {<<: *member, severity: warning}
         annotations:
@@ -171,10 +209,15 @@ groups:
           description: >-
             The member has missed a scheduled snapshot. Its log has the reason, which is usually a nearly full disk.
 
-      - alert: SteersmanBackupTooOld
+      - record: alert:value
+        labels: {alertname: SteersmanBackupTooOld}
         expr: |
           time() - (max(last_over_time(steersman_backup_last_success_timestamp_seconds[1m])) != 0) > 36 * 3600
           unless max(last_over_time(steersman_backup_schedule_deadline_timestamp_seconds[1m])) != 0
+      - alert: SteersmanBackupTooOld
+        expr: |
+          alert:value{alertname="SteersmanBackupTooOld"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanBackupTooOld"}
         labels: &backups
           severity: warning
           rank: "3"
@@ -186,10 +229,15 @@ groups:
             Everything written since then would be lost with the cluster's disks. Run `steer backup create` and read its
             errors. A partial backup does not count.
 
-      - alert: SteersmanScheduledBackupOverdue
+      - record: alert:value
+        labels: {alertname: SteersmanScheduledBackupOverdue}
         expr: |
           time() - (max(last_over_time(steersman_backup_schedule_deadline_timestamp_seconds[1m])) != 0) > 0
           unless max(last_over_time(steersman_backup_schedule_failing[1m])) == 1
+      - alert: SteersmanScheduledBackupOverdue
+        expr: |
+          alert:value{alertname="SteersmanScheduledBackupOverdue"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanScheduledBackupOverdue"}
         for: 15m
         labels: *backups
         annotations:
@@ -199,7 +247,9 @@ groups:
 
       # The first two retries come within 6 minutes.
       - alert: SteersmanScheduledBackupFailing
-        expr: max(last_over_time(steersman_backup_schedule_failing[1m])) == 1
+        expr: |
+          max(last_over_time(steersman_backup_schedule_failing[1m])) == 1
+          or ignoring (alertname, object) alert:held{alertname="SteersmanScheduledBackupFailing"}
         for: 10m
         labels: *backups
         annotations:
@@ -211,6 +261,7 @@ groups:
       - alert: SteersmanBackupNotConsistent
         expr: |
           max by (namespace, persistentvolumeclaim) (last_over_time(steersman_persistentvolumeclaim_live_backup[1m])) == 1
+          or ignoring (alertname, object) alert:held{alertname="SteersmanBackupNotConsistent"}
         for: 5m
         labels:
           severity: warning
@@ -229,6 +280,8 @@ groups:
           max(last_over_time(steersman_backup_last_success_timestamp_seconds[1m])) == 0
           unless on ()
             time() - last_over_time(kube_namespace_created{job="kube-state-metrics", namespace="kube-system"}[1m]) < 86400
+          unless on () target:up:silent{job="kube-state-metrics"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanNoBackup"}
         for: 15m
         labels: {<<: *backups, severity: info}
         annotations:
@@ -236,10 +289,15 @@ groups:
           description: >-
             Scheduled snapshots stay on the members' disks and contain no volume data. Run `steer backup schedule set`.
 
-      - alert: SteersmanCertificateExpiring
+      - record: alert:value
+        labels: {alertname: SteersmanCertificateExpiring}
         expr: |
           last_over_time(steersman_certificate_expiration_seconds{certificate="member"}[1m]) - time() < 30 * 86400
           or last_over_time(kubelet_certificate_manager_client_expiration_seconds{job="kubelet"}[1m]) - time() < 2 * 86400
+      - alert: SteersmanCertificateExpiring
+        expr: |
+          alert:value{alertname="SteersmanCertificateExpiring"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanCertificateExpiring"}
         labels:
           severity: warning
           rank: "6"
@@ -253,12 +311,17 @@ groups:
             When the certificate expires, the host loses its connection to the cluster.
 
       # Renewal is due when a third of the lifetime is left, so a short-lived certificate alerts only after that.
-      - alert: SteersmanIngressCertificateExpiring
+      - record: alert:value
+        labels: {alertname: SteersmanIngressCertificateExpiring}
         expr: |
           max by (namespace, secret) (last_over_time(steersman_ingress_certificate_expiration_seconds[1m])) - time()
           < clamp_max(
             max by (namespace, secret) (last_over_time(steersman_ingress_certificate_lifetime_seconds[1m])) / 4, 21 * 86400
           )
+      - alert: SteersmanIngressCertificateExpiring
+        expr: |
+          alert:value{alertname="SteersmanIngressCertificateExpiring"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanIngressCertificateExpiring"}
         labels:
           severity: warning
           rank: "6"
@@ -270,8 +333,13 @@ groups:
             An Ingress or Gateway serves this certificate, and clients will reject it when it expires. If it is renewed
             automatically, look for the error with `steer events -n {{ $labels.namespace }}`. Otherwise replace it.
 
-      - alert: SteersmanAuthorityExpiring
+      - record: alert:value
+        labels: {alertname: SteersmanAuthorityExpiring}
         expr: min(last_over_time(steersman_certificate_expiration_seconds{certificate="ca"}[1m])) - time() < 180 * 86400
+      - alert: SteersmanAuthorityExpiring
+        expr: |
+          alert:value{alertname="SteersmanAuthorityExpiring"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanAuthorityExpiring"}
         labels:
           severity: warning
           rank: "6"
@@ -289,6 +357,8 @@ groups:
           histogram_quantile(
             0.01, sum by (le) (rate(apiserver_client_certificate_expiration_seconds_bucket{job="apiserver"}[5m]))
           ) < 7 * 86400
+          and on () last_over_time(apiserver_client_certificate_expiration_seconds_bucket{job="apiserver", le="+Inf"}[1m])
+          or ignoring (alertname, object) alert:held{alertname="KubeClientCertificateExpiration"}
         for: 5m
         labels:
           severity: warning
@@ -301,11 +371,16 @@ groups:
             The API will reject the client when its certificate expires. Certificates of users and of Prometheus are not renewed
             automatically. Find the old certificate and renew it with `steer-control pki renew`.
 
-      - alert: KubeAPIErrors
+      - record: alert:value
+        labels: {alertname: KubeAPIErrors}
         expr: |
           cluster:apiserver_request_errors:ratio_rate5m > 0.05
-          unless sum(rate(apiserver_request_total{job="apiserver", code=~"5..", verb!="CONNECT"}[1m])) == 0
+          and sum(rate(apiserver_request_total{job="apiserver", code=~"5..", verb!="CONNECT"}[1m])) > 0
           unless on () ALERTS{alertname="SteersmanNoLeader", alertstate="firing"}
+      - alert: KubeAPIErrors
+        expr: |
+          alert:value{alertname="KubeAPIErrors"}
+          or ignoring (alertname, object) alert:held{alertname="KubeAPIErrors"}
         for: 5m
         labels: {<<: *cluster, severity: warning}
         annotations:
@@ -319,6 +394,7 @@ groups:
           sum by (name) (
             increase(apiserver_admission_webhook_rejection_count{job="apiserver", error_type="calling_webhook_error"}[10m])
           ) > 0
+          and on (name) last_over_time(apiserver_admission_webhook_rejection_count{job="apiserver"}[1m])
           unless (
             sum by (name) (
               increase(apiserver_admission_webhook_rejection_count{job="apiserver", error_type="calling_webhook_error"}[1m])
@@ -328,6 +404,7 @@ groups:
               or time() - last_over_time(process_start_time_seconds{job="prometheus"}[1m]) < 900
             )
           )
+          or ignoring (alertname, object) alert:held{alertname="KubeWebhookFailing"}
         for: 2m
         labels:
           severity: critical
@@ -341,8 +418,13 @@ groups:
             ValidatingWebhookConfiguration or MutatingWebhookConfiguration. With `failurePolicy: Ignore`, writes continue
             without it.
 
-      - alert: SteersmanClockJumped
+      - record: alert:value
+        labels: {alertname: SteersmanClockJumped}
         expr: last_over_time(steersman_clock_jump_seconds[1m]) != 0
+      - alert: SteersmanClockJumped
+        expr: |
+          alert:value{alertname="SteersmanClockJumped"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanClockJumped"}
         for: 1m
         labels: {<<: *member, severity: warning}
         annotations:
@@ -352,20 +434,27 @@ groups:
             then, and check that the host's time daemon is running.
 
       - alert: SteersmanAuditLost
-        expr: increase(steersman_audit_lost_total[10m]) > 0
+        expr: |
+          increase(steersman_audit_lost_total[10m]) > 0
+          or ignoring (alertname, object) alert:held{alertname="SteersmanAuditLost"}
         labels: {<<: *member, severity: warning}
         annotations:
           summary: "Member {{ or $labels.member_name $labels.instance }} lost audit events: {{ $labels.why }}"
           description: >-
             Check that the directory of `--audit-log-path` is writable, has free space, and is on a fast enough disk.
 
-  # A node's health decides whether it has an alert, and its conditions choose the name and the labels. A dead node must
-  # always be reported, so the conditions stand in while health is missing: if a scrape fails, if the member is too old,
-  # or if the metric is truncated. The standby Prometheus borrows the first rule, and has no recording rules.
   - name: nodes
     rules:
       # The last value counts only while scrapes fail, so that a deleted node has no alert.
-      - alert: KubeNodeNotReady
+      - record: node_condition:kube_node_status_condition:recent
+        expr: |
+          kube_node_status_condition{job="kube-state-metrics", status="true"}
+          or last_over_time(kube_node_status_condition{job="kube-state-metrics", status="true"}[1m]) and on (job) up == 0
+
+      # The conditions that deserve an alert. A node's health decides. A dead node must always be reported, so the
+      # conditions stand in while health is missing: if a scrape fails, if the member is too old or cannot judge the node,
+      # or if the metric is truncated. The rule is in this group, because another would delay the alerts.
+      - record: node_condition:kube_node_status_condition:fault
         expr: |
           group without (kind, name, state, reason, object, origin) (
             label_replace(
@@ -380,11 +469,21 @@ groups:
             )
           )
           or (
-            kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}
-            or last_over_time(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[1m])
-              and on (job) up == 0
-          ) == 0
-            unless on (job) steersman_object_health_dropped_series{job="kube-state-metrics"} == 0
+            node_condition:kube_node_status_condition:recent{condition="Ready"} == 0
+            or node_condition:kube_node_status_condition:recent{condition=~"(Memory|Disk|PID)Pressure|PodNetworkProblem"} == 1
+          )
+          unless (
+            node_condition:kube_node_status_condition:recent
+            and on (job) steersman_object_health_dropped_series{job="kube-state-metrics"} == 0
+            unless on (node) label_join(
+              steersman_object_health{job="kube-state-metrics", group="", kind="Node", state=~"wrong|unknown"}, "node", "", "name"
+            )
+          )
+
+      - alert: KubeNodeNotReady
+        expr: |
+          node_condition:kube_node_status_condition:fault{condition="Ready"}
+          or ignoring (alertname, object) alert:held{alertname="KubeNodeNotReady"}
         for: 45s
         labels:
           severity: critical
@@ -398,8 +497,13 @@ groups:
             Its pods are replaced on other nodes if there is capacity. Run `steer describe node {{ $labels.node }}`, and check
             the host and its steer-node log. If the host is permanently lost, run `steer node recover {{ $labels.node }}`.
 
-      - alert: SteersmanNodeDiskFillingUp
+      - record: alert:value
+        labels: {alertname: SteersmanNodeDiskFillingUp}
         expr: node_path:disk_used:ratio > 0.85
+      - alert: SteersmanNodeDiskFillingUp
+        expr: |
+          alert:value{alertname="SteersmanNodeDiskFillingUp"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanNodeDiskFillingUp"}
         for: 1m
         labels: &node
           severity: warning
@@ -413,8 +517,13 @@ groups:
             `steer volume move`, or enlarge the disk.
 
       # This also covers inodes, and the disks of storage classes and shared volumes.
-      - alert: SteersmanTrashAtRisk
+      - record: alert:value
+        labels: {alertname: SteersmanTrashAtRisk}
         expr: max by (node, path) (last_over_time(steersman_trash_disk_used_ratio[1m])) > 0.85
+      - alert: SteersmanTrashAtRisk
+        expr: |
+          alert:value{alertname="SteersmanTrashAtRisk"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanTrashAtRisk"}
         for: 1m
         labels: {<<: *node, command: "steer volume list --node {{ $labels.node }}"}
         annotations:
@@ -429,6 +538,7 @@ groups:
           increase(steersman_node_fenced_pods_total[10m]) > 0
           unless on (node) label_join(last_over_time(ALERTS{host!="", alertstate="firing"}[15m]), "node", "", "host")
           unless on () last_over_time(ALERTS{alertname="SteersmanNoLeader", alertstate="firing"}[15m])
+          or ignoring (alertname, object) alert:held{alertname="SteersmanPodsFenced"}
         labels: *node
         annotations:
           summary: "Node {{ $labels.node }} lost the control plane and stopped its fenced pods"
@@ -437,7 +547,9 @@ groups:
             control plane members were down.
 
       - alert: SteersmanServicesStale
-        expr: increase(steersman_proxy_sync_failures_total[10m]) > 0
+        expr: |
+          increase(steersman_proxy_sync_failures_total[10m]) > 0
+          or ignoring (alertname, object) alert:held{alertname="SteersmanServicesStale"}
         labels: {<<: *node, severity: critical}
         annotations:
           summary: "Service rules cannot be updated on {{ $labels.node }}"
@@ -447,7 +559,9 @@ groups:
 
       # Requests that reach no proxy cannot be counted, so SteersmanRouteFailing does not see them.
       - alert: SteersmanProxyDown
-        expr: last_over_time(steersman_envoy_up[1m]) == 0
+        expr: |
+          last_over_time(steersman_envoy_up[1m]) == 0
+          or ignoring (alertname, object) alert:held{alertname="SteersmanProxyDown"}
         for: 2m
         labels: {<<: *node, severity: critical}
         annotations:
@@ -456,8 +570,13 @@ groups:
             Requests for Ingresses and Gateways that arrive at this node fail. The node's event ProxyMissing and the file
             envoy.log in the agent's data directory say why.
 
-      - alert: NodeMemoryHigh
+      - record: alert:value
+        labels: {alertname: NodeMemoryHigh}
         expr: node:memory_utilization:ratio > 0.9
+      - alert: NodeMemoryHigh
+        expr: |
+          alert:value{alertname="NodeMemoryHigh"}
+          or ignoring (alertname, object) alert:held{alertname="NodeMemoryHigh"}
         for: 10m
         labels: *node
         annotations:
@@ -467,17 +586,8 @@ groups:
 
       - alert: KubeNodePressure
         expr: |
-          last_over_time(
-            kube_node_status_condition{job="kube-state-metrics", condition=~"(Memory|Disk|PID)Pressure", status="true"}[1m]
-          ) == 1
-          and on (node) (
-            label_join(
-              last_over_time(steersman_object_health{job="kube-state-metrics", group="", kind="Node", state="wrong"}[1m]),
-              "node", "", "name"
-            )
-            or last_over_time(kube_node_status_condition{job="kube-state-metrics"}[1m])
-              unless on (job) steersman_object_health_dropped_series{job="kube-state-metrics"} == 0
-          )
+          last_over_time(node_condition:kube_node_status_condition:fault{condition=~".*Pressure"}[1m])
+          or ignoring (alertname, object) alert:held{alertname="KubeNodePressure"}
         for: 1m
         labels: *node
         annotations:
@@ -488,18 +598,9 @@ groups:
       # A node that is not Ready has KubeNodeNotReady, and its other conditions are out of date.
       - alert: SteersmanPodNetworkBroken
         expr: |
-          group by (node) (
-            last_over_time(kube_node_status_condition{job="kube-state-metrics", condition="PodNetworkProblem", status="true"}[1m]) == 1
-          )
-          and on (node) (
-            label_join(
-              last_over_time(steersman_object_health{job="kube-state-metrics", group="", kind="Node", state="wrong"}[1m]),
-              "node", "", "name"
-            )
-            or last_over_time(kube_node_status_condition{job="kube-state-metrics"}[1m])
-              unless on (job) steersman_object_health_dropped_series{job="kube-state-metrics"} == 0
-          )
+          group by (node) (last_over_time(node_condition:kube_node_status_condition:fault{condition="PodNetworkProblem"}[1m]))
           unless on (node) ALERTS{alertname="KubeNodeNotReady"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanPodNetworkBroken"}
         for: 2m
         labels: *node
         annotations:
@@ -512,6 +613,7 @@ groups:
         expr: |
           increase(steersman_node_sessions_total[15m]) > 5 + scalar(cluster:members_started:count15m)
           unless on () ALERTS{alertname=~"SteersmanNoLeader|SteersmanLeaderChanges", alertstate="firing"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanAgentReconnects"}
         labels: *node
         annotations:
           summary: "The agent of {{ $labels.node }} keeps reconnecting to the control plane"
@@ -547,6 +649,7 @@ groups:
             )
           )
           unless on (namespace, pod) namespace_pod:kube_pod_info:suppressed
+          or ignoring (alertname, object) alert:held{alertname="ContainerOOMKilled"}
         for: 30s
         labels: &pod
           severity: warning
@@ -579,6 +682,7 @@ groups:
             last_over_time(object:steersman_object_health:alerting{group="", kind="Pod", state="wrong"}[5m]), "pod", "", "name"
           )
           unless on (namespace, pod) namespace_pod:kube_pod_info:stranded
+          or ignoring (alertname, object) alert:held{alertname="KubePodCrashLooping"}
         for: 5m
         labels: *pod
         annotations:
@@ -602,6 +706,7 @@ groups:
             )
           )
           and on (namespace, pod) label_join(object:steersman_object_health:alerting{group="", kind="Pod"}, "pod", "", "name")
+          or ignoring (alertname, object) alert:held{alertname="KubeImagePull"}
         for: 5m
         labels: *pod
         annotations:
@@ -616,6 +721,7 @@ groups:
           unless on (namespace, pod) time() - last_over_time(kube_pod_created{job="kube-state-metrics"}[1m]) < 60
           unless on (namespace, pod) ALERTS{alertname=~"ContainerOOMKilled|KubePodCrashLooping|KubeImagePull"}
           and on (namespace, pod) label_join(object:steersman_object_health:alerting{group="", kind="Pod"}, "pod", "", "name")
+          or ignoring (alertname, object) alert:held{alertname="KubePodPending"}
         for: 9m
         labels: *pod
         annotations:
@@ -633,6 +739,7 @@ groups:
           unless on (namespace, pod) last_over_time(kube_pod_deletion_timestamp{job="kube-state-metrics"}[1m]) > time()
           unless on (namespace, pod) ALERTS{alertname=~"ContainerOOMKilled|KubePodCrashLooping|KubeImagePull"}
           and on (namespace, pod) label_join(object:steersman_object_health:alerting{group="", kind="Pod"}, "pod", "", "name")
+          or ignoring (alertname, object) alert:held{alertname="KubePodNotReady"}
         for: 15m
         labels: *pod
         annotations:
@@ -641,16 +748,24 @@ groups:
             Services send it no traffic. `steer describe pod -n {{ $labels.namespace }} {{ $labels.pod }}` shows the failing
             readiness probe.
 
-      # Five minutes of requests are enough to judge a quiet route. The last minute ends the alert soon after a repair.
-      - alert: SteersmanRouteFailing
+      # The latest requests must have failed too. A route that has none now must have failed for minutes, not in one burst.
+      - record: alert:value
+        labels: {alertname: SteersmanRouteFailing}
         expr: |
           label_replace(
             sum_over_time(envoy_route:failed_requests:rate1m[5m]) / sum_over_time(envoy_route:requests:rate1m[5m]) > 0.05
             and avg_over_time(envoy_route:failed_requests:rate1m[5m]) * 300 > 3
-            and envoy_route:requests:rate1m
-            unless envoy_route:failed_requests:rate1m / envoy_route:requests:rate1m <= 0.05,
+            and last_over_time(envoy_route:failed_requests:ratio_rate1m[5m]) > 0.05
+            and (
+              envoy_route:requests:rate1m > 0
+              or envoy_route:requests:rate1m and count_over_time((envoy_route:failed_requests:rate1m > 0)[5m:15s]) > 8
+            ),
             "namespace", "$1", "envoy_route", "[^/]+/([^/]+)/.*"
           )
+      - alert: SteersmanRouteFailing
+        expr: |
+          alert:value{alertname="SteersmanRouteFailing"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanRouteFailing"}
         for: 2m
         labels:
           severity: critical
@@ -684,6 +799,7 @@ groups:
             )
             and on (namespace, name) object:steersman_object_health:recent{group="", kind="Service", origin=~"node/.*"}
           )
+          or ignoring (alertname, object) alert:held{alertname="SteersmanBackendUnreachable"}
         for: 2m
         labels:
           severity: critical
@@ -701,6 +817,7 @@ groups:
           min_over_time(kube_endpoint_address_available{job="kube-state-metrics"}[1m]) == 0
           and on (namespace, endpoint)
             label_join(object:steersman_object_health:alerting{group="", kind="Service"}, "endpoint", "", "name")
+          or ignoring (alertname, object) alert:held{alertname="KubeServiceWithoutBackends"}
         for: 5m
         labels:
           severity: warning
@@ -720,6 +837,7 @@ groups:
           > min_over_time(kube_deployment_status_replicas_available{job="kube-state-metrics"}[5m])
           and on (namespace, deployment)
             label_join(object:steersman_object_health:alerting{group="", kind="Deployment"}, "deployment", "", "name")
+          or ignoring (alertname, object) alert:held{alertname="KubeDeploymentReplicasMismatch"}
         for: 10m
         labels: &deployment
           severity: warning
@@ -745,6 +863,7 @@ groups:
               object:steersman_object_health:alerting{group="", kind="Pod"}, "deployment", "$1", "origin", "deployment/(.*)"
             )
           )
+          or ignoring (alertname, object) alert:held{alertname="KubeDeploymentRolloutStuck"}
         for: 5m
         labels: *deployment
         annotations:
@@ -759,6 +878,7 @@ groups:
           > min_over_time(kube_statefulset_status_replicas_ready{job="kube-state-metrics"}[5m])
           and on (namespace, statefulset)
             label_join(object:steersman_object_health:alerting{group="", kind="StatefulSet"}, "statefulset", "", "name")
+          or ignoring (alertname, object) alert:held{alertname="KubeStatefulSetReplicasMismatch"}
         for: 15m
         labels:
           severity: warning
@@ -776,6 +896,7 @@ groups:
           > last_over_time(kube_daemonset_status_current_number_scheduled{job="kube-state-metrics"}[1m])
           and on (namespace, daemonset)
             label_join(object:steersman_object_health:alerting{group="", kind="DaemonSet"}, "daemonset", "", "name")
+          or ignoring (alertname, object) alert:held{alertname="KubeDaemonSetNotScheduled"}
         for: 10m
         labels:
           severity: warning
@@ -791,7 +912,8 @@ groups:
         expr: |
           last_over_time(kube_job_failed{job="kube-state-metrics", condition="true"}[1m]) > 0
           and on (namespace, job_name)
-            label_join(object:steersman_object_health:alerting{group="", kind="Job"}, "job_name", "", "name")
+            label_join(object:steersman_object_health:alerting{group="", kind="Job", state="wrong"}, "job_name", "", "name")
+          or ignoring (alertname, object) alert:held{alertname="KubeJobFailed"}
         labels:
           severity: warning
           rank: "5"
@@ -810,6 +932,7 @@ groups:
           and on (namespace, horizontalpodautoscaler) label_join(
             object:steersman_object_health:alerting{group="", kind="HorizontalPodAutoscaler"}, "horizontalpodautoscaler", "", "name"
           )
+          or ignoring (alertname, object) alert:held{alertname="KubeHpaNotScaling"}
         for: 5m
         labels: &autoscaler
           severity: warning
@@ -828,8 +951,8 @@ groups:
             last_over_time(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[1m])
           ) == 1
           unless on (node) last_over_time(steersman_usage_age_seconds[1m])
-          unless on () ALERTS{alertname="SteersmanNoLeader", alertstate="firing"}
-          unless on () ALERTS{alertname="SteersmanMembersNotScraped"}
+          and on () max_over_time(steersman_raft_is_leader[1m]) == 1
+          or ignoring (alertname, object) alert:held{alertname="SteersmanUsageUnknown"}
         for: 2m
         labels: *node
         annotations:
@@ -844,6 +967,7 @@ groups:
           == last_over_time(kube_horizontalpodautoscaler_spec_max_replicas{job="kube-state-metrics"}[1m])
           and last_over_time(kube_horizontalpodautoscaler_spec_max_replicas{job="kube-state-metrics"}[1m])
           > last_over_time(kube_horizontalpodautoscaler_spec_min_replicas{job="kube-state-metrics"}[1m])
+          or ignoring (alertname, object) alert:held{alertname="KubeHpaMaxedOut"}
         for: 15m
         labels: {<<: *autoscaler, severity: info}
         annotations:
@@ -857,6 +981,7 @@ groups:
           and on (namespace, persistentvolumeclaim) label_join(
             object:steersman_object_health:alerting{group="", kind="PersistentVolumeClaim"}, "persistentvolumeclaim", "", "name"
           )
+          or ignoring (alertname, object) alert:held{alertname="KubePersistentVolumeClaimPending"}
         for: 15m
         labels: &claim
           severity: warning
@@ -881,6 +1006,8 @@ groups:
             )
           )
           unless on (namespace, persistentvolumeclaim) namespace_persistentvolumeclaim:access_mode:read_only
+          unless on () target:up:silent{job="kube-state-metrics"}
+          or ignoring (alertname, object) alert:held{alertname="KubePersistentVolumeFillingUp"}
         for: 1m
         labels: *claim
         annotations:
@@ -894,6 +1021,8 @@ groups:
             / (last_over_time(kubelet_volume_stats_inodes{job="kubelet"}[1m]) > 0)
           ) < 0.1
           unless on (namespace, persistentvolumeclaim) namespace_persistentvolumeclaim:access_mode:read_only
+          unless on () target:up:silent{job="kube-state-metrics"}
+          or ignoring (alertname, object) alert:held{alertname="KubePersistentVolumeInodesFillingUp"}
         for: 1m
         labels: *claim
         annotations:
@@ -907,6 +1036,7 @@ groups:
           max by (namespace, persistentvolumeclaim) (
             last_over_time(kube_persistentvolumeclaim_status_condition{condition="FailoverCopyBehind", status="true"}[1m])
           ) == 1
+          or ignoring (alertname, object) alert:held{alertname="SteersmanFailoverCopyBehind"}
         for: 3m
         labels: *claim
         annotations:
@@ -915,10 +1045,15 @@ groups:
             The application still works, but the loss of its node would cost more than a minute of writes. `steer why` names
             the cause, and `steer volume list` shows the copy's age.
 
-      - alert: KubeQuotaAlmostFull
+      - record: alert:value
+        labels: {alertname: KubeQuotaAlmostFull}
         expr: |
           last_over_time(kube_resourcequota{job="kube-state-metrics", type="used"}[1m])
           / ignoring (type) (last_over_time(kube_resourcequota{job="kube-state-metrics", type="hard"}[1m]) > 0) > 0.9
+      - alert: KubeQuotaAlmostFull
+        expr: |
+          alert:value{alertname="KubeQuotaAlmostFull"}
+          or ignoring (alertname, object) alert:held{alertname="KubeQuotaAlmostFull"}
         for: 15m
         labels:
           severity: info
@@ -931,7 +1066,8 @@ groups:
           description: >-
             New objects are rejected at 100 %. Delete unused objects, or raise the ResourceQuota.
 
-      - alert: CPUThrottlingHigh
+      - record: alert:value
+        labels: {alertname: CPUThrottlingHigh}
         expr: |
           sum by (namespace, pod, container) (
             increase(container_cpu_cfs_throttled_periods_total{job="kubelet", container!=""}[5m])
@@ -939,6 +1075,11 @@ groups:
           / sum by (namespace, pod, container) (
             increase(container_cpu_cfs_periods_total{job="kubelet", container!=""}[5m])
           ) > 0.25
+          and on (namespace, pod, container) last_over_time(container_cpu_cfs_periods_total{job="kubelet"}[1m])
+      - alert: CPUThrottlingHigh
+        expr: |
+          alert:value{alertname="CPUThrottlingHigh"}
+          or ignoring (alertname, object) alert:held{alertname="CPUThrottlingHigh"}
         for: 15m
         labels: {<<: *pod, severity: info}
         annotations:
@@ -957,6 +1098,7 @@ groups:
           )
           unless on (group, namespace, object)
             ALERTS{alertname=~"Kube.*|ContainerOOMKilled|SteersmanPodNetworkBroken", alertname!~".*FillingUp", severity!="info"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanObjectUnhealthy"}
         for: 15m
         labels:
           severity: warning
@@ -1020,8 +1162,10 @@ groups:
         expr: |
           group by (namespace, origin) (
             object:steersman_object_health:origin and on (group, namespace, object) object:ALERTS:summarized
-            or on (group, namespace, object) label_join(object:ALERTS:summarized, "origin", "", "object")
+            or on (group, namespace, object)
+              label_join(object:ALERTS:summarized unless on (namespace, object) alert:held, "origin", "", "object")
           )
+          unless on () target:up:silent{job="kube-state-metrics"}
           unless on (namespace, origin) (
             object:steersman_object_health:origin and on (namespace, object) object:ALERTS:critical
             or object:steersman_object_health:origin{namespace=""}
@@ -1029,6 +1173,7 @@ groups:
           )
           or group by (namespace, origin) (ALERTS{alertname="SteersmanApplicationFailing", alertstate="firing"})
           and on (namespace, origin) object:steersman_object_health:alerting{kind!="Pod", state="wrong"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanApplicationFailing"}
         labels:
           severity: warning
           rank: "5"
@@ -1053,6 +1198,7 @@ groups:
         expr: |
           group(max_over_time(up{job="kube-state-metrics"}[1m]) == 1)
           unless on () last_over_time(steersman_objects_by_health{job="kube-state-metrics"}[1m])
+          or ignoring (alertname, object) alert:held{alertname="SteersmanHealthNotExported"}
         for: 3m
         labels:
           severity: warning
@@ -1064,8 +1210,13 @@ groups:
           description: >-
             No alert about pods, workloads or Services can fire. The members are older than these rules: finish their upgrade.
 
-      - alert: SteersmanHealthTruncated
+      - record: alert:value
+        labels: {alertname: SteersmanHealthTruncated}
         expr: max(last_over_time(steersman_object_health_dropped_series{job="kube-state-metrics"}[1m])) > 0
+      - alert: SteersmanHealthTruncated
+        expr: |
+          alert:value{alertname="SteersmanHealthTruncated"}
+          or ignoring (alertname, object) alert:held{alertname="SteersmanHealthTruncated"}
         for: 5m
         labels:
           severity: warning
@@ -1078,7 +1229,9 @@ groups:
             The metric steersman_object_health has reached its limit of series. Repair or delete objects, such as failed Jobs.
 
       - alert: SteersmanMembersNotScraped
-        expr: absent_over_time(steersman_raft_is_leader[1m]) and on () max_over_time(up{job="kube-state-metrics"}[1m]) == 1
+        expr: |
+          absent_over_time(steersman_raft_is_leader[1m]) and on () max_over_time(up{job="kube-state-metrics"}[1m]) == 1
+          or ignoring (alertname, object) alert:held{alertname="SteersmanMembersNotScraped"}
         for: 2m
         labels:
           severity: warning
@@ -1092,6 +1245,7 @@ groups:
             has no targets, Prometheus' log shows why their discovery fails.
 
       # An agent's first page stands for its other pages and for its pods.
+      # An alert for the cause prevents this one, but does not end it.
       # A target that went away while Prometheus was down keeps its last value for 5 minutes.
       - alert: TargetDown
         expr: |
@@ -1103,6 +1257,7 @@ groups:
           unless on (namespace, pod) namespace_pod:kube_pod_info:not_ready
           unless (up{job="apiserver"} and on () ALERTS{alertname="SteersmanMembersNotScraped"})
           unless on () ALERTS{alertname="SteersmanNoLeader", alertstate="firing"}
+          or up == 0 and ignoring (alertname, object) alert:firing{alertname="TargetDown"}
         for: 2m
         labels:
           severity: warning
@@ -1121,13 +1276,21 @@ groups:
 
       # monitoring/alertmanager/failures.py has the job. Alertmanager tries a failed message again each minute.
       # A new series counts whole, because an old Alertmanager creates some with their first failure.
-      - record: receiver:alertmanager_notifications_failed:increase2m
+      - record: receiver:alertmanager_notifications_failed:attempts2m
         expr: |
           sum by (receiver) (
             alertmanager_notifications_failed_total{job="steersman-alertmanager"}
             unless last_over_time(alertmanager_notifications_failed_total[1h] offset 2m)
             or increase(alertmanager_notifications_failed_total{job="steersman-alertmanager"}[2m])
           )
+
+      # Failures count only if they repeat, because a receiver that throttles a burst of messages accepts the next attempt.
+      # The offset is longer than one failure stays in the series above. The range allows for a group_interval of 5 minutes.
+      - record: receiver:alertmanager_notifications_failed:increase2m
+        expr: |
+          receiver:alertmanager_notifications_failed:attempts2m
+          and max_over_time(receiver:alertmanager_notifications_failed:attempts2m[3m] offset 150s) > 0
+          or 0 * receiver:alertmanager_notifications_failed:attempts2m
 
       # It outlasts the pause of a heartbeat that fails itself, and that an old Alertmanager counts among the webhooks.
       - alert: SteersmanReceiverFailing

@@ -1,5 +1,5 @@
 # What dashboards, alerts and people ask for often, computed once. Names say: what is left of the labels : what is measured : how.
-# alerts.yml explains the use of last_over_time.
+# alerts.yml explains the use of last_over_time, and unknown.yml what happens without data.
 groups:
   - name: use
     rules:
@@ -46,7 +46,7 @@ groups:
       - record: instance:steersman_raft_save_seconds:p99_5m
         expr: histogram_quantile(0.99, sum by (instance, member_name, le) (rate(steersman_raft_save_seconds_bucket[5m])))
       - record: cluster:members_started:count15m
-        expr: count(time() - last_over_time(process_start_time_seconds{job="apiserver"}[1m]) < 900) or vector(0)
+        expr: count(time() - last_over_time(process_start_time_seconds{job="apiserver"}[15m]) < 900) or vector(0)
       - record: verb:apiserver_request_duration_seconds:p99_5m
         expr: |
           histogram_quantile(
@@ -96,6 +96,8 @@ groups:
           envoy_route:failed_forwarded_requests:rate1m + envoy_route:invalid_requests:rate1m
           or envoy_route:failed_forwarded_requests:rate1m
           or envoy_route:invalid_requests:rate1m
+      - record: envoy_route:failed_requests:ratio_rate1m
+        expr: envoy_route:failed_requests:rate1m / (envoy_route:requests:rate1m > 0)
       - record: envoy_cluster:cancelled_requests:rate1m
         expr: |
           sum by (envoy_cluster_name) (rate(envoy_cluster_upstream_rq_cancelled{job="envoy", envoy_cluster_name=~".+/.+"}[1m]))
@@ -118,9 +120,14 @@ groups:
             or steersman_object_health{job="kube-state-metrics", reason!="NoConsumer"}
             or last_over_time(steersman_object_health{job="kube-state-metrics", reason!="NoConsumer"}[1m]) and on (job) up == 0
           )
-      # The objects that may have an alert. A failing node has one for all its effects. Each step of a rollout restarts
-      # the timers. The labels are those of the alerts: the usual kinds have no group, and two have a short name.
-      - record: object:steersman_object_health:alerting
+      # The reasons of each problem, for the texts of its alerts. Those of waiting objects count only if none is wrong.
+      - record: origin:steersman_object_health:reasons
+        expr: |
+          group by (namespace, origin, reason) (last_over_time(steersman_object_health{job="kube-state-metrics", state="wrong"}[5m]))
+          or on (namespace, origin)
+          group by (namespace, origin, reason) (last_over_time(steersman_object_health{job="kube-state-metrics"}[1m]))
+      # The same objects with the labels of the alerts: the usual kinds have no group, and two have a short name.
+      - record: object:steersman_object_health:named
         expr: |
           label_replace(
             label_replace(
@@ -129,6 +136,11 @@ groups:
             ),
             "object", "hpa/$1", "object", "horizontalpodautoscaler/(.*)"
           )
+      # The objects that may have an alert. A failing node has one for all its effects. Each step of a rollout restarts
+      # the timers.
+      - record: object:steersman_object_health:alerting
+        expr: |
+          object:steersman_object_health:named
           unless on (origin) last_over_time(
             steersman_object_health{job="kube-state-metrics", group="", kind="Node", reason=~"NodeNotReady|Pressure|Failed"}[1m]
           )
@@ -146,12 +158,6 @@ groups:
               "object", "daemonset/$1", "daemonset", "(.*)"
             )
           )
-      # The reasons of each problem, for the texts of its alerts. Those of waiting objects count only if none is wrong.
-      - record: origin:steersman_object_health:reasons
-        expr: |
-          group by (namespace, origin, reason) (last_over_time(steersman_object_health{job="kube-state-metrics", state="wrong"}[5m]))
-          or on (namespace, origin)
-          group by (namespace, origin, reason) (last_over_time(steersman_object_health{job="kube-state-metrics"}[1m]))
       # The problem to which an object's alerts belong. A claim's belong to its pods'. A pod's can outlast its problem.
       - record: object:steersman_object_health:origin
         expr: |
@@ -179,24 +185,6 @@ groups:
   # For the alerts that are not about an object's health. One cause must not fill a page with its symptoms.
   - name: symptoms
     rules:
-      # As for the node alerts, the conditions stand in while health is missing.
-      - record: node:kube_node_status_condition:failing
-        expr: |
-          group by (node) (
-            label_join(
-              last_over_time(
-                steersman_object_health{job="kube-state-metrics", group="", kind="Node", reason=~"NodeNotReady|Pressure"}[1m]
-              ),
-              "node", "", "name"
-            )
-            or (
-              last_over_time(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[1m]) == 0
-              or last_over_time(
-                kube_node_status_condition{job="kube-state-metrics", condition=~"(Memory|Disk|PID)Pressure", status="true"}[1m]
-              ) == 1
-            )
-              unless on (job) steersman_object_health_dropped_series{job="kube-state-metrics"} == 0
-          )
       - record: namespace_pod:kube_pod_info:not_ready
         expr: |
           group by (namespace, pod, node) (last_over_time(kube_pod_info{job="kube-state-metrics"}[1m]))

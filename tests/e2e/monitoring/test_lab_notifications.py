@@ -114,7 +114,8 @@ def test_the_death_of_the_monitoring_host_sends_a_message(lab: Lab, receiver: Re
 def test_status_and_doctor_name_a_receiver_that_refuses_the_hosts_messages(lab: Lab, receiver: Receiver) -> None:
     receiver.is_refusing = True
     os.kill(services(lab)["prometheus"], signal.SIGTERM)  # the failing Job is sent again
-    eventually(lambda: lab.run("monitoring", "status").returncode == 1, "status fails", every=5)
+    # Only repeated failures count, which takes three minutes.
+    eventually(lambda: lab.run("monitoring", "status").returncode == 1, "status fails", 200 + PATIENCE_S, every=5)
     for command in (("monitoring", "status"), ("doctor", "--only", "cluster")):
         done = lab.run(*command)
         assert done.returncode == 1

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 import yaml
 
-from tests.integration.monitoring.promtool import DAY, RULES, Series, health
+from tests.integration.monitoring.promtool import ALERTING_FILES, DAY, RULES, Series, health
 
 
 class Case(NamedTuple):
@@ -382,11 +382,13 @@ CASES: dict[str, Case] = {
         f'{HPA},condition="ScalingActive",status="false"',
     ),
     "SteersmanUsageUnknown": Case(
-        {
+        LEADER
+        | {
             'kube_node_status_condition{node="n",condition="Ready",status="true"}': "1x99",
             'steersman_usage_age_seconds{node="other"}': "9x99",
         },
-        {
+        LEADER
+        | {
             'kube_node_status_condition{node="n",condition="Ready",status="true"}': "1x99",
             'steersman_usage_age_seconds{node="n"}': "9x99",
         },
@@ -485,9 +487,13 @@ CASES: dict[str, Case] = {
         'instance="n"',
     ),
     "SteersmanReceiverFailing": Case(  # Alertmanager 0.25 has no counter for Discord until a message fails
-        {'alertmanager_notifications_failed_total{job="steersman-alertmanager",receiver="a"}': "_ _ 1x99"},
-        {'alertmanager_notifications_failed_total{job="steersman-alertmanager",receiver="a"}': "0x99"},
-        1,
+        {
+            'alertmanager_notifications_failed_total{job="steersman-alertmanager",receiver="a"}': "_ _ "
+            + " ".join(f"{count}x3" for count in range(1, 25))
+            + " 25"
+        },
+        {'alertmanager_notifications_failed_total{job="steersman-alertmanager",receiver="a"}': "0 0 3x99"},  # throttled
+        3.5,
         'receiver="a"',
     ),
 }
@@ -496,7 +502,7 @@ CASES: dict[str, Case] = {
 @cache
 def rules() -> list[dict[str, Any]]:
     """The recording and alerting rules, in the order of their evaluation."""
-    files = [yaml.load((RULES / name).read_text(), yaml.CSafeLoader) for name in ("recording.yml", "alerts.yml")]
+    files = [yaml.load((RULES / name).read_text(), yaml.CSafeLoader) for name in ALERTING_FILES]
     return [rule for file in files for group in file["groups"] for rule in group["rules"]]
 
 
@@ -505,11 +511,18 @@ def alerts() -> list[dict[str, Any]]:
     return [rule for rule in rules() if rule.get("alert", "Watchdog") != "Watchdog"]
 
 
-def with_dependencies(alert: dict[str, Any]) -> list[dict[str, Any]]:
-    """An alert's rule, with the recording rules and the alerts that it reads."""
+def with_dependencies(alert: dict[str, Any], *, held: bool = False) -> list[dict[str, Any]]:
+    """An alert's rule, with the recording rules and the alerts that it reads. `held` adds the many that can hold it."""
+    candidates = [rule for rule in rules() if held or rule.get("record") != "alert:held"]
     needed = [alert]
     for reader in needed:
-        needed += [
-            rule for rule in rules() if rule not in needed and rule.get("record", rule.get("alert")) in reader["expr"]
-        ]
+        needed += [rule for rule in candidates if rule not in needed and _reads(reader, rule)]
     return [rule for rule in rules() if rule in needed]
+
+
+def _reads(reader: dict[str, Any], rule: dict[str, Any]) -> bool:
+    if rule.get("record") == "alert:value":
+        return rule["labels"]["alertname"] == reader.get("alert")
+    if "alert" in rule and reader.get("record") == "alert:unknown":
+        return False  # it names the alerts that it holds
+    return rule.get("record", rule.get("alert")) in reader["expr"]

@@ -24,6 +24,7 @@ from tests.integration.monitoring.notified import INSTALLED, hurried, serving, u
 
 INTERVAL = "200ms"
 USERS_RULE = {"alert": "SiteFailing", "expr": "last_over_time(failing[2s]) == 1", "labels": {"severity": "critical"}}
+SHORTER_DURATIONS = {"[2m]": "[4s]", "[3m]": "[6s]", "offset 2m": "offset 4s", "offset 150s": "offset 5s"}
 SITES = ("a", "b", "c")
 
 
@@ -56,7 +57,9 @@ class Pod:
             ],
         }
         text = self._objects["configmap/prometheus-rules"]["data"]["alerts.yml"]
-        rules = yaml.safe_load(text.replace("[2m]", "[4s]").replace("offset 2m", "offset 4s"))["groups"][-1]["rules"]
+        for duration, shorter in SHORTER_DURATIONS.items():
+            text = text.replace(duration, shorter)
+        rules = yaml.safe_load(text)["groups"][-1]["rules"]
         own = [
             rule for rule in rules if "alertmanager_notifications" in rule["expr"] or rule.get("alert") == "Watchdog"
         ]

@@ -6,6 +6,7 @@ by 5, "_x9" is nine missing samples, and "stale" ends a series. Its clock begins
 
 from __future__ import annotations
 
+import random
 import re
 import subprocess
 from collections.abc import Iterable, Mapping
@@ -18,12 +19,13 @@ from monitoring.alertmanager.configuration import SUMMARY
 
 ROOT = Path(__file__).parents[3]
 RULES = ROOT / "monitoring" / "prometheus" / "rules"
+ALERTING_FILES = ("recording.yml", "unknown.yml", "alerts.yml")
 VERSION_3 = ROOT / ".tools" / "promtool" / "usr" / "bin" / "promtool"
 NEWEST = VERSION_3 if VERSION_3.exists() else "promtool"  # scripts/setup finds version 3 only on Debian
 DAY = 86400
 JOBS = {  # by the start of a metric's name; the rest is the members'
     ("kube_", "steersman_object", "steersman_persistentvolumeclaim_"): "kube-state-metrics",
-    ("kubelet_", "container_", "machine_", "steersman_node_", "steersman_proxy_"): "kubelet",
+    ("kubelet_", "container_", "machine_", "steersman_node_", "steersman_proxy_", "steersman_trash_"): "kubelet",
     ("envoy_", "steersman_envoy_"): "envoy",
 }
 GROUPS = {
@@ -45,6 +47,18 @@ def with_job(series: str) -> str:
         return series
     job = next((job for prefix, job in JOBS.items() if name.startswith(prefix)), "apiserver")
     return f'{name}{{job="{job}",{labels}}}'
+
+
+def samples(values: str) -> list[str]:
+    """Expand promtool's notation."""
+    expanded = []
+    for term in values.split():
+        if repeated := re.fullmatch(r"(-?[\d.]+)(?:\+(\d+))?x(\d+)", term):
+            start, step, count = (float(number or 0) for number in repeated.groups())
+            expanded += [str(start + step * index) for index in range(int(count) + 1)]
+        else:
+            expanded.append(term)
+    return expanded
 
 
 def health(
@@ -87,12 +101,18 @@ def check(
     directory: Path,
     *scenarios: Test,
     every: str = "30s",
-    files: Iterable[str | Path] = ("recording.yml", "alerts.yml"),
+    files: Iterable[str | Path] = ALERTING_FILES,
     program: str | Path = NEWEST,
+    seed: int | None = None,
 ) -> None:
-    """Evaluate the rules at the interval `every`, and fail unless the scenarios are as expected."""
+    """Evaluate the rules at the interval `every`, and fail unless the scenarios are as expected.
+
+    Prometheus evaluates its groups in any order. `seed` chooses one, in place of the order of the files.
+    """
     paths = [RULES / file for file in files]
     order = [group["name"] for path in paths for group in yaml.load(path.read_text(), yaml.CSafeLoader)["groups"]]
+    if seed is not None:
+        random.Random(seed).shuffle(order)
     document = {
         "rule_files": list(map(str, paths)),
         "evaluation_interval": every,

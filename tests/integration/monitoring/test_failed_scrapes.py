@@ -7,7 +7,6 @@ dies. ALERTS_FOR_STATE has the time at which an alert became pending, so it chan
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection
 from pathlib import Path
 from typing import Any
@@ -16,7 +15,7 @@ import pytest
 import yaml
 
 from tests.integration.monitoring.cases import CASES, alerts, with_dependencies
-from tests.integration.monitoring.promtool import NEWEST, Series, check, expect, scenario, with_job
+from tests.integration.monitoring.promtool import NEWEST, Series, check, expect, samples, scenario, with_job
 
 JOBS = ("apiserver", "kube-state-metrics", "kubelet", "envoy")
 PERIOD = 5  # one of so many scrapes fails
@@ -29,18 +28,6 @@ HEALTHY = {
 }
 LEADER = {'steersman_raft_is_leader{instance="a"}': "1x99", 'steersman_raft_has_leader{instance="a"}': "1x99"}
 WITHOUT_LEADER = ("SteersmanNoLeader", "SteersmanMembersNotScraped")
-
-
-def samples(values: str) -> list[str]:
-    """Expand promtool's notation."""
-    expanded = []
-    for term in values.split():
-        if repeated := re.fullmatch(r"(-?\d+)(?:\+(\d+))?x(\d+)", term):
-            start, step, count = (int(number or 0) for number in repeated.groups())
-            expanded += [str(start + step * index) for index in range(count + 1)]
-        else:
-            expanded.append(term)
-    return expanded
 
 
 def with_failures(series: Series, jobs: Collection[str]) -> Series:

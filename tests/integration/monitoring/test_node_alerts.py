@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
+from control.insight.health import cache
 from control.insight.state import Collector, HealthMetrics, health
 from control.registry import REGISTRY
 from steersman.document import Document
@@ -74,12 +76,14 @@ async def test_a_condition_raises_no_alert_if_health_calls_the_node_fine(tmp_pat
     check(tmp_path, scenario(series, objects_with(NODE_ALERTS, [])), every="1m")
 
 
-@pytest.mark.parametrize("exported", ["whole", "truncated", "missing"])
+@pytest.mark.parametrize("exported", ["whole", "truncated", "missing", "not judged"])
 async def test_labels_and_times_do_not_depend_on_the_export_of_health(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, exported: str
 ) -> None:
     if exported == "truncated":
         monkeypatch.setattr(health, "MAX_SERIES", 0)
+    if exported == "not judged":
+        monkeypatch.setattr(cache, "survey", Mock(side_effect=ValueError("a malformed object")))
     nodes = [
         node_with("a", Ready="Unknown", PodNetworkProblem="True"),
         node_with("b", Ready="True", DiskPressure="True", PodNetworkProblem="True"),

@@ -77,6 +77,20 @@ def test_alerts(tmp_path, settings, primary, node_a, alert, alerting):
 
 
 @pytest.mark.slow
+def test_a_dead_node_is_not_resolved_while_no_member_answers(tmp_path):
+    write_files(tmp_path, INSTALLED, "a")
+    ready = 'kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true", node="a"}'
+    series = {'up{job="primary"}': "0x60", 'up{job="kube-state-metrics"}': "1x11 0x48", ready: "0x11 stale"}
+    samples = [{"labels": f'{{alertname="{name}"}}', "value": 1} for name in ("KubeNodeNotReady", "SteersmanNoLeader")]
+    inputs = [{"series": name, "values": values} for name, values in series.items()]
+    check = {"expr": FIRING, "eval_time": "9m", "exp_samples": samples}
+    test = {"interval": standby.INTERVAL, "input_series": inputs, "promql_expr_test": [check]}
+    suite = {"rule_files": ["rules.yml"], "evaluation_interval": standby.INTERVAL, "tests": [test]}
+    (tmp_path / "test.yml").write_text(yaml.safe_dump(suite))
+    promtool(tmp_path, "test", "rules", "test.yml")
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("own", "copied", "beats"), [("00", "01", 1), ("01", "00", 1), ("11", "00", 0), ("00", "11", 0)]
 )
@@ -86,11 +100,11 @@ def test_the_heartbeat_stops_when_the_standby_or_the_host_reaches_no_receiver(tm
     inputs = []
     for name, here, there in zip("ab", own, copied, strict=True):
         inputs += [
-            {"series": f'{failures.METRIC}{{job="{failures.JOB}", receiver="{name}"}}', "values": f"0+{here}x9"},
-            {"series": f'{FAILURES}{{job="primary-receivers", receiver="{name}"}}', "values": f"{there}x9"},
+            {"series": f'{failures.METRIC}{{job="{failures.JOB}", receiver="{name}"}}', "values": f"0+{here}x29"},
+            {"series": f'{FAILURES}{{job="primary-receivers", receiver="{name}"}}', "values": f"{there}x29"},
         ]
     query = 'count(ALERTS{alertname="Watchdog"}) or vector(0)'
-    check = {"expr": query, "eval_time": "1m", "exp_samples": [{"labels": "{}", "value": beats}]}
+    check = {"expr": query, "eval_time": "4m", "exp_samples": [{"labels": "{}", "value": beats}]}
     test = {"interval": standby.INTERVAL, "input_series": inputs, "promql_expr_test": [check]}
     suite = {"rule_files": ["rules.yml"], "evaluation_interval": standby.INTERVAL, "tests": [test]}
     (tmp_path / "test.yml").write_text(yaml.safe_dump(suite))
