@@ -27,13 +27,14 @@ CLUSTERS = int(os.environ.get("STEERSMAN_HEALTH_CLUSTERS", "2"))
 INTERVAL_S = 30
 SCRAPES = 40
 DEATH = 4  # the scrape after which a node may die
+LATE_DEATH = 18  # after which most broken applications have had their message
 NAMES_IN_RULES = {name for file in RULES.glob("*.yml") for name in re.findall(r"\w+", file.read_text())}
 ALERTS = (
     'ALERTS{namespace="default", severity!="info", object!="service/kubernetes"}'  # a simulation has no API address
 )
 
 
-async def scrape(seed, clock, *, node_dies):
+async def scrape(seed, clock, *, node_dies, death=DEATH):
     """Return the applications, the names of those that the dead node had run, and the series in promtool's notation."""
     async with running_applications(random.Random(seed), clock) as (cluster, applications):
         registry, store = cluster.context.registry, cluster.store
@@ -52,7 +53,7 @@ async def scrape(seed, clock, *, node_dies):
                         ("time", "created", "stamp")
                     )
                     samples[series][number] = f"{value - start if is_time else value:f}"  # promtool's clock starts at 0
-            if node_dies and number == DEATH:
+            if node_dies and number == death:
                 cluster.nodes.alive.discard("node-2")
                 pods = (Pod.decode(kv.value) for kv in store.present(registry.find(kind="Pod").prefix).kvs)
                 victims = {pod.metadata.labels["app"] for pod in pods if pod.spec.node_name == "node-2"}
@@ -92,3 +93,16 @@ def test_exactly_the_broken_applications_have_alerts(seed, tmp_path):
         expectations += [expect(by_application(ALERTS), at, names) for at in ("3m", end)]
         expectations.append(expect(f"group by (object) ({own})", end, objects))
     check(tmp_path, scenario(series, *expectations, interval=f"{INTERVAL_S}s"))
+
+
+@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + CLUSTERS))
+def test_a_dead_node_resolves_no_broken_application(seed, tmp_path):
+    clock = ManualClock()
+    _, _, series = run(scrape(seed, clock, node_dies=True, death=LATE_DEATH), clock)
+    remaining = SCRAPES - LATE_DEATH
+    summaries = f'ALERTS{{alertname="{SUMMARY}", object=~".*/app-[0-9]+"}}'
+    sent = f"{summaries} offset {remaining * INTERVAL_S}s"
+    uninterrupted = f"count_over_time({summaries}[{remaining * INTERVAL_S}s]) >= {remaining}"
+    end = f"{SCRAPES * INTERVAL_S}s"
+    expectations = (expect(f"group({sent})", end, {"{}": 1}), expect(f"{sent} unless {uninterrupted}", end, {}))
+    check(tmp_path, scenario(series, *expectations, interval=f"{INTERVAL_S}s"), seed=seed)
