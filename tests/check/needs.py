@@ -47,6 +47,7 @@ NEEDS = {
     "python3.15": Need("python3.15 -V", "install it with uv or conda, and put it on the PATH"),
     "python3.13": Need(f"{NEW_PYTHON} -V", "install it with uv or conda, and set STEERSMAN_ANSIBLE_PYTHON"),
     "postgresql": Need("ls /usr/lib/postgresql/*/bin/postgres", "install Debian's postgresql"),
+    "sqlite3": Need("type sqlite3", "install Debian's sqlite3"),
     "glusterfs": Need("ls /usr/sbin/glusterd /usr/sbin/glusterfs", "install Debian's glusterfs-server"),
     "getfattr": Need("type getfattr", "install Debian's attr"),
     "podman": Need("type podman", "install Debian's podman"),

@@ -78,6 +78,8 @@ _UPGRADES = "python -m tests.provisioning.upgrades"
 _DIFFERENTIAL = "python -m tests.differential"
 _FAULTS = "python -m tests.integration.faults.run"
 _SILENCES = "python -m tests.e2e.silences"
+_JOURNEY = "python -m tests.e2e.journey"
+_JOURNEY_NEEDS = ("root", "postgresql", "prometheus3", "sqlite3")
 
 # Every feature once.
 _ALL = (
@@ -111,10 +113,18 @@ _ALL = (
     ),
     Suite(
         "silences",
-        "Applications through a short cut, pause, disk stall and reboot",
-        (f"{_SILENCES} --seed 14 31 50 11",),
-        budget_min=1.5,
+        "Applications through a short pause, disk stall and reboot",
+        (f"{_SILENCES} --seed 31 50 11",),
+        budget_min=1,
         whole_core=True,
+        may_retry=False,
+    ),
+    Suite(
+        "journey",
+        "A cluster with everything turned on, through releases, a cut and a dead node",
+        (f"{_JOURNEY} --seed 1 --steps short_cut+bad_release+move+restore+quiet_hour dead_node+good_release+burst",),
+        needs=_JOURNEY_NEEDS,
+        budget_min=3,
         may_retry=False,
     ),
     Suite(
@@ -146,8 +156,8 @@ _ALL = (
     Suite(
         "monitoring-path",
         "Autoscaling on an application's metric, and messages about outages, also with Ansible and a lab's monitoring host",
-        settings={"OUTAGE_HOSTS": "control-1,prometheus"},
-        budget_min=6,
+        settings={"OUTAGE_HOSTS": "prometheus"},
+        budget_min=3.5,
     ),
     Suite("ipv6", "IPv6 and dual stack in namespaces and labs", budget_min=1),
     # Other programs.
@@ -311,6 +321,12 @@ _SOAK = (
         "Applications through generated short faults of nodes and members",
         (f"{_SILENCES} --faults 20 --seed {SEED}",),
         whole_core=True,
+    ),
+    Suite(
+        "long-journeys",
+        "Generated lives of a cluster with everything turned on, in a lab and on installed hosts",
+        (f"{_JOURNEY} --minutes 20 --seed {SEED}", f"{_JOURNEY} --minutes 20 --seed {SEED} --installed"),
+        needs=_JOURNEY_NEEDS,
     ),
     Suite(
         "data-histories",

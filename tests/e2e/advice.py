@@ -12,6 +12,7 @@ import shlex
 from steersman_common.text.shell import shell_command
 from tests.e2e.raised import Lab
 
+USAGE_ERROR = "for help and examples"  # in the output of a command that is not valid
 VALUE = r"(?:'[^']*'|[\w./:=-]*\w)"
 
 

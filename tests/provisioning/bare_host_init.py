@@ -10,7 +10,9 @@ set the clock, to load kernel modules and to reboot first: those are shared with
 
     python -m tests.provisioning.bare_host_init DESCRIPTION
 
-DESCRIPTION is a JSON file: {"hostname": …, "disk": path, "binds": [[source, target], …], "empty": [path, …]}
+DESCRIPTION is a JSON file:
+
+    {"hostname": …, "disk": path, "binds": [[source, target], …], "empty": [path, …], "devices": [name, …]}
 """
 
 from __future__ import annotations
@@ -47,10 +49,10 @@ def _mount_cgroups(root: Path) -> None:
         mount("cgroup", str(target / hierarchy), "cgroup", data=which)
 
 
-def _devices(root: Path) -> None:
+def _devices(root: Path, extra: list[str]) -> None:
     dev = root / "dev"
     mount("tmpfs", str(dev), "tmpfs", MS_NOSUID, "mode=755")
-    for name in DEVICES:
+    for name in (*DEVICES, *extra):
         if (device := Path("/dev", name)).exists():
             (dev / name).touch()
             mount(str(device), str(dev / name), flags=MS_BIND)
@@ -78,7 +80,7 @@ def prepare(description: dict[str, Any]) -> Path:
     mount("proc", str(root / "proc"), "proc")
     mount("sysfs", str(root / "sys"), "sysfs")
     _mount_cgroups(root)
-    _devices(root)
+    _devices(root, description["devices"])
     for path in ("run", "tmp", *(path.strip("/") for path in description["empty"])):
         mount("tmpfs", str(root / path), "tmpfs", MS_NOSUID | MS_NODEV, "mode=1777" if path == "tmp" else "mode=755")
     (disk / "boot_id").write_text(f"{uuid.uuid4()}\n")

@@ -110,10 +110,11 @@ def _hide_lower_files(directory: Path) -> None:
 
 
 class BareLab:
-    """All bare hosts of one topology, its segment and its registry."""
+    """All bare hosts of one topology, its segment and its registry. `devices` names further files of /dev for them."""
 
-    def __init__(self, topology: Topology) -> None:
+    def __init__(self, topology: Topology, devices: Sequence[str] = ()) -> None:
         self.topology = topology
+        self._devices = devices
         self.key = topology.directory / "ssh" / "key"
         self.shared = topology.directory / "shared"
         self.mirror = f"http://{topology.registry.at(REGISTRY_PORT)}"
@@ -170,6 +171,7 @@ class BareLab:
         description = {
             "hostname": host.name,
             "disk": str(disk),
+            "devices": list(self._devices),
             "binds": [*binds, [str(self.shared), SHARED_DIRECTORY]],
             "empty": [
                 path.name

@@ -12,10 +12,10 @@ import pytest
 from lab import faults
 from node.host.diskwatch import STALLED_S
 from steersman.types import Node, Pod
+from tests.e2e import injection
 from tests.e2e.cluster.servingpods import NODE, PASSES, container, pod
 from tests.e2e.labs import assert_no_traceback, raised
 from tests.e2e.raised import Lab, eventually
-from tests.e2e.silences import injection
 from tests.support.patience import PATIENCE_S
 
 pytestmark = pytest.mark.slow
@@ -32,7 +32,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
 
 
 def frozen(lab: Lab) -> AbstractContextManager[None]:
-    return injection._frozen(injection._disk(lab.topology, lab.topology.host(NODE)))
+    return injection.frozen(injection.own_disk(lab.topology, lab.topology.host(NODE)))
 
 
 def is_ready(lab: Lab, name: str) -> bool:

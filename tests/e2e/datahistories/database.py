@@ -110,7 +110,7 @@ def _server(directory: Path) -> Iterator[list[str]]:
 
 
 @cache
-def _new_database() -> bytes:
+def new_database() -> bytes:
     """An archive of a database with only the old rows. It has no templates, so that copies are quick."""
     with _scratch() as directory:
         data = directory / DIRECTORY
@@ -128,21 +128,25 @@ def _new_database() -> bytes:
 
 
 def sidecar(directory: Path, *, is_new: bool) -> Document:
-    """The part of a pod's spec that runs the server. With `is_new`, it creates the database.
+    """The part of a pod's spec that runs the server. With `is_new`, it creates the database."""
+    (archive := directory / "new-database.tar").write_bytes(new_database())
+    return server_spec(BUSYBOX, "tar xf /new.tar; sync -f .; " if is_new else "", {"/new.tar": str(archive)})
+
+
+def server_spec(image: str, prologue: str, host_files: Mapping[str, str]) -> Document:
+    """The containers and volumes of a server on the volume `data`. `host_files` has the sources of further mounts.
 
     It uses the machine's programs, because every backup would have to save an image of them.
     """
-    (archive := directory / "new-database.tar").write_bytes(_new_database())
-    paths = {"/new.tar": str(archive)} | {path: path for path in PROGRAM_PATHS if Path(path).exists()}
-    create = "tar xf /new.tar; sync -f .; " if is_new else ""
-    script = f"cd /data; {create}rm -f {DIRECTORY}/postmaster.pid; exec {program('postgres')} -D {DIRECTORY}"
+    paths = {**host_files, **{path: path for path in PROGRAM_PATHS if Path(path).exists()}}
+    script = f"cd /data; {prologue}rm -f {DIRECTORY}/postmaster.pid; exec {program('postgres')} -D {DIRECTORY}"
     volumes, mounts = [], [{"name": "data", "mountPath": "/data"}]
     for number, (mount_path, path) in enumerate(paths.items()):
         volumes.append({"name": f"host-{number}", "hostPath": {"path": path}})
         mounts.append({"name": f"host-{number}", "mountPath": mount_path, "readOnly": True})
     server = {
         "name": "postgres",
-        "image": BUSYBOX,
+        "image": image,
         "command": ["sh", "-ec", script],
         "securityContext": {"runAsUser": USER_ID},
         "volumeMounts": mounts,

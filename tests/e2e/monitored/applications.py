@@ -38,15 +38,20 @@ def workload(name: str, replicas: int, script: str, node: str = "", **container:
 
 def application(namespace: str, node: str) -> list[Document]:
     """A web server with an Ingress, and a database with a claim. All their pods are on one node."""
-    backend = {"service": {"name": "web", "port": {"number": 80}}}
-    rule = {"host": host_of(namespace), "http": {"paths": [{"path": "/", "pathType": "Prefix", "backend": backend}]}}
     probe = {"tcpSocket": {"port": 8080}, "periodSeconds": 5}
     return [
         workload("web", 2, SERVER, node, readinessProbe=probe),
         service("web"),
-        document("networking.k8s.io/v1", "Ingress", "web", spec={"rules": [rule]}),
+        ingress("web", host_of(namespace)),
         _database(node),
     ]
+
+
+def ingress(name: str, host: str) -> Document:
+    """An Ingress for the Service of the same name."""
+    backend = {"service": {"name": name, "port": {"number": 80}}}
+    rule = {"host": host, "http": {"paths": [{"path": "/", "pathType": "Prefix", "backend": backend}]}}
+    return document("networking.k8s.io/v1", "Ingress", name, spec={"rules": [rule]})
 
 
 def extras() -> list[Document]:

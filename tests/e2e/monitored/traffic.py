@@ -14,6 +14,20 @@ PAUSE_S = 0.5  # between the requests to one host
 TIMEOUT_S = 3.0  # shorter than the proxy waits for a connection, so the proxy never answers for a dead pod
 
 
+def fetch(address: str, port: int, path: str, *, host: str = "", timeout_s: float) -> str:
+    """Return a page, over a new connection. Raises OSError, also for a status other than 200."""
+    try:
+        with closing(http.client.HTTPConnection(address, port, timeout=timeout_s)) as connection:
+            connection.request("GET", path, headers={"Host": host or address})
+            response = connection.getresponse()
+            page = response.read()
+    except http.client.HTTPException as error:
+        raise ConnectionError(repr(error)) from error
+    if response.status != 200:
+        raise ConnectionError(f"status {response.status}")
+    return page.decode(errors="replace")
+
+
 class Request(NamedTuple):
     sent: float
     host: str
@@ -49,13 +63,10 @@ class Traffic:
 
     def succeeds(self, host: str) -> bool:
         try:
-            with closing(http.client.HTTPConnection(self._address, timeout=TIMEOUT_S)) as connection:
-                connection.request("GET", "/cgi-bin/page", headers={"Host": host})
-                response = connection.getresponse()
-                response.read()
-        except (OSError, http.client.HTTPException):
+            fetch(self._address, 80, "/cgi-bin/page", host=host, timeout_s=TIMEOUT_S)
+        except OSError:
             return False
-        return response.status == 200
+        return True
 
     def _send_until(self, stop: threading.Event, pool: ThreadPoolExecutor) -> None:
         while not stop.wait(PAUSE_S):

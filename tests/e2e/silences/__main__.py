@@ -27,15 +27,16 @@ from pathlib import Path
 
 from lab.registry_images import in_thread
 from steersman import ApiError
+from tests.e2e.injection import give_hosts_own_disks
 from tests.e2e.labs import raised
 from tests.e2e.raised import ROOT, Lab
 from tests.e2e.silences import verdict
 from tests.e2e.silences.applications import SERVERS, server_objects
-from tests.e2e.silences.injection import give_hosts_own_disks
 from tests.e2e.silences.ledger import Ledger
 from tests.e2e.silences.plan import Fault, generate
 from tests.e2e.silences.timeline import timeline
 from tests.e2e.silences.trial import Trial
+from tests.e2e.timelines import Harm
 
 COMMAND = "python -m tests.e2e.silences"
 
@@ -56,12 +57,12 @@ def running_servers(lab: Lab) -> Iterator[Ledger]:
         thread.result()
 
 
-def report(lab: Lab, trial: Trial, seed: int, directory: Path) -> list[verdict.Harm]:
+def report(lab: Lab, trial: Trial, seed: int, directory: Path) -> list[Harm]:
     """Print a trial's outcome, save its timeline, and return its harms."""
     record = trial.record
     harms = verdict.harms(record)
     if trial.unrecovered:
-        harms.append(verdict.Harm(record.ended, "no recovery", trial.unrecovered))
+        harms.append(Harm(record.ended, "no recovery", trial.unrecovered))
     events = []
     with suppress(ApiError):
         events = list(lab.client.list("events", "").items)
@@ -84,7 +85,7 @@ def run(plans: dict[int, list[Fault]]) -> bool:
     directory = ROOT / "build" / "silences" / f"{time.strftime('%Y%m%d-%H%M%S')}-{min(plans)}"
     directory.mkdir(parents=True)
     print(f"timelines and logs: {directory}", flush=True)
-    harms: dict[int, list[verdict.Harm]] = {}
+    harms: dict[int, list[Harm]] = {}
     with raised("s", 3, 3, directory, "--offline", store="embedded") as lab, running_servers(lab) as ledger:
         for seed, faults in plans.items():
             print(describe(seed, faults), flush=True)

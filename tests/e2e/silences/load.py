@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import socket
 import ssl
 import threading
 import time
@@ -17,6 +16,7 @@ from lab.balancer import enter_network
 from lab.registry_images import in_thread
 from lab.topology import REST_PORT, Topology
 from steersman.types import Service
+from tests.e2e.monitored.traffic import fetch
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.silences.applications import HTTP_PORT, SERVERS
 from tests.e2e.silences.ledger import Ledger
@@ -74,13 +74,10 @@ def _visit(topology: Topology, service: Service, ledger: Ledger, record: Record,
 def _request(address: str, timeout_s: float) -> str:
     """Send one request on a new connection, and return the error, or ""."""
     try:
-        with socket.create_connection((address, HTTP_PORT), timeout_s) as connection:
-            connection.sendall(b"GET / HTTP/1.0\r\n\r\n")
-            with connection.makefile("rb") as stream:
-                response = stream.read()
+        page = fetch(address, HTTP_PORT, "/", timeout_s=timeout_s)
     except OSError as error:
         return error.strerror or str(error)
-    return "" if response.endswith(b"ok\n") else f"wrong response {response[:40]!r}"
+    return "" if page == "ok\n" else f"wrong response {page[:40]!r}"
 
 
 def _write(topology: Topology, member: str, record: Record, stop: threading.Event) -> None:

@@ -1,47 +1,22 @@
-"""Formats a trial as a timeline, in UTC like the hosts' logs. The cluster's events explain a verdict, but have no part in it."""
+"""Formats a trial as a timeline."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from datetime import UTC, datetime
 from itertools import groupby, pairwise
 from typing import Final
 
 from steersman.document import Document
 from tests.e2e.silences.applications import SERVERS
-from tests.e2e.silences.verdict import Harm, Record
+from tests.e2e.silences.verdict import Record
+from tests.e2e.timelines import Entry, Harm, event_entries, render, summarize
 
-ROUTINE_EVENTS: Final = (
-    "Scheduled",
-    "Pulling",
-    "Pulled",
-    "Created",
-    "Started",
-    "Completed",
-    "NodeHasNo",
-    "NodeHasSufficient",
-)
 NOTABLE_WRITE_GAP_S: Final = 3.0
-
-Entry = tuple[float, str]
 
 
 def timeline(record: Record, harms: list[Harm], events: Iterable[Document]) -> str:
-    entries = [*_observations(record), *_failed_requests(record), *_events(events), *summarize(harms)]
-    lines = []
-    for time, text in sorted(entries):
-        if record.began <= time <= record.ended:
-            lines.append(f"  {datetime.fromtimestamp(time, UTC):%H:%M:%S} {time - record.began:+6.1f}  {text}\n")
-    return "".join(lines)
-
-
-def summarize(harms: list[Harm]) -> Iterator[Entry]:
-    """Yield one entry for each kind of harm to each subject."""
-    times: dict[str, list[float]] = {}
-    for harm in harms:
-        times.setdefault(f"HARM: {harm.kind}: {harm.subject}", []).append(harm.time)
-    for text, (first, *others) in times.items():
-        yield first, f"{text}, {len(others) + 1} times in {others[-1] - first:.1f} s" if others else text
+    entries = [*_observations(record), *_failed_requests(record), *event_entries(events), *summarize(harms)]
+    return render(entries, record.began, record.ended)
 
 
 def _observations(record: Record) -> Iterator[Entry]:
@@ -73,12 +48,3 @@ def _failed_requests(record: Record) -> Iterator[Entry]:
                 series[0].began,
                 f"{len(series)} requests to {app} fail in {seconds:.1f} s: {error}; reachable: {pods}",
             )
-
-
-def _events(events: Iterable[Document]) -> Iterator[Entry]:
-    for event in events:
-        time = event.get("lastTimestamp") or event["metadata"]["creationTimestamp"]
-        message = event.get("message", "")
-        if not event["reason"].startswith(ROUTINE_EVENTS) and not message.startswith("Startup probe failed"):
-            text = f"event {event['reason']} of {event['involvedObject']['name']}: {message}"
-            yield datetime.fromisoformat(time).timestamp(), text

@@ -30,6 +30,7 @@ from typing import Final, NamedTuple
 
 from tests.e2e.silences.applications import SERVERS
 from tests.e2e.silences.plan import Fault, Kind
+from tests.e2e.timelines import Harm
 
 NOTICE_S: Final = 20.0  # the time that a cluster gets to notice a change and act on it, on a busy machine
 BOOT_S: Final = 30.0  # the time that a node gets to start its agent and its containers, on a busy machine
@@ -84,12 +85,6 @@ class JobResult(NamedTuple):
     name: str
     backoff_limit: int
     is_complete: bool
-
-
-class Harm(NamedTuple):
-    time: float
-    kind: str
-    subject: str
 
 
 @dataclass(slots=True)

@@ -8,13 +8,13 @@ from contextlib import suppress
 
 from steersman_common.volumes import local
 from steersman_common.volumes.trash import PERIOD, TRASHED
+from tests.e2e.advice import USAGE_ERROR
 from tests.e2e.datahistories.copies import Copy
 from tests.e2e.datahistories.history import History, action
 from tests.e2e.datahistories.steps import volumes
 from tests.e2e.raised import eventually
 from tests.support.patience import PATIENCE_S
 
-USAGE_ERROR = "for help and examples"
 REPLACES_DATA = re.compile(r"--overwrite|--replace|^delete |^undo ")
 SWITCHED = re.compile(r"claim (\S+) now uses the copy")
 

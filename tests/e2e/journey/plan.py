@@ -1,0 +1,71 @@
+"""The steps that exist, and how a journey chooses among them.
+
+A journey is a series of rounds. The steps of a round run at the same time, and the next round begins when all have ended.
+Two steps that need the same thing for themselves never share a round.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from itertools import combinations
+from random import Random
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from tests.e2e.journey.record import StepRun
+
+if TYPE_CHECKING:
+    from tests.e2e.journey.owner import Owner
+
+HOSTS: Final = "hosts"  # one fault at a time, so that a quorum and a node for the visitors remain
+CORDONS: Final = "cordons"
+STEPS_PER_ROUND: Final = 5
+CANDIDATES: Final = 50  # random rounds, of which the one with the most new pairs is taken
+
+Pair = tuple[str, str]  # in alphabetical order
+Function = Callable[["Owner"], None]
+
+
+class Step(NamedTuple):
+    run: Function
+    needs: frozenset[str]
+    delay_s: int
+
+
+STEPS: Final[dict[str, Step]] = {}
+
+
+def step(*needs: str, delay_s: int = 30) -> Callable[[Function], Function]:
+    """Register a step. It starts at a random moment within `delay_s` of its round's beginning."""
+
+    def register(run: Function) -> Function:
+        STEPS[run.__name__] = Step(run, frozenset(needs), delay_s)
+        return run
+
+    return register
+
+
+def pairs_of(names: Iterable[str]) -> set[Pair]:
+    return set(combinations(sorted(names), 2))
+
+
+def possible_pairs(steps: Mapping[str, Step]) -> set[Pair]:
+    return {(first, second) for first, second in pairs_of(steps) if not steps[first].needs & steps[second].needs}
+
+
+def covered_pairs(runs: Collection[StepRun]) -> set[Pair]:
+    """The pairs of steps that have really run at the same time."""
+    overlapping = [(one, other) for one, other in combinations(runs, 2) if one.overlaps(other.began, other.ended)]
+    return {(min(one.name, other.name), max(one.name, other.name)) for one, other in overlapping}
+
+
+def next_round(steps: Mapping[str, Step], tried: Collection[Pair], draw: Random) -> list[str]:
+    candidates = [_random_round(steps, draw) for _ in range(CANDIDATES)]
+    return max(candidates, key=lambda names: len(pairs_of(names).difference(tried)))
+
+
+def _random_round(steps: Mapping[str, Step], draw: Random) -> list[str]:
+    chosen: list[str] = []
+    for name in draw.sample(sorted(steps), len(steps)):
+        if len(chosen) < STEPS_PER_ROUND and not any(steps[name].needs & steps[other].needs for other in chosen):
+            chosen.append(name)
+    return sorted(chosen)

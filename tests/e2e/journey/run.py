@@ -1,0 +1,145 @@
+"""Runs a journey on hosts that are up, and reports its verdict. It must run in the network namespace of their switch."""
+
+from __future__ import annotations
+
+import json
+import pickle
+import time
+import traceback
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+from random import Random
+
+from tests.e2e.journey import ending, plan, verdict
+from tests.e2e.journey.cluster import Cluster
+from tests.e2e.journey.observer import Observer
+from tests.e2e.journey.opening import turn_everything_on, wait_until_served
+from tests.e2e.journey.owner import GaveUpError, Journey, Owner
+from tests.e2e.journey.plan import STEPS, Pair
+from tests.e2e.journey.record import Record, StepRun
+from tests.e2e.journey.timeline import timeline
+from tests.e2e.journey.visitors import visiting, visitors_of
+from tests.e2e.monitored.receiver import receiving
+from tests.e2e.timelines import Harm, line, summarize
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """With `rounds`, only those run. Otherwise new rounds begin for `minutes`. `tried` has the pairs of earlier runs."""
+
+    seed: int
+    minutes: float
+    rounds: list[list[str]]
+    tried: set[Pair]
+
+
+def travel(cluster: Cluster, options: Options) -> bool:
+    """Run a journey, and return whether it found no harm."""
+    with receiving(cluster.topology) as receiver:
+        turn_everything_on(cluster, receiver)
+        record = Record(time.time())
+        visitors = visitors_of(cluster, record)
+        wait_until_served(cluster, visitors)
+        record.began = time.time()
+        journey = Journey(cluster, record, receiver, Observer(cluster, receiver, record), visitors)
+        rounds: list[list[str]] = []
+        try:
+            with journey.observer.running(), visiting(list(visitors.values())):
+                for names in _rounds(record, options):
+                    rounds.append(names)
+                    if not _run_round(journey, names, f"{options.seed} {len(rounds)}"):
+                        break
+                else:
+                    _run_guarded(journey, "ending", ending.expect_health, Random(0))
+        finally:
+            record.ended = time.time()
+            is_harmless = _report(journey, options, rounds)
+    return is_harmless
+
+
+def _rounds(record: Record, options: Options) -> Iterator[list[str]]:
+    if options.rounds:
+        yield from options.rounds
+        return
+    draw = Random(f"journey {options.seed}")
+    tried = set(options.tried)
+    while time.time() < record.began + 60 * options.minutes:
+        names = plan.next_round(STEPS, tried, draw)
+        tried |= plan.pairs_of(names)
+        yield names
+
+
+def _run_round(journey: Journey, names: list[str], seed: str) -> bool:
+    """Return whether all steps came to their end. Otherwise the cluster's state is not known."""
+    draw = Random(seed)
+    journey.observer.is_dashboard_open = True
+    for visitor in journey.visitors.values():
+        visitor.entry = draw.choice(journey.cluster.nodes)
+    Owner(journey, "ROUND", draw).say(" + ".join(names))
+
+    def run(name: str) -> bool:
+        random = Random(f"{seed} {name}")
+        journey.interrupted.wait(random.uniform(0, STEPS[name].delay_s))
+        journey.record.steps.append(step := StepRun(time.time(), name))
+        try:
+            return _run_guarded(journey, name, STEPS[name].run, random)
+        finally:
+            step.ended = time.time()
+
+    with ThreadPoolExecutor(len(names)) as pool:
+        try:
+            outcomes = list(pool.map(run, names))
+        except KeyboardInterrupt:
+            journey.interrupted.set()
+            raise
+    return all(outcomes) and _run_guarded(journey, "reading", ending.read_rows, draw)
+
+
+def _run_guarded(journey: Journey, name: str, function: plan.Function, random: Random) -> bool:
+    owner = Owner(journey, name, random)
+    try:
+        function(owner)
+    except GaveUpError:
+        return False
+    except Exception as error:
+        owner.harm("the step failed", f"{name}: {error!r}"[:200], traceback.format_exc())
+        return False
+    return True
+
+
+def _report(journey: Journey, options: Options, rounds: list[list[str]]) -> bool:
+    record = journey.record
+    directory = journey.cluster.directory
+    (directory / "record.pickle").write_bytes(pickle.dumps(record))
+    harms = verdict.harms(record)
+    (directory / "timeline.txt").write_text(timeline(record, harms, journey.observer.events.values()))
+    _report_pairs(directory, plan.covered_pairs(record.steps), options.tried)
+    failed = sum(bool(request.error) for request in record.requests)
+    print(
+        f"{len(record.steps)} steps in {(record.ended - record.began) / 60:.0f} minutes; "
+        f"{failed} of {len(record.requests)} requests failed; {len(journey.receiver.messages)} messages"
+    )
+    new: list[Harm] = []
+    for harm in harms:
+        if not verdict.known_reason(record, harm):
+            new.append(harm)
+    for reason in sorted({verdict.known_reason(record, harm) for harm in harms} - {""}):
+        print(f"known fault: {reason}")
+    for when, text in summarize(new):
+        print(line(when, text, record.began))
+    print(f"{len(new)} harms; timeline: {directory / 'timeline.txt'}")
+    if new:
+        print(f"repeat it with: --seed {options.seed} --steps {' '.join('+'.join(names) for names in rounds)}")
+    return not new
+
+
+def _report_pairs(directory: Path, covered: set[Pair], tried: set[Pair]) -> None:
+    possible = plan.possible_pairs(STEPS)
+    left = possible - covered - tried
+    (directory / "pairs.json").write_text(json.dumps(sorted(covered)))
+    for title, pairs in (("covered", covered), ("left", left)):
+        print(f"pairs {title}: {len(pairs)} of {len(possible)}")
+        for name in sorted({first for first, _ in pairs}):
+            print(f"  {name}: {', '.join(sorted(second for first, second in pairs if first == name))}")

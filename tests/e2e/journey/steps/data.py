@@ -1,0 +1,102 @@
+"""Moves, restores, prunes and recoveries, as their runbooks describe them."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+from steersman.clock import parse_time
+from steersman.document import Document
+from steersman.types import Node
+from tests.e2e.journey.applications import CLAIMS
+from tests.e2e.journey.excuses import FAILOVER_S
+from tests.e2e.journey.opening import KEPT_BACKUPS
+from tests.e2e.journey.owner import Owner
+from tests.e2e.journey.plan import HOSTS, step
+from tests.e2e.journey.record import LEDGER, MONITORING, NOTES, Application, Kind, Loss
+from tests.e2e.journey.steps.faults import expect_back, switched_off
+
+STOP_S: Final = 10
+SEARCH_S: Final = 30  # until a node that has returned lists its orphans
+
+
+def volumes(owner: Owner) -> list[Document]:
+    return owner.data("volume", "list")["volumes"]
+
+
+def erase_spare_copies(owner: Owner) -> None:
+    """Erase the orphans and the trash, which only the owner may decide."""
+    for volume in volumes(owner):
+        if volume["status"] in ("Orphaned", "Trashed"):
+            owner.steer("volume", "delete", volume["name"], "--node", volume["node"], "--yes")
+
+
+def _expect_no_pod(owner: Owner, app: Application) -> None:
+    def is_stopped() -> bool:
+        pods = [pod for pod in owner.cluster.pods(app.namespace) if pod.name.startswith(f"{app.name}-")]
+        return all(pod.status.phase == "Failed" for pod in pods)
+
+    owner.expect(f"{app.name} has stopped", is_stopped, STOP_S)
+
+
+def _complete_backups(owner: Owner) -> list[Document]:
+    backups = owner.data("backup", "list")["backups"]
+    return [backup for backup in backups if backup["status"] == "Complete" and backup["consistent"]]
+
+
+@step(LEDGER.name)
+def move(owner: Owner) -> None:
+    """The ledger's volume moves to its failover copy's node, or to the third one."""
+    (volume,) = (each for each in volumes(owner) if each["claim"] == CLAIMS[LEDGER] and each["status"] == "Bound")
+    target = owner.random.choice([node for node in owner.cluster.nodes if node != volume["node"]])
+    scale = ("scale", f"statefulset/{LEDGER.name}", "-n", LEDGER.namespace, "--replicas")
+    with owner.disrupting(Kind.STOPPED, LEDGER.name):
+        owner.steer(*scale, "0")
+        _expect_no_pod(owner, LEDGER)
+        owner.steer("volume", "move", CLAIMS[LEDGER], "--to", target)
+        owner.steer(*scale, "1")
+    if owner.expect_served(LEDGER) and owner.node_of(LEDGER.name) != target:
+        owner.expect(f"the ledger is on {target}", lambda: owner.node_of(LEDGER.name) == target, 0)
+
+
+@step(NOTES.name)
+def restore(owner: Owner) -> None:
+    """The notes go back to the latest backup."""
+    compose = ("compose", "-f", str(owner.cluster.directory / "compose.yaml"))
+    with owner.disrupting(Kind.STOPPED, NOTES.name):
+        owner.steer(*compose, "stop", NOTES.name)
+        _expect_no_pod(owner, NOTES)
+        backup = _complete_backups(owner)[-1]
+        owner.steer("backup", "restore", backup["id"], "--claim", CLAIMS[NOTES], "--overwrite")
+        owner.record.losses.append(Loss(NOTES.name, parse_time(backup["time"]).timestamp(), time.time()))
+        owner.steer(*compose, "start", NOTES.name)
+    owner.expect_served(NOTES)
+
+
+@step(delay_s=90)
+def prune(owner: Owner) -> None:
+    owner.steer("backup", "prune", "--keep", str(KEPT_BACKUPS - 2))
+    if not (backups := _complete_backups(owner)):
+        owner.give_up("lost backups", "none is left after a prune")
+    owner.steer("backup", "verify", backups[-1]["id"])
+
+
+@step(HOSTS, LEDGER.name, NOTES.name, delay_s=10)
+def dead_node(owner: Owner) -> None:
+    """The owner gets the message, and recovers the node. It is repaired later, and returns with its old copies."""
+    node = owner.node_of(owner.random.choice([LEDGER, LEDGER, NOTES]).name)
+    has_prometheus = owner.node_of(MONITORING) == node
+    with switched_off(owner, node) as disruption:
+        owner.expect(f"{node} is not Ready", lambda: not owner.client.get(Node, node).ready, FAILOVER_S)
+        owner.wait_for_message(disruption)
+        plan = owner.data("node", "recover", node, "--yes", "--timeout", "0")
+        for app, key in CLAIMS.items():
+            for claim in plan.get("claims", ()):
+                if claim["name"] == key and "backupTime" in claim:
+                    owner.record.losses.append(Loss(app.name, parse_time(claim["backupTime"]).timestamp(), time.time()))
+            owner.expect_served(app, FAILOVER_S)
+        if has_prometheus:  # the standby must avoid its new node
+            owner.steer("monitoring", "install")
+    expect_back(owner, node)
+    owner.expect(f"{node} has orphans", lambda: any(each["status"] == "Orphaned" for each in volumes(owner)), SEARCH_S)
+    erase_spare_copies(owner)
