@@ -11,7 +11,7 @@ from steersman import ApiError
 from steersman.document import Document
 from tests.e2e.advice import USAGE_ERROR, suggested_commands
 from tests.e2e.journey import applications
-from tests.e2e.journey.excuses import WAKE_S
+from tests.e2e.journey.excuses import BOOT_S, WAKE_S
 from tests.e2e.journey.owner import Owner
 from tests.e2e.journey.plan import step
 from tests.e2e.journey.record import Kind
@@ -33,6 +33,7 @@ NOT_FOLLOWED: Final = (
     "rollout undo",
     "uncordon",
 )
+INTERACTIVE: Final = ("attach", "debug", "edit", "exec", "port-forward", "ui")
 MAX_FOLLOWED: Final = 3
 
 
@@ -64,7 +65,7 @@ def failed_job(owner: Owner) -> None:
     )
     with owner.disrupting(Kind.FAILED_JOB, EXPORTS) as disruption:
         owner.wait_for_message(disruption, 75)
-        owner.expect("the hosts are well", lambda: not owner.may_fail(time.time()), 0)
+        owner.expect("the hosts are well", lambda: not owner.record.of_hosts(time.time() - BOOT_S), 0)
     _delete(owner, EXPORTS)
 
 
@@ -130,7 +131,7 @@ def follow_advice(owner: Owner) -> None:
         ]
         owner.random.shuffle(pending)
         for _ in range(MAX_FOLLOWED):
-            if pending := [command for command in pending if not command.startswith(NOT_FOLLOWED)]:
+            if pending := [command for command in pending if not command.startswith(NOT_FOLLOWED + INTERACTIVE)]:
                 done = owner.attempt(*shlex.split(pending.pop()))
                 pending += suggested_commands(done.stdout + done.stderr)
                 if USAGE_ERROR in done.stderr:
