@@ -72,22 +72,22 @@ def test_a_drain_does_not_excuse_an_application_with_two_replicas():
 
 def test_a_dead_host_excuses_a_deployment_only_until_its_replacement_is_due():
     dead = disruption(Kind.DOWN, seconds=300)
-    assert is_excused(failure("web", 132), dead, replaced={"web": 116})
-    assert not is_excused(failure("web", 134), dead, replaced={"web": 116})
+    assert is_excused(failure("web", 137), dead, replaced={"web": 116})
+    assert not is_excused(failure("web", 139), dead, replaced={"web": 116})
     assert not is_excused(failure("web", 410), dead, replaced={"web": 116})
 
 
 def test_a_dead_host_excuses_a_database_until_it_returns_or_is_recovered():
     dead = disruption(Kind.DOWN, seconds=300)
     assert is_excused(failure("ledger", 450), dead)
-    assert not is_excused(failure("ledger", 460), dead)
-    assert not is_excused(failure("ledger", 230), dead, replaced={"ledger": 200})
+    assert not is_excused(failure("ledger", 465), dead)
+    assert not is_excused(failure("ledger", 235), dead, replaced={"ledger": 200})
 
 
-def test_load_extends_an_excuse_but_creates_none():
-    dead, load = disruption(Kind.DOWN, seconds=300), [(100.0, 3.0)]
-    assert is_excused(failure("web", 160), dead, replaced={"web": 116}, load=load)
-    assert not is_excused(failure("notes", 110), dead, load=load)
+def test_a_slow_machine_extends_an_excuse_but_creates_none():
+    dead, slowness = disruption(Kind.DOWN, seconds=300), [(100.0, 3.0)]
+    assert is_excused(failure("web", 160), dead, replaced={"web": 116}, slowness=slowness)
+    assert not is_excused(failure("notes", 110), dead, slowness=slowness)
 
 
 def test_stopped_members_delay_a_start_that_is_due():
@@ -115,9 +115,9 @@ def test_a_visitor_who_gets_a_bad_release_is_a_harm():
 
 def test_a_time_limit_starts_again_after_another_steps_fault():
     dead = disruption(Kind.DOWN)
-    assert excuses.deadline(journey(), 90, 20) == 125
-    assert excuses.deadline(journey(dead), 90, 20) == 225
-    assert excuses.deadline(journey(dead), 90, 20, despite=[dead]) == 125
+    assert excuses.deadline(journey(), 90, 20) == 130
+    assert excuses.deadline(journey(dead), 90, 20) == 230
+    assert excuses.deadline(journey(dead), 90, 20, despite=[dead]) == 130
 
 
 # --- rows ---

@@ -92,7 +92,10 @@ def main() -> int:
     arguments = parse()
     os.environ.setdefault("GOGC", "400")  # as in tests/conftest.py
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # reports so far, and removes the hosts
-    return run_on_switch(arguments) if arguments.on_switch else start_hosts(arguments)
+    try:
+        return run_on_switch(arguments) if arguments.on_switch else start_hosts(arguments)
+    except KeyboardInterrupt:
+        return 128 + signal.SIGINT
 
 
 if __name__ == "__main__":

@@ -12,12 +12,13 @@ A disruption excuses only the applications that had a pod on its host:
 A silent host, stopped members, a release and a burst excuse nothing. But the first two delay a recovery that is due, and a
 node that hears no member keeps routing to the pods that it last heard of, as it would with kube-proxy.
 
-Every time limit gets some slack, which grows with the machine's load. Slack never excuses an untouched application.
+Every time limit gets some slack, which grows with the measured slowness of the machine. Slack never excuses an untouched application.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from statistics import fmean
 from typing import Final, NamedTuple
 
 from tests.e2e.journey.record import APPLICATIONS, Application, Disruption, Kind, Placement, Record, Request
@@ -25,9 +26,9 @@ from tests.e2e.journey.record import APPLICATIONS, Application, Disruption, Kind
 FAILOVER_S: Final = 15  # operating/recover.md: NotReady after 10 seconds, and replaced 5 seconds later
 WAKE_S: Final = 30 + 15  # guides/autoscale.md: half a minute, from the first scrape that has a request
 BOOT_S: Final = 15 + 15  # operating/machines.md: pods with claims wait 15 seconds. The rest is for the agent's start
-SLACK_S: Final = 15  # on a machine that has a core for every process
+SLACK_S: Final = 20  # on a machine that has a core for every process
 MAX_SLOWNESS: Final = 6
-LOAD_PERIOD_S: Final = 90  # the load that counts for a time is the highest within this distance
+SLOWNESS_PERIOD_S: Final = 90  # the slowness at a time is the mean of the samples within this distance
 OBSERVATION_S: Final = 3  # a placement may have begun this long before it was seen
 
 
@@ -38,8 +39,8 @@ class Excuse(NamedTuple):
 
 
 def slack(record: Record, time: float) -> float:
-    loads = [load for sampled, load in record.load if abs(sampled - time) <= LOAD_PERIOD_S]
-    return SLACK_S * min(max([1, *loads]), MAX_SLOWNESS)
+    samples = [slowness for sampled, slowness in record.slowness if abs(sampled - time) <= SLOWNESS_PERIOD_S]
+    return SLACK_S * min(fmean(samples or [1]), MAX_SLOWNESS)
 
 
 def deadline(record: Record, began: float, within_s: float, despite: Collection[Disruption] = ()) -> float:

@@ -1,8 +1,7 @@
-"""Records where the pods are, what the receiver gets, and the machine's load. It also keeps the dashboard open."""
+"""Records where the pods are, what the receiver gets, and how slow the machine is. It also keeps the dashboard open."""
 
 from __future__ import annotations
 
-import os
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -23,6 +22,8 @@ from tests.e2e.monitored.receiver import Message, Receiver
 
 DASHBOARD_S: Final = 30  # how often the dashboard's overview asks for the problems
 EVENTS_S: Final = 60
+SLOWNESS_S: Final = 5
+PROBE_CPU_S: Final = 0.03
 
 
 class Observer:
@@ -51,8 +52,9 @@ class Observer:
 
         tasks = (
             (self._read_pods, OBSERVATION_S - 1),
-            (self._read_machine, OBSERVATION_S),
+            (self._read_receiver, OBSERVATION_S),
             (self._read_events, EVENTS_S),
+            (self._measure_slowness, SLOWNESS_S),
             (self._refresh_dashboard, DASHBOARD_S),
         )
         self._read_pods()
@@ -63,7 +65,7 @@ class Observer:
             stop.set()
             for thread in threads:
                 thread.result()
-            self._read_machine()
+            self._read_receiver()
             with suppress(ApiError):
                 self._read_events()
 
@@ -87,8 +89,7 @@ class Observer:
                 self._record.log.append((now, f"pod {name}: {states.get(name, 'gone')}"))
         self._states = states
 
-    def _read_machine(self) -> None:
-        self._record.load.append((time.time(), os.getloadavg()[0] / len(os.sched_getaffinity(0))))
+    def _read_receiver(self) -> None:
         self._record.heartbeats = [message.received for message in self._receiver.heartbeats]
         for message in self._receiver.messages[self._message_count :]:
             self._message_count += 1
@@ -98,6 +99,14 @@ class Observer:
     def _read_events(self) -> None:
         for event in self._cluster.client.list("events", "").items:
             self.events[event["metadata"]["uid"], event.get("lastTimestamp", "")] = event
+
+    def _measure_slowness(self) -> None:
+        """Time a little work. The load average would also count processes of low priority, which delay nothing."""
+        began = time.monotonic()
+        cpu_began = time.thread_time()
+        while time.thread_time() - cpu_began < PROBE_CPU_S:
+            pass
+        self._record.slowness.append((time.time(), (time.monotonic() - began) / PROBE_CPU_S))
 
     def _refresh_dashboard(self) -> None:
         if self.is_dashboard_open:

@@ -134,7 +134,7 @@ class Notice(NamedTuple):
 
 @dataclass(slots=True)
 class Record:
-    """`load` has samples of the machine's load per core. `harms` has those that steps found, and `log` is for people."""
+    """`slowness` has timed samples, which are 1 on an idle machine. `harms` has the steps' own, and `log` is for people."""
 
     began: float
     ended: float = inf
@@ -146,7 +146,7 @@ class Record:
     losses: list[Loss] = field(default_factory=list)
     notices: list[Notice] = field(default_factory=list)
     heartbeats: list[float] = field(default_factory=list)
-    load: list[tuple[float, float]] = field(default_factory=list)
+    slowness: list[tuple[float, float]] = field(default_factory=list)
     harms: list[Harm] = field(default_factory=list)
     log: list[Entry] = field(default_factory=list)
 

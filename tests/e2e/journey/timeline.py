@@ -10,12 +10,13 @@ from tests.e2e.journey import excuses
 from tests.e2e.journey.record import APPLICATIONS, Record
 from tests.e2e.timelines import Entry, Harm, event_entries, render, summarize
 
-LOAD_SAMPLES_PER_LINE = 20
+SAMPLES_PER_LINE = 12
 
 
 def timeline(record: Record, harms: list[Harm], events: Iterable[Document]) -> str:
     entries = [*record.log, *_requests(record), *_excuses(record), *event_entries(events), *summarize(harms)]
-    entries += [(time, f"the load per core is {load:.1f}") for time, load in record.load[::LOAD_SAMPLES_PER_LINE]]
+    for time, _ in record.slowness[::SAMPLES_PER_LINE]:
+        entries.append((time, f"time limits have {excuses.slack(record, time):.0f} s of slack"))
     entries += [(loss.since, f"the stated loss of {loss.app} begins") for loss in record.losses]
     return render(entries, record.began, record.ended)
 
