@@ -70,6 +70,12 @@ def test_a_drain_does_not_excuse_an_application_with_two_replicas():
     assert not is_excused(failure("web", 110), disruption(Kind.DRAINED))
 
 
+def test_a_full_disk_excuses_a_deployment_only_after_an_eviction():
+    full = disruption(Kind.FULL)
+    assert not is_excused(failure("web", 150), full)
+    assert is_excused(failure("web", 150), full, replaced={"web": 145})
+
+
 def test_a_dead_host_excuses_a_deployment_only_until_its_replacement_is_due():
     dead = disruption(Kind.DOWN, seconds=300)
     assert is_excused(failure("web", 137), dead, replaced={"web": 116})

@@ -5,14 +5,15 @@ A disruption excuses only the applications that had a pod on its host:
 - A host that is down excuses an application with a volume until it has booted or was recovered. It excuses any other
   until a replacement serves, and again while a pod that it has kept restarts.
 - A drain excuses an application with one replica until that serves again. With a volume, this is after the drain.
-- A full disk excuses an application until it is evicted and replaced. With a volume, this is until there is room again,
-  and its container's back-off has ended.
+- A full disk excuses an application from its eviction until it is replaced. One that must write or start there is
+  excused until there is room again, and its container's back-off has ended.
 - The owner's own stop excuses an application until it has started, and a quiet hour until it has woken up.
 
 A silent host, stopped members, a release and a burst excuse nothing. But the first two delay a recovery that is due, and a
 node that hears no member keeps routing to the pods that it last heard of, as it would with kube-proxy.
 
-Every time limit gets some slack, which grows with the measured slowness of the machine. Slack never excuses an untouched application.
+Every time limit gets some slack, which grows with the measured slowness of the machine.
+Slack never excuses an untouched application.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ BOOT_S: Final = 15 + 15  # operating/machines.md: pods with claims wait 15 secon
 SLACK_S: Final = 20  # on a machine that has a core for every process
 MAX_SLOWNESS: Final = 6
 SLOWNESS_PERIOD_S: Final = 90  # the slowness at a time is the mean of the samples within this distance
+EVICTION_S: Final = 10  # from the end of an evicted container until its pod is seen as failed
 OBSERVATION_S: Final = 3  # a placement may have begun this long before it was seen
 
 
@@ -104,6 +106,9 @@ def _on_host(app: Application, home: Placement, cause: Disruption) -> Iterator[E
             yield Excuse(cause.ended, cause.ended + BOOT_S, cause)
     elif cause.kind is Kind.DRAINED and not app.is_redundant:
         yield Excuse(began, min(cause.ended, home.ended), cause)
+    elif cause.kind is Kind.FULL and not app.has_volume and (app.is_redundant or home.began < cause.began):
+        if home.ended < cause.ended + BOOT_S:
+            yield Excuse(home.ended - EVICTION_S, home.ended, cause)
     elif cause.kind is Kind.FULL:
         back_off_s = cause.ended - cause.began  # it doubles, so the last one is at most as long as all before it
         yield Excuse(began, min(cause.ended + BOOT_S + back_off_s, home.ended), cause)

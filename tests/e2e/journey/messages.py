@@ -114,6 +114,8 @@ def _repeated(record: Record, disruption: Disruption) -> Iterator[Harm]:
     for earlier, later in pairwise(notices):
         if any(each is not disruption for each in record.of_monitoring(earlier.started - RECENT_S, later.received)):
             continue
+        if any(earlier.started < each.began < later.received for each in record.placements if each.app == MONITORING):
+            continue  # it was recovered on another node
         if disruption.kind is not Kind.FULL or earlier.key == later.key:  # its node and its member each have alerts
             yield Harm(later.received, "second message", f"{later}, for {disruption}")
 

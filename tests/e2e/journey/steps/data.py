@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import time
 from typing import Final
 
@@ -47,16 +48,20 @@ def _complete_backups(owner: Owner) -> list[Document]:
 @step(LEDGER.name)
 def move(owner: Owner) -> None:
     """The ledger's volume moves to its failover copy's node, or to the third one."""
-    (volume,) = (each for each in volumes(owner) if each["claim"] == CLAIMS[LEDGER] and each["status"] == "Bound")
+    listed = volumes(owner)
+    (volume,) = (each for each in listed if each["claim"] == CLAIMS[LEDGER] and each["status"] == "Bound")
     target = owner.random.choice([node for node in owner.cluster.nodes if node != volume["node"]])
+    for copy in listed:  # an earlier move may have left one in the way
+        if (copy["status"], copy["node"], copy["name"]) == ("Orphaned", target, volume["name"]):
+            owner.steer("volume", "delete", copy["name"], "--node", target, "--yes")
     scale = ("scale", f"statefulset/{LEDGER.name}", "-n", LEDGER.namespace, "--replicas")
     with owner.disrupting(Kind.STOPPED, LEDGER.name):
         owner.steer(*scale, "0")
         _expect_no_pod(owner, LEDGER)
         owner.steer("volume", "move", CLAIMS[LEDGER], "--to", target)
         owner.steer(*scale, "1")
-    if owner.expect_served(LEDGER) and owner.node_of(LEDGER.name) != target:
-        owner.expect(f"the ledger is on {target}", lambda: owner.node_of(LEDGER.name) == target, 0)
+    owner.expect_served(LEDGER)
+    owner.expect(f"the ledger is on {target}", lambda: owner.node_of(LEDGER.name) == target, 0)
 
 
 @step(NOTES.name)
@@ -81,6 +86,17 @@ def prune(owner: Owner) -> None:
     owner.steer("backup", "verify", backups[-1]["id"])
 
 
+def _recover(owner: Owner, node: str) -> None:
+    """Record the losses that the command states, also if it recovers only some claims."""
+    done = owner.attempt("node", "recover", node, "--yes", "--timeout", "0", "-o", "json")
+    claims = {claim["name"]: claim for claim in json.loads(done.stdout or "{}").get("claims", ())}
+    for app, key in CLAIMS.items():
+        if stated := claims.get(key, {}).get("backupTime"):
+            owner.record.losses.append(Loss(app.name, parse_time(stated).timestamp(), time.time()))
+    if done.returncode:
+        raise ChildProcessError(done.stderr)
+
+
 @step(HOSTS, LEDGER.name, NOTES.name, delay_s=10)
 def dead_node(owner: Owner) -> None:
     """The owner gets the message, and recovers the node. It is repaired later, and returns with its old copies."""
@@ -89,11 +105,8 @@ def dead_node(owner: Owner) -> None:
     with switched_off(owner, node) as disruption:
         owner.expect(f"{node} is not Ready", lambda: not owner.client.get(Node, node).ready, FAILOVER_S)
         owner.wait_for_message(disruption)
-        plan = owner.data("node", "recover", node, "--yes", "--timeout", "0")
-        for app, key in CLAIMS.items():
-            for claim in plan.get("claims", ()):
-                if claim["name"] == key and "backupTime" in claim:
-                    owner.record.losses.append(Loss(app.name, parse_time(claim["backupTime"]).timestamp(), time.time()))
+        owner.insist("steer node recover", lambda: _recover(owner, node))
+        for app in CLAIMS:
             owner.expect_served(app, FAILOVER_S)
         if has_prometheus:  # the standby must avoid its new node
             owner.steer("monitoring", "install")
