@@ -4,13 +4,14 @@ The ledger is one small file in a restic snapshot of its own, so it outlives a l
 adds a snapshot with a higher serial number, which needs no exclusive lock. Pruning deletes the earlier ones. Earlier
 versions neither see nor change these snapshots.
 
+`restic copy` copies the ledger too, but nobody has read the copied data. So a ledger from another repository is ignored.
+
 A ledger that is lost, damaged or overwritten by another writer only makes the schedule read data again.
 """
 
 from __future__ import annotations
 
 import datetime as dt
-import os
 from typing import Final
 
 import msgspec
@@ -48,13 +49,17 @@ def _serial(snapshot: Document) -> int:
 
 def snapshots(restic: Restic) -> list[Document]:
     """The ledger's restic snapshots. The last one is current."""
-    return sorted(restic.unscoped.snapshots(TAG), key=lambda snapshot: (_serial(snapshot), snapshot["id"]))
+    return sorted(restic.unscoped.snapshots(TAG), key=lambda each: (not _is_copied(each), _serial(each), each["id"]))
+
+
+def _is_copied(snapshot: Document) -> bool:
+    return bool(snapshot.get("original"))
 
 
 def load(restic: Restic) -> Ledger:
     """Return the ledger, or an empty one if it is missing or damaged. Raises BackupError."""
     stored = snapshots(restic)
-    if not stored:
+    if not stored or _is_copied(stored[-1]):
         return Ledger()
     try:
         with restic.download(stored[-1]["id"], FILE) as stream:
@@ -67,8 +72,7 @@ def load(restic: Restic) -> Ledger:
 
 def save(restic: Restic, ledger: Ledger, timeout_s: float = 0) -> None:
     """Raises BackupError."""
-    if restic.directory is not None and not os.access(restic.directory / "snapshots", os.W_OK):
-        raise BackupError(f"{restic.display_name} is read-only")
+    restic.check_writable()
     serial = 1 + max(map(_serial, snapshots(restic)), default=0)
     with restic.unscoped.upload(FILE, HOST, (TAG, f"serial={serial}"), atomic=True, timeout_s=timeout_s) as upload:
         upload.stream.write(msgspec.json.encode(ledger))

@@ -13,7 +13,7 @@ import msgspec
 
 from steersman.clock import rfc3339
 from steersman_common.backups.savedcopies import Quality, SavedCopy
-from steersman_storage.backup.catalog import COMPLETE
+from steersman_storage.backup.catalog import COMPLETE, DAMAGED
 from steersman_storage.backup.savedcopies import Entry
 from steersman_storage.volumes.transfer import format_size
 
@@ -26,6 +26,11 @@ def _live(entry: Entry) -> list[SavedCopy]:
     return sorted((copy for copy in entry.copies if copy.quality == Quality.LIVE), key=lambda copy: copy.is_accepted)
 
 
+def _verified(entry: Entry, time: dt.datetime | None) -> str | None:
+    """A verification from before the damage says nothing about a damaged backup."""
+    return rfc3339(time) if time and entry.summary.status != DAMAGED else None
+
+
 def as_data(entry: Entry, verified: dt.datetime | None) -> dict[str, Any]:
     live = [{"claim": copy.claim, "volume": copy.volume, "accepted": copy.is_accepted} for copy in _live(entry)]
     is_consistent = all(copy.is_consistent for copy in entry.copies)
@@ -33,7 +38,7 @@ def as_data(entry: Entry, verified: dt.datetime | None) -> dict[str, Any]:
         **msgspec.to_builtins(entry.summary),
         "consistent": is_consistent,
         "liveCopies": live,
-        "verified": rfc3339(verified) if verified else None,
+        "verified": _verified(entry, verified),
     }
 
 
@@ -49,5 +54,5 @@ def as_row(entry: Entry, verified: dt.datetime | None) -> tuple[str, ...]:
         names.append(f"+{len(live) - MAX_NAMES}")
     size = format_size(backup.size)
     live_copies = ",".join(names) or "<none>"
-    last_verified = rfc3339(verified) if verified else "<none>"
+    last_verified = _verified(entry, verified) or "<none>"
     return backup.id, backup.cluster, backup.time, status, str(backup.volumes), size, live_copies, last_verified

@@ -167,6 +167,11 @@ class Restic:
                     f"the disk of {self.display_name} is not mounted at {point}: mount it, or remove it from {FSTAB}"
                 )
 
+    def check_writable(self) -> None:
+        """Raise BackupError if the repository is a read-only directory, to which restic would try to write for minutes."""
+        if self.directory is not None and not os.access(self.directory / "snapshots", os.W_OK):
+            raise BackupError(f"{self.display_name} is read-only")
+
     def run(self, *arguments: str) -> bytes:
         """The output of a restic command. If the repository is locked, this removes dead locks and waits for others."""
         if not _takes_lock(arguments):

@@ -27,7 +27,7 @@ from tests.integration.backup.twovolumes import (
     state,
     steer_backup,
 )
-from tests.support.restic import served
+from tests.support.restic import create_repository, served
 
 pytestmark = pytest.mark.slow
 
@@ -182,3 +182,18 @@ def test_verifying_a_read_only_directory_does_not_wait_for_a_write(restic: Resti
     assert (result.exit_code, result.stdout) == (0, f"backup/{backup_id} verified\n")
     assert "is read-only" in result.stderr
     assert "retrying" not in result.stderr
+
+
+def test_a_copied_repository_is_not_verified_until_it_is_read_itself(restic: Restic, tmp_path: Path) -> None:
+    backup_id = save(restic, 1)
+    verify(restic, backup_id, 0)
+    create_repository(tmp_path / "copy", "secret")
+    copy = replace(restic, repository=str(tmp_path / "copy"))
+    command = ("copy", f"--from-repo={restic.repository}", "--from-password-command=echo secret")
+    copy.run(*command)
+    assert (listed_times(copy), ledger.load(copy).packs) == ([None], set())
+    verify(copy, backup_id, 1)
+    for day in (2, 3):
+        verify(restic, backup_id, day)
+    copy.run(*command)
+    assert listed_times(copy) == [rfc3339(NOW + DAY)]
