@@ -17,7 +17,7 @@ import click
 
 from installer.commands import cluster as cli
 from installer.options import CLUSTER_OPTIONS, HOST_OPTIONS, host_options, timeout_option
-from steersman_cli.commands.admin.backup import open_repository, repository_options
+from steersman_cli.commands.admin.backuprepository import open_repository, repository_options
 from steersman_cli.framework.confirmation import confirm, yes_option
 from steersman_cli.framework.output import format_option
 from steersman_cli.framework.progress import on_interrupt

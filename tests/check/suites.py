@@ -292,9 +292,12 @@ _SOAK = (
     ),
     Suite(
         "backup-histories",
-        "Generated histories of file changes, incremental backups, kills and prunes",
-        ("tests/integration/backup/test_layers.py -k generated_histories",),
-        {"FIRST_SEED": SEED, "LAYER_SEEDS": "20"},
+        "Generated histories of file changes, incremental backups, kills, prunes and damage",
+        (
+            "tests/integration/backup/test_layers.py -k generated_histories",
+            "tests/integration/backup/test_salvage.py tests/integration/backup/test_survivors.py -k 'generated or exactly'",
+        ),
+        {"FIRST_SEED": SEED, "LAYER_SEEDS": "20", "SALVAGE_SEEDS": "24"},
     ),
     Suite(
         "fuzz",

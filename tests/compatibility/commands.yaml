@@ -199,6 +199,27 @@ steer backup create --password-file: {takes: file}
 steer backup create --repo: {takes: text}
 steer backup create --restic-flag: {takes: text, repeatable: true}
 steer backup create -o: {takes: choice, choices: [text, json, yaml], default: text}
+steer backup fetch: {does: command}
+steer backup fetch --claim: {takes: text, required: true}
+steer backup fetch --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer backup fetch --overwrite: {takes: nothing}
+steer backup fetch --password-file: {takes: file}
+steer backup fetch --path: {takes: text, required: true}
+steer backup fetch --repo: {takes: text}
+steer backup fetch --restic-flag: {takes: text, repeatable: true}
+steer backup fetch --salvage: {takes: nothing}
+steer backup fetch --to: {takes: directory, default: .}
+steer backup fetch -o: {takes: choice, choices: [text, json, yaml], default: text}
+steer backup fetch <1>: {takes: text, default: latest}
+steer backup files: {does: command}
+steer backup files --claim: {takes: text, required: true}
+steer backup files --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer backup files --password-file: {takes: file}
+steer backup files --path: {takes: text, default: .}
+steer backup files --repo: {takes: text}
+steer backup files --restic-flag: {takes: text, repeatable: true}
+steer backup files -o: {takes: choice, choices: [text, json, yaml], default: text}
+steer backup files <1>: {takes: text, default: latest}
 steer backup list: {does: command}
 steer backup list --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup list --password-file: {takes: file}
@@ -228,6 +249,7 @@ steer backup restore --overwrite: {takes: nothing}
 steer backup restore --password-file: {takes: file}
 steer backup restore --repo: {takes: text}
 steer backup restore --restic-flag: {takes: text, repeatable: true}
+steer backup restore --salvage: {takes: nothing}
 steer backup restore --to: {takes: text}
 steer backup restore -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup restore <1>: {takes: text, default: latest}

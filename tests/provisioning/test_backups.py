@@ -171,10 +171,10 @@ def test_a_corrupt_repository_is_repaired(admin: Administrator, shop: Shop, host
     admin.on(host, "unset RESTIC_PASSWORD_FILE RESTIC_REPOSITORY")
 
     admin.follow(host, runbook("repair-backups.md", "Repair a backup repository"))
-    assert pack.name[:8] in admin.follow(host, runbook("repair-backups.md", "1. Remove corrupt files"), code=1)
+    assert pack.name[:8] in admin.follow(host, runbook("repair-backups.md", "2. Remove corrupt files"), code=1)
     admin.on(host, f"mv /mnt/backups/data/{pack.name[:2]}/{pack.name} .")
-    admin.follow(host, runbook("repair-backups.md", "2. Rebuild the index"))
-    admin.follow(host, runbook("repair-backups.md", "3. Make a backup"))
+    admin.follow(host, runbook("repair-backups.md", "3. Rebuild the index"))
+    admin.follow(host, runbook("repair-backups.md", "4. Make a backup"))
     for command in re.findall(r"`(restic .*?forget .*?)`", admin.on(host, f"steer backup verify {damaged} 2>&1 || :")):
         admin.on(host, command)
     shop.steer("backup verify")

@@ -15,7 +15,7 @@ from steersman_common import scaledtozero
 from steersman_common.images import manifests
 from steersman_common.images.reference import ImageNameError, parse
 from steersman_common.volumes import local
-from steersman_common.volumes.data import HELD
+from steersman_common.volumes.data import HELD, is_held_for_lost_files
 from steersman_common.wellknown import (
     BIND_COMPLETED,
     BOUND_BY_CONTROLLER,
@@ -164,7 +164,8 @@ def creatable(saved: Document, namespace: str = "") -> Document:
                     labels.pop(key, None)
         case "PersistentVolumeClaim":
             for key in BINDING_ANNOTATIONS:
-                metadata.get("annotations", {}).pop(key, None)
+                if key != HELD or not is_held_for_lost_files(document):
+                    metadata.get("annotations", {}).pop(key, None)
         case "Secret" if document.get("type") == SERVICE_ACCOUNT_TOKEN_TYPE:
             document.pop("data", None)  # the token names the old account's UID, so a new one is issued
             metadata.get("annotations", {}).pop(SERVICE_ACCOUNT_UID, None)

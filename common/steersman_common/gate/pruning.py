@@ -23,6 +23,7 @@ from typing import Final, NamedTuple
 
 from steersman_common.backups.savedcopies import Holder, Quality, SavedCopy, newest, newest_consistent
 from steersman_common.text.durations import human_duration
+from steersman_common.volumes.data import SALVAGED_FROM
 
 DAY_S: Final = 24 * 3600
 DELETED_PERIOD_S: Final = 30 * DAY_S  # how long the last copy of deleted data stays
@@ -87,11 +88,13 @@ class Facts:
         copies: the copies in all of its backups, oldest first.
         holders: its claims, volumes and trashed volumes. None if they are unknown.
         awaited: the backups from which a claim is being restored, each with that claim.
+        salvaged: the backups from which a claim has got only a part of its files, each with that claim.
     """
 
     copies: Sequence[SavedCopy]
     holders: Sequence[Holder] | None
     awaited: Mapping[str, str]
+    salvaged: Mapping[str, str]
 
     @cached_property
     def _by_data(self) -> dict[str, list[SavedCopy]]:
@@ -190,6 +193,8 @@ class Prune:
         """Why the backup must stay without a time limit."""
         if claim := self.facts.awaited.get(self.backup):
             return f"claim {claim} is being restored from it"
+        if claim := self.facts.salvaged.get(self.backup):
+            return f"claim {claim} lacks some of its files, and has the annotation {SALVAGED_FROM}"
         if self.facts.holders is None and (last := self._own(self.facts.of_deleted_data)):
             return f"it has the last copy of {_saved_as(last)}, which may still exist"
         needed = self._own(self.facts.of_existing_data)

@@ -30,6 +30,10 @@ RESTORING: Final = "steersman.io/restoring"  # annotation of a claim: the backup
 # of that node. Agents start no pod on such a claim.
 SWAPPING: Final = "steersman.io/swapping"
 HELD: Final = "steersman.io/held"  # annotation of a claim: why no new pod may use it, as after a restore of the state
+SALVAGED_FROM: Final = (
+    "steersman.io/salvaged-from"  # annotation of a claim: the damaged backup whose files it partly lacks
+)
+LACKS_FILES: Final = "the claim lacks files, because it was salvaged from a damaged backup"  # a value of HELD
 
 
 class State(StrEnum):
@@ -95,6 +99,11 @@ def awaited_backup(claim: Mapping[str, Any]) -> str:
     """Return the ID of the backup whose data a claim is still waiting for, or ""."""
     annotations, is_filling = annotations_of(claim), claim_state(claim, None) == State.FILLING
     return annotations.get(SWAPPING, "").partition("/")[0] or (annotations.get(RESTORING, "") if is_filling else "")
+
+
+def is_held_for_lost_files(claim: Mapping[str, Any]) -> bool:
+    """Whether a claim waits for its owner to accept the losses of a salvage. No other hold may replace that one."""
+    return annotations_of(claim).get(HELD) == LACKS_FILES
 
 
 def unfinished_restore_advice(namespace: str, claim: str) -> str:

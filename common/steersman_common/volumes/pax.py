@@ -39,6 +39,11 @@ def name_of(header: bytes, records: Mapping[bytes, bytes]) -> bytes:
     return records.get(SPARSE_NAME) or records.get(b"path") or header[:100].partition(b"\0")[0]
 
 
+def link_of(header: bytes, records: Mapping[bytes, bytes]) -> bytes:
+    """Return the target of a hard or symbolic link."""
+    return records.get(b"linkpath") or header[157:257].partition(b"\0")[0]
+
+
 def _size(header: bytes) -> int:
     return int.from_bytes(header[125:136]) if header[124] == 0x80 else int(header[124:136].strip(b"\0 ") or b"0", 8)
 

@@ -10,11 +10,18 @@ layers.py       the index and the layers of an incremental copy
 incremental.py  finds the layers that a backup can build on, and stores new ones
 extraction.py   takes a copy's files out of an older layer
 smallarchives.py writes and reads archives in memory
-verification.py reads backups back, and records their damaged archives
+verification.py reads backups back
+damagerecords.py records which archives of which backups are damaged
 rotation.py     verifies a scheduled backup: new data, and the rest in turns
 turns.py        decides which turns are due
 ledger.py       records what has been verified, and when
 damage.py       finds evidence of damage in restic's messages
+pieces.py       gets the intact parts of a damaged archive or layer
+survivors.py    finds the entries that lie outside the damaged parts
+salvage.py      reads what is left of a damaged copy, and says what is lost
+salvagedclaims.py marks and holds a claim that lacks files
+savedfiles.py   lists and fetches single files of a copy
+localfiles.py   writes fetched files to the local disk
 savedcopies.py  which copies of which data the backups have
 listing.py      the rows and the data of `steer backup list`
 choice.py       decides which copy of a claim is restored

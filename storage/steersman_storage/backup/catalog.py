@@ -9,7 +9,7 @@ A backup is a set of restic snapshots with the tag `backup=ID`. Each holds one t
 `cluster.tar` is stored last and atomically, and its manifest has the checksums of the other archives. A backup that was
 interrupted has no `cluster.tar`, so it is never listed or restored. A backup is damaged if its snapshots hold fewer
 bytes than its tag `size` says: an archive was deleted with restic, or an earlier version was killed while it stored
-`cluster.tar`. It is also damaged if a layer is missing, or a read has shown damage: `verification` then sets the tag
+`cluster.tar`. It is also damaged if a layer is missing, or a read has shown damage: `damagerecords` then sets the tag
 `status`, which earlier versions read, and names each damaged archive in a tag `damaged`.
 
 Backups are sorted by their tag `order`: the time in seconds, but always more than that of the backups before. So a backup
@@ -31,12 +31,13 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import takewhile
 from pathlib import PureWindowsPath
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from steersman.clock import parse_time
 from steersman.document import Document
+from steersman_common.volumes import stamps
 from steersman_storage.backup import extraction, layers
 from steersman_storage.backup.restic import BackupError, LostDataError, Restic, Upload
 from steersman_storage.backup.smallarchives import archive_of, files_in
@@ -59,13 +60,40 @@ ID_TIME: Final = "%Y%m%d-%H%M%S"  # an ID begins with the time in UTC
 
 
 class DamagedError(BackupError):
-    """An archive of a backup is missing, truncated or corrupt. A repository that does not answer is another error."""
+    """An archive of a backup is missing, truncated or corrupt. A repository that does not answer is another error.
 
-    def __init__(self, backup_id: str, file: str, reason: str) -> None:
+    `layer` is the ID of the layer that has the damage, if it is in one.
+    """
+
+    def __init__(self, backup_id: str, file: str, reason: str, layer: str = "") -> None:
         super().__init__(f"{file} of backup {backup_id} is damaged ({reason})")
         self.backup_id = backup_id
         self.file = file
         self.reason = reason
+        self.layer = layer
+
+
+class Stream(NamedTuple):
+    """A stored tar archive from which a copy takes entries: a layer, or the copy's one plain archive.
+
+    Attributes:
+        snapshot: "" if it was deleted.
+        sha256: "" if it is unknown.
+        files: the regular files that the index lists for it.
+        is_whole: whether the copy takes all of its entries, and not only `files`.
+    """
+
+    snapshot: str
+    file: str
+    size: int
+    sha256: str
+    layer: str = ""
+    files: Sequence[stamps.File] = ()
+    is_whole: bool = True
+
+    @property
+    def names(self) -> list[bytes]:
+        return [file.name for file in self.files]
 
 
 class Part(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
@@ -196,32 +224,53 @@ class Backup:
 
         Raises DamagedError, at the latest after the last byte, or another BackupError.
         """
-        if self.snapshots and part.file not in self.snapshots:
-            raise DamagedError(self.manifest.id, part.file, "it was deleted from the repository")
+        for stream in self.streams(part):
+            with closing(self.download(part, stream)) as chunks:
+                try:
+                    yield from chunks if stream.is_whole else extraction.entries(chunks, stream.names)
+                except ValueError as error:
+                    raise DamagedError(self.manifest.id, part.file, str(error)) from None
+
+    def streams(self, part: Part) -> list[Stream]:
+        """Return where an archive's files are stored. Raises DamagedError if its index is damaged, or BackupError.
+
+        The backup's own layer comes last, so that its directories get their owners and times after all files.
+        """
+        snapshot = self.snapshots.get(part.file, "") if self.snapshots else part.snapshot
+        stored = Stream(snapshot, part.file, part.size, part.sha256)
+        if not part.index_size:
+            return [stored]
         try:
-            chunks = self._download(self.snapshots.get(part.file, part.snapshot), part.file, part.sha256)
-            yield from self._merged(layers.decode(b"".join(chunks))) if part.index_size else chunks
-        except (LostDataError, ValueError) as error:
+            index = layers.decode(b"".join(self.download(part, stored)))
+        except ValueError as error:
             raise DamagedError(self.manifest.id, part.file, str(error)) from None
+        return [self.layer_stream(layer, is_whole=layer is index[-1]) for layer in index]
 
-    def _merged(self, index: Sequence[layers.Layer]) -> Iterator[bytes]:
-        """The backup's own layer comes last, so that its directories get their owners and times after all files."""
-        if missing := [layer.id for layer in index if layer.id not in self._layer_snapshots]:
-            raise ValueError(f"its layer {missing[0]} was deleted from the repository")
-        for layer in index:
-            chunks = self._download(self._layer_snapshots[layer.id], layers.file_of(layer.id), layer.sha256)
-            with closing(chunks):
-                names = [file.name for file in layer.files]
-                yield from chunks if layer is index[-1] else extraction.entries(chunks, names)
+    def layer_stream(self, layer: layers.Layer, *, is_whole: bool) -> Stream:
+        snapshot = self._layer_snapshots.get(layer.id, "")
+        return Stream(snapshot, layers.file_of(layer.id), layer.size, layer.sha256, layer.id, layer.files, is_whole)
 
-    def _download(self, snapshot: str, file: str, sha256: str) -> Generator[bytes, None, None]:
+    def download(self, part: Part, stream: Stream) -> Generator[bytes, None, None]:
+        """Yield the bytes of one of an archive's streams. restic checks each piece before it is yielded.
+
+        Raises DamagedError, at the latest after the last byte, or another BackupError.
+        """
+
+        def damaged(reason: str) -> DamagedError:
+            return DamagedError(self.manifest.id, part.file, reason, stream.layer)
+
+        if not stream.snapshot:
+            raise damaged(f"{f'its layer {stream.layer}' if stream.layer else 'it'} was deleted from the repository")
         digest = hashlib.sha256()
-        with self.restic.download(snapshot, file) as stream:
-            while chunk := stream.read(CHUNK):
-                digest.update(chunk)
-                yield chunk
-        if digest.hexdigest() != sha256:
-            raise ValueError("its checksum does not match")
+        try:
+            with self.restic.download(stream.snapshot, stream.file) as output:
+                while chunk := output.read(CHUNK):
+                    digest.update(chunk)
+                    yield chunk
+        except LostDataError as error:
+            raise damaged(str(error)) from None
+        if stream.sha256 and digest.hexdigest() != stream.sha256:
+            raise damaged("its checksum does not match")
 
     def older(self, file: str) -> Iterator[Backup]:
         """The same cluster's older backups that have this archive, newest first. Raises BackupError."""

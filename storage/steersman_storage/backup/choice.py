@@ -142,7 +142,10 @@ def warnings(choice: Choice, copy: SavedCopy, copies: Sequence[SavedCopy], subje
         yield _doubt(choice, copy, subject)
     later = copies[copies.index(copy) + 1 :]
     if damaged := [each for each in later if each.quality == Quality.DAMAGED and choice.holder.owns(each)]:
-        yield f"{subject} has a later copy in {backups_of(damaged)}, but it is damaged"
+        yield (
+            f"{subject} has a later copy in {backups_of(damaged)}, but it is damaged. Its intact files can be restored "
+            "into a second claim with --salvage"
+        )
     yield from _about_live_copies(choice, copy, copies, subject)
     if others := [each for each in later if choice.holder.owns(each) and each in choice.diverged]:
         yield (

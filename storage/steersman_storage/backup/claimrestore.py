@@ -13,7 +13,7 @@ ends in the trash. If it cannot be moved, it stays behind as an orphan.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Generator, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, closing, suppress
 from dataclasses import dataclass, field, replace
 from typing import Final
@@ -44,9 +44,10 @@ from steersman_common.volumes.data import (
 )
 from steersman_common.volumes.lineage import LINEAGE, Ancestry
 from steersman_common.volumes.listing import MISSING, ORPHANED, Volume, compare
-from steersman_storage.backup import ancestry, comparison, switching
+from steersman_storage.backup import ancestry, comparison, salvagedclaims, switching
 from steersman_storage.backup.catalog import Backup, DamagedError, SavedVolume
 from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.salvagedclaims import SalvagedCopy
 from steersman_storage.backup.selection import claim_key, label, of_kind
 from steersman_storage.volumes import datacheck, moving, orphaned, placement, transfer
 from steersman_storage.volumes.listing import list_volumes
@@ -76,6 +77,8 @@ class VolumeRestorer:
         keep_changes: whether the saved data counts as present if it has changed since.
         lost_node: the node that the volumes leave in a recovery, even if it returns. The caller holds their claims. An
             orphan at a volume's new place is then kept under a new name, instead of being an error.
+        salvages: whether a damaged copy is used for the files that it still has.
+        salvaged: what is left of the one copy that this restorer is for, if it salvages.
     """
 
     client: AsyncClient
@@ -85,6 +88,8 @@ class VolumeRestorer:
     overwrite: bool = False
     keep_changes: bool = False
     lost_node: str = ""
+    salvages: bool = False
+    salvaged: SalvagedCopy | None = None
     _commits: dict[str, transfer.Commit] = field(default_factory=dict)  # by PersistentVolume
     _swaps: dict[str, asyncio.Future[VolumeEnd]] = field(default_factory=dict)  # by PersistentVolume
 
@@ -117,9 +122,14 @@ class VolumeRestorer:
         else:
             async with self._stage(saved, volume, node, is_own_copy=is_own_copy, moves=moves) as commit:
                 result = await commit()
+        if not (self.salvaged and self.salvaged.salvage.losses):
+            await salvagedclaims.unmark(self.client, volume, self.backup, saved)
         if result.replaced and not await self._has_no_trash(volume):
             await self._report_replaced(volume, result.replaced)
         return result.layout
+
+    def _read(self, saved: SavedVolume) -> Generator[bytes, None, None]:
+        return self.salvaged.salvage.read() if self.salvaged else self.backup.read(saved.part)
 
     async def _has_no_trash(self, volume: Document) -> bool:
         with suppress(ApiError):  # a restore needs no access to the trash's settings
@@ -156,8 +166,10 @@ class VolumeRestorer:
             # A later run may erase unused data at a marked place, so another copy must not be there.
             if moves and (is_own_copy or not await self._will_rename(volume, node.name)):
                 await self._mark(volume, node.name)
+            if self.salvaged:  # only now has the node confirmed that the volume has no data
+                await self.salvaged.mark(self.client, volume)
             self.progress.begin(f"restoring {label(saved.name, saved.claim)} on {node.name}", saved.part.size)
-            chunks = self.backup.read(saved.part)
+            chunks = self._read(saved)
             reading = asyncio.ensure_future(asyncio.sleep(0, b""))
             with closing(chunks):
                 try:
@@ -304,9 +316,13 @@ class VolumeRestorer:
 
     async def _compare(self, saved: SavedVolume, document: Document) -> None:
         volume, node = await self._check(saved, document)
+        if self.salvaged and self.salvaged.salvage.losses:
+            if await self.salvaged.is_in(self.client, document):
+                return
+            raise ChangedDataError("it already has data")
         self.progress.begin(f"comparing {label(volume.name, volume.claim)} with the backup")
         try:
-            await comparison.check_same_files(self.client, volume.node or node.name, document, self.backup, saved.part)
+            await comparison.check_same_files(self.client, volume.node or node.name, document, self._read(saved))
         except (ApiError, VolumeError) as error:
             raise ChangedDataError(f"{error.message}. To keep the current files, add --keep-changes") from None
         if volume.node not in ("", node.name):

@@ -8,21 +8,23 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import tarfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
 from types import SimpleNamespace
 from typing import IO, Final, cast
 
 from steersman.client import AsyncClient
 from steersman.document import Document
-from steersman_storage.backup.catalog import Backup, Part
+from steersman_storage.backup.extraction import name_of
 from steersman_storage.volumes import transfer
 from steersman_storage.volumes.orphaned import VolumeError
 
 CHANGED: Final = "its files have changed since the backup"
 
 
-async def check_same_files(client: AsyncClient, node: str, volume: Document, backup: Backup, part: Part) -> None:
+async def check_same_files(
+    client: AsyncClient, node: str, volume: Document, saved_archive: Generator[bytes, None, None]
+) -> None:
     """Read a volume without pausing its pods. Raises VolumeError at the first difference, ApiError, BackupError."""
     loop = asyncio.get_running_loop()
     async with transfer.exported(client, node, [volume], unused=True) as export:
@@ -32,7 +34,7 @@ async def check_same_files(client: AsyncClient, node: str, volume: Document, bac
             return await anext(archive, b"")
 
         def compare() -> None:
-            with closing(backup.read(part)) as chunks:
+            with closing(saved_archive) as chunks:
                 saved = set(_files(lambda: next(chunks, b"")))  # layers do not keep the order of the files
             for file in _files(lambda: asyncio.run_coroutine_threadsafe(receive(), loop).result()):
                 if file not in saved:
@@ -51,7 +53,7 @@ def _files(next_chunk: Callable[[], bytes]) -> Iterator[bytes]:
         with tarfile.open(fileobj=stream, mode="r|") as archive:
             while entry := archive.next():
                 archive.members.clear()  # type: ignore[attr-defined]  # a volume may have millions of files
-                digest = hashlib.sha256(ascii((entry.name, entry.isdir(), entry.linkname, entry.size)).encode())
+                digest = hashlib.sha256(ascii((name_of(entry), entry.isdir(), entry.linkname, entry.size)).encode())
                 if entry.isfile() and (file := archive.extractfile(entry)):
                     while piece := file.read(transfer.CHUNK):
                         digest.update(piece)

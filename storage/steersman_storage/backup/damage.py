@@ -7,7 +7,8 @@ time-out, a lock, a refused login or an unknown message never does.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from types import MappingProxyType
 from typing import Final, NamedTuple
 
 LOST_DATA: Final = re.compile(
@@ -19,6 +20,7 @@ LOST_DATA: Final = re.compile(
 )
 PACK_NAME: Final = re.compile(r"<data/([0-9a-f]{8})")
 LOST_PACK: Final = re.compile(r"pack ([0-9a-f]{8})[0-9a-f]{0,56}: (?:does not exist|unexpected file size)")
+TRUNCATED_PACK: Final = re.compile(r"pack ([0-9a-f]{8})[0-9a-f]{0,56}: unexpected file size: got (\d{1,20})")
 CORRUPT_PACK: Final = re.compile(
     r"Pack ID does not match, want ([0-9a-f]{8})|pack ([0-9a-f]{8})[0-9a-f]{0,56} contains \d+ err"
 )
@@ -35,10 +37,12 @@ class Findings(NamedTuple):
     Attributes:
         packs: the pack files that the index lists, but that are missing or truncated. New backups may refer to them.
         trees: the trees of the snapshots that refer to data that the index lacks.
+        sizes: the bytes that are left of each truncated pack file.
     """
 
     packs: frozenset[str] = frozenset()
     trees: frozenset[str] = frozenset()
+    sizes: Mapping[str, int] = MappingProxyType({})
 
     @property
     def is_damaged(self) -> bool:
@@ -49,7 +53,8 @@ def findings(messages: Sequence[str]) -> Findings:
     """Interpret the messages of `restic check`."""
     text = "\n".join(messages)
     trees = BROKEN_TREE.findall(text) if "not found in index" in text or LOST_DATA.search(text) else []
-    return Findings(frozenset(LOST_PACK.findall(text)), frozenset(trees))
+    sizes = {pack: int(size) for pack, size in TRUNCATED_PACK.findall(text)}
+    return Findings(frozenset(LOST_PACK.findall(text)), frozenset(trees), sizes)
 
 
 def corrupt_packs(messages: Sequence[str]) -> list[str]:

@@ -30,6 +30,11 @@ class _Reader:
         return b"".join(self.pieces(count))
 
 
+def name_of(entry: tarfile.TarInfo) -> str:
+    """Return an entry's real name. `tarfile` gives the made-up one for a sparse file with a long or non-ASCII name."""
+    return entry.pax_headers.get(pax.SPARSE_NAME.decode(), entry.name)
+
+
 def entries(chunks: Iterator[bytes], names: Collection[bytes]) -> Iterator[bytes]:
     """Yield the named entries of an archive, without its end marker. This reads all chunks.
 

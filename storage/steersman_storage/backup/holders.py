@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
 from steersman_common.backups.savedcopies import Holder
-from steersman_common.volumes.data import awaited_backup, data_id
+from steersman_common.volumes.data import SALVAGED_FROM, awaited_backup, data_id
 from steersman_common.volumes.lineage import Ancestry
 from steersman_common.volumes.trash import TrashedVolume
 from steersman_storage.backup.catalog import Backup, TrashedData
@@ -65,11 +65,20 @@ async def read_trash(client: AsyncClient) -> list[TrashedData]:
 
 def awaited_backups(claims: Iterable[Document]) -> dict[str, str]:
     """The backups from which claims are being restored, each with one of those claims."""
-    awaited = {}
+    return _named_backups(claims, awaited_backup)
+
+
+def salvaged_backups(claims: Iterable[Document]) -> dict[str, str]:
+    """The backups from which claims have got only a part of their files, each with one of those claims."""
+    return _named_backups(claims, lambda claim: annotations_of(claim).get(SALVAGED_FROM, ""))
+
+
+def _named_backups(claims: Iterable[Document], backup_of: Callable[[Document], str]) -> dict[str, str]:
+    named = {}
     by_namespace = defaultdict[str, set[str]](set)
     for claim in claims:
         pinned = by_namespace[claim["metadata"]["namespace"]]
-        if (backup := awaited_backup(claim)) and len(pinned) < MAX_AWAITED:
+        if (backup := backup_of(claim)) and len(pinned) < MAX_AWAITED:
             pinned.add(backup)
-            awaited[backup] = claim_key(claim)
-    return awaited
+            named[backup] = claim_key(claim)
+    return named

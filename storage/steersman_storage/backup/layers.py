@@ -73,7 +73,12 @@ def needed_tag(index: Sequence[Layer]) -> str:
 
 def needed_by(snapshots: Iterable[Document]) -> set[str]:
     """Return the IDs of the layers that the snapshots of some archives need."""
-    return {layer_id for snapshot in snapshots for layer_id in _tag(snapshot, NEEDED_TAG).split(".") if layer_id}
+    return {layer_id for snapshot in snapshots for layer_id in needed_in_order(snapshot)}
+
+
+def needed_in_order(snapshot: Document) -> list[str]:
+    """Return the IDs of the layers that an archive needs. The last one is its own."""
+    return [layer_id for layer_id in _tag(snapshot, NEEDED_TAG).split(".") if layer_id]
 
 
 def id_of(snapshot: Document) -> str:

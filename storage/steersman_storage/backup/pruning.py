@@ -18,9 +18,9 @@ from steersman_common.backups.retention import Retention
 from steersman_common.backups.savedcopies import SavedCopy
 from steersman_common.gate.pruning import DELETED_PERIOD_S, DeletedAge, Facts, Prune
 from steersman_common.text.durations import human_duration
-from steersman_storage.backup import deletedage, erasure, expiry, verification
+from steersman_storage.backup import damagerecords, deletedage, erasure, expiry
 from steersman_storage.backup.catalog import COMPLETE, DAMAGED, DamagedError, Summary
-from steersman_storage.backup.holders import Storage, awaited_backups
+from steersman_storage.backup.holders import Storage, awaited_backups, salvaged_backups
 from steersman_storage.backup.restic import BackupError, LockedError, NoSpaceError, Restic
 from steersman_storage.backup.savedcopies import Entry, History
 
@@ -53,7 +53,7 @@ def _check_before_deleting(history: History, successors: Mapping[str, set[str]])
         raise
     except BackupError as error:
         if isinstance(error, DamagedError):  # the next pruning then keeps the copies that this one was to replace
-            verification.record_damage(history.restic, error.backup_id, [error.file])
+            damagerecords.record(history.restic, [error])
         raise BackupError(f"{error}. No backup was deleted. `steer backup verify ID` shows which are intact") from None
 
 
@@ -93,9 +93,10 @@ def _facts(entries: Sequence[Entry], saved: Storage, current: Storage | None) ->
     """Describe a cluster from its newest backup and its current state, which is None if it is unknown."""
     copies = [copy for entry in entries for copy in entry.copies]
     if current is None:
-        return Facts(copies, None, awaited_backups(saved.claims))
+        return Facts(copies, None, awaited_backups(saved.claims), salvaged_backups(saved.claims))
     holders = list(dict.fromkeys((*saved.holders, *current.holders)))
-    return Facts(copies, holders, awaited_backups([*saved.claims, *current.claims]))
+    claims = [*saved.claims, *current.claims]
+    return Facts(copies, holders, awaited_backups(claims), salvaged_backups(claims))
 
 
 def _too_old(
@@ -125,7 +126,7 @@ def _too_old(
                 doomed.remove(entry.summary.id)
                 yield entry.summary.id, facts
     for backup_id in sorted(doomed):  # these have no manifest, or none that says which cluster they are of
-        yield backup_id, Facts(copies=(), holders=None, awaited={})
+        yield backup_id, Facts(copies=(), holders=None, awaited={}, salvaged={})
 
 
 def prune(

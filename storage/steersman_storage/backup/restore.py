@@ -14,8 +14,9 @@ from __future__ import annotations
 import asyncio
 import difflib
 import re
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import AsyncExitStack, contextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
+from dataclasses import replace
 from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Final
@@ -26,21 +27,30 @@ from steersman._files import open_atomically
 from steersman._mergepatch import merge_patch
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.types import Pod
+from steersman.types import KubeObject, Pod
+from steersman_common import gate
 from steersman_common.backups import savedobjects as objects
+from steersman_common.gate.mounting import UseClaim
 from steersman_common.images import namespaces
 from steersman_common.images.reference import Reference
 from steersman_common.notfound import or_none
 from steersman_common.pods.references import claim_names
 from steersman_common.text.shell import shell_command
-from steersman_common.volumes.data import awaited_backup, belongs_to, is_provisioned, swapping_message
+from steersman_common.volumes.data import (
+    awaited_backup,
+    belongs_to,
+    is_held_for_lost_files,
+    is_provisioned,
+    swapping_message,
+)
 from steersman_common.volumes.listing import MISSING, Volume, compare, from_backup
-from steersman_storage.backup import catalog, images, switching
+from steersman_storage.backup import catalog, images, salvagedclaims, switching
 from steersman_storage.backup.catalog import Backup, Omission, SavedVolume
 from steersman_storage.backup.claimrestore import ChangedDataError, OtherDataError, VolumeRestorer
 from steersman_storage.backup.namespacecopy import NamespaceCopy
 from steersman_storage.backup.newerdata import newer_data
 from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.salvage import Loss
 from steersman_storage.backup.selection import NO_DATA_YET, claim_key, is_opted_out, label, of_kind
 from steersman_storage.backup.sources import CLAIM_KIND, Sources, UnsavedError, UsedCopy, claim_label, saved_claim
 from steersman_storage.backup.writer import ObjectWriter, with_warnings
@@ -52,10 +62,20 @@ from steersman_storage.volumes.transfer import DataExistsError
 
 UNSAVED_KIND: Final = re.compile(r"the \S+ of \S+")  # matches a manifest's failure to save a whole kind
 OVERWRITE_ADVICE: Final = "To replace the data, stop its pods and add --overwrite"
+SECOND_CLAIM_ADVICE: Final = "Restore into a new claim with --claim and --into NAME"
 MAX_NAMES: Final = 20  # the most names that an error message lists
 
 Target = tuple[str, str, Document]  # a saved volume's name, its label, and the PersistentVolume that gets its data
+Source = tuple[VolumeRestorer, SavedVolume]
 Step = Callable[[], Awaitable[bool]]  # restores one volume, and returns whether pods may start
+
+
+class LostFiles(msgspec.Struct, frozen=True):
+    """What a salvaged claim lacks. `advice` says how to release the claim, if it is held."""
+
+    what: str
+    files: list[Loss]
+    advice: str
 
 
 class Outcome(msgspec.Struct):
@@ -66,6 +86,7 @@ class Outcome(msgspec.Struct):
     unchanged: list[str] = []
     failed: list[Omission] = []
     copies: list[UsedCopy] = []
+    lost: list[LostFiles] = []
 
 
 def control_plane(backup: Backup, directory: Path) -> Outcome:
@@ -111,11 +132,44 @@ class Restorer:
         try:
             yield
         except (OtherDataError, ChangedDataError) as error:
-            self._outcome.failed.append(Omission(what, f"{error}. {OVERWRITE_ADVICE}"))
+            self._outcome.failed.append(Omission(what, f"{error}. {self._existing_data_advice}"))
         except DataExistsError:
             self._outcome.unchanged.append(f"data of {what}")
         except (ApiError, BackupError, VolumeError, OSError) as error:
             self._outcome.failed.append(Omission(what, str(error)))
+
+    @property
+    def _existing_data_advice(self) -> str:
+        return SECOND_CLAIM_ADVICE if self._volumes.salvages else OVERWRITE_ADVICE
+
+    @asynccontextmanager
+    async def _salvaging(self, source: Source, claim: str, *, holds_claim: bool = True) -> AsyncIterator[Source]:
+        """Yield a source as it is, or with `salvages` what is left of it. The block gives its data to a claim."""
+        volumes, saved = source
+        if not volumes.salvages:
+            yield source
+            return
+        async with salvagedclaims.examined(volumes.backup, saved, self._progress, holds_claim=holds_claim) as copy:
+            try:
+                yield replace(volumes, salvaged=copy), copy.saved
+            except DataExistsError as error:
+                if not isinstance(error, OtherDataError | ChangedDataError):
+                    await self._report_losses(saved, claim, copy.salvage.losses)
+                raise
+            await self._report_losses(saved, claim, copy.salvage.losses)
+
+    async def _report_losses(self, saved: SavedVolume, key: str, losses: Sequence[Loss]) -> None:
+        if not losses:
+            return
+        namespace, _, name = key.partition("/")
+        claim = await or_none(self._client.get(orphaned.CLAIMS, name, namespace)) if key else None
+        advice = ""
+        if claim and is_held_for_lost_files(claim):
+            advice = f"No pod starts on it: {gate.decide(UseClaim(KubeObject.from_dict(claim)))}"
+        self._outcome.lost.append(LostFiles(label(saved.name, key), [loss.printable() for loss in losses], advice))
+
+    async def _is_used(self, namespace: str, claim: str) -> bool:
+        return any(claim in claim_names(pod) for pod in await self._client.list(Pod, namespace))
 
     def _restore_images(self, target: Callable[[Reference], Reference | None]) -> None:
         with self._attempt("the images"):
@@ -204,8 +258,8 @@ class Restorer:
         async def fill() -> None:
             nonlocal source
             if source := await self._sources.of_volume(volume.name, subject, volume.claim):
-                volumes, saved = source
-                node = await volumes.into_volume(saved, await self._client.get(VOLUMES, volume.name))
+                async with self._salvaging(source, volume.claim) as (volumes, saved):
+                    node = await volumes.into_volume(saved, await self._client.get(VOLUMES, volume.name))
                 namespace, _, name = volume.claim.partition("/")
                 claim = await datacheck.claim_of(self._client, volume.document)
                 if claim and "deletionTimestamp" not in claim["metadata"]:
@@ -257,7 +311,18 @@ class Restorer:
             # Drop the original's labels and annotations. With them, the tools that manage the original claim would use
             # or delete the copy.
             document = document | {"metadata": {"name": into_name, "namespace": into_namespace, "uid": ""}}
-        subject, (volumes, saved) = f"claim {into_namespace}/{into_name}", source
+        is_second_claim = (into_namespace, into_name) != (namespace, name)
+        # A pod that already waits for a second claim would start by itself.
+        holds_claim = self._volumes.salvages and (not is_second_claim or await self._is_used(into_namespace, into_name))
+        async with self._salvaging(source, f"{into_namespace}/{into_name}", holds_claim=holds_claim) as salvaged:
+            await self._into_claim(salvaged, document, namespace)
+        return self._outcome
+
+    async def _into_claim(self, source: Source, document: Document, namespace: str) -> None:
+        """Give a claim, which may not exist yet, data that was saved in a namespace."""
+        volumes, saved = source
+        into_namespace, into_name = document["metadata"]["namespace"], document["metadata"]["name"]
+        subject = claim_label(document)
         await self._create_claim(document, volumes, saved)
         await self._writer.finish(document, _by_uid(objects.restorable(self._objects, namespace)))
         existing = await self._bound_volume(into_namespace, into_name)
@@ -266,10 +331,10 @@ class Restorer:
             try:
                 node = await volumes.into_claim(saved, into_namespace, into_name)
             except (OtherDataError, ChangedDataError) as error:
-                raise BackupError(
-                    f"{subject} was not restored: {error}. Restore into a new claim with --into NAME, or stop its pods "
-                    "and replace the data with --overwrite"
-                ) from None
+                advice = "Restore into a new claim with --into NAME"
+                if not volumes.salvages:
+                    advice += ", or stop its pods and replace the data with --overwrite"
+                raise BackupError(f"{subject} was not restored: {error}. {advice}") from None
             except DataExistsError:
                 self._outcome.unchanged.append(f"data of {subject}")
             else:
@@ -277,7 +342,6 @@ class Restorer:
             return True
 
         await self._together([(saved.name, subject, existing)] if existing else [], [fill])
-        return self._outcome
 
     async def _bound_volume(self, namespace: str, name: str) -> Document | None:
         """Return a claim's PersistentVolume, which an interrupted command may have been recreating."""
@@ -401,18 +465,17 @@ class Restorer:
                 self._outcome.failed.append(Omission(subject, str(error)))
                 return True
             except (OtherDataError, ChangedDataError) as error:
-                self._outcome.failed.append(Omission(subject, f"{error}. {OVERWRITE_ADVICE}"))
-                pods = await self._client.list(Pod, claim["metadata"]["namespace"])
-                has_started = any(claim["metadata"]["name"] in claim_names(pod) for pod in pods)
+                self._outcome.failed.append(Omission(subject, f"{error}. {self._existing_data_advice}"))
+                has_started = await self._is_used(claim["metadata"]["namespace"], claim["metadata"]["name"])
                 return has_started or isinstance(error, ChangedDataError)
         return len(self._outcome.failed) == failures
 
     async def _fill_claim(self, claim: Document, original: Document) -> None:
         namespace, name = claim["metadata"]["namespace"], claim["metadata"]["name"]
         if source := await self._sources.of_claim(original):
-            volumes, saved = source
-            await self._create_claim(claim, volumes, saved)
-            node = await volumes.into_claim(saved, namespace, name)
+            async with self._salvaging(source, claim_key(claim)) as (volumes, saved):
+                await self._create_claim(claim, volumes, saved)
+                node = await volumes.into_claim(saved, namespace, name)
             self._outcome.restored.append(f"data of claim {namespace}/{name} on {node}")
             return
         await self._sources.warn_of_older_data(claim_key(original))

@@ -18,7 +18,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from steersman_storage.backup import catalog, damage, ledger, turns, verification
+from steersman_storage.backup import catalog, damage, damagerecords, ledger, turns, verification
 from steersman_storage.backup.catalog import DAMAGED, Omission
 from steersman_storage.backup.expiry import MAX_CLOCK_SKEW
 from steersman_storage.backup.ledger import Ledger
@@ -106,14 +106,20 @@ def verify(
     except ResticError as error:
         if not (corrupt := damage.corrupt_packs(error.messages)):
             raise
-        record.damaged.add(backup_id)  # its damage is no news to the next run
-        return _after_corruption(restic, backup_id, corrupt, progress)
+        result = _after_corruption(restic, backup_id, corrupt, progress)
+        record.damaged |= _damaged(restic)  # this damage is no news to the next run
+        return result
     else:
         oldest = min(record.turns.values())
         record.backups = {backup.id: oldest for backup in backups if backup.status != DAMAGED}
         return result
     finally:
         _save(restic, record, now)
+
+
+def _damaged(restic: Restic) -> set[str]:
+    stored = restic.unscoped.snapshots(catalog.TAG)
+    return {backup.id for backup in catalog.summaries(stored) if backup.status == DAMAGED}
 
 
 def _save(restic: Restic, record: Ledger, now: dt.datetime) -> None:
@@ -128,12 +134,12 @@ def _save(restic: Restic, record: Ledger, now: dt.datetime) -> None:
 
 
 def _after_corruption(restic: Restic, backup_id: str, corrupt: Sequence[str], progress: Progress) -> Verification:
-    """Read the new backup in full, which shows and records whether it is affected."""
+    """Record which backups are affected, and read the new one in full."""
+    damagerecords.record_packs(restic, corrupt)
     result = verification.verify(restic, backup_id, progress)
     problem = (
-        f"it has corrupt data files ({len(corrupt)}), such as {corrupt[0]}, and any backup may need them. `steer backup "
-        f"verify ID` shows whether a backup is intact. The schedule prunes nothing until you repair the repository: "
-        f"see {damage.MANUAL}"
+        f"it has corrupt data files ({len(corrupt)}), such as {corrupt[0]}. `steer backup list` shows which backups are "
+        f"damaged. The schedule prunes nothing until you repair the repository: see {damage.MANUAL}"
     )
     result.repository.append(Omission(REPOSITORY, problem))
     return result

@@ -22,7 +22,7 @@ from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes.data import awaited_backup, is_provisioned
 from steersman_common.volumes.listing import MISSING, Volume, compare
-from steersman_storage.backup import catalog, choice, verification
+from steersman_storage.backup import catalog, choice, damagerecords, salvage
 from steersman_storage.backup.catalog import Backup, DamagedError, SavedVolume
 from steersman_storage.backup.choice import Choice, describe
 from steersman_storage.backup.claimrestore import VolumeRestorer
@@ -100,7 +100,9 @@ class Sources:
 
     @cached_property
     def _own_copies(self) -> list[SavedCopy]:
-        """The copies in this backup. If the user has named it, they are tried even if they are recorded as damaged."""
+        """The copies in this backup. If the user has named it, or salvages, they are tried even if they are damaged."""
+        if self._volumes.salvages:
+            return copies_in(self._backup)
         damaged = {(c.backup, c.volume) for c in self._history.copies if c.quality == Quality.DAMAGED}
         return [
             copy._replace(quality=Quality.DAMAGED)
@@ -134,7 +136,7 @@ class Sources:
                 self.used[:] = [c for c in self.used if (c.backup, f"{c.volume}.tar") != (error.backup_id, error.file)]
                 self._warn(str(error))
                 advice = getattr(error, "__notes__", [])
-                await asyncio.to_thread(verification.record_damage, self._backup.restic, error.backup_id, [error.file])
+                await asyncio.to_thread(damagerecords.record, self._backup.restic, [error])
                 self.__dict__.pop("_history", None)  # the record has changed a snapshot's ID
             except BackupError:
                 for message in advice:
@@ -221,7 +223,12 @@ class Sources:
                 return await self._of_older(for_volume, what, problem)
             self._warn(f"{problem}. That copy may be from before an overwrite, or of a rehearsal")
         if chosen.copy is None or not own.is_restorable:
-            return await self._of_older(chosen, what, f"the copy of {what} in backup {own.backup} is damaged")
+            try:
+                return await self._of_older(chosen, what, f"the copy of {what} in backup {own.backup} is damaged")
+            except UnsavedError as error:
+                if self._volumes.salvages:
+                    raise
+                raise UnsavedError(f"{error}. {salvage.ADVICE}") from None
         if chosen.copy == own or not self._backup.is_default:
             return await self._use(chosen, own, what)
         if self._volumes.overwrite:

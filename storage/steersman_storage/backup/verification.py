@@ -9,21 +9,18 @@ Only a verification that reads everything removes a record.
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Collection, Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
-from steersman.document import Document
 from steersman_common.backups import snapshots
 from steersman_common.process.scratch import scratch_directory
 from steersman_common.text.shell import shell_command
-from steersman_storage.backup import catalog, layers, ledger
+from steersman_storage.backup import catalog, damagerecords, layers, ledger
 from steersman_storage.backup.catalog import (
     CLUSTER_FILE,
     DAMAGED,
-    DAMAGED_TAG,
     STATE,
     Backup,
     DamagedError,
@@ -73,6 +70,7 @@ def verify(restic: Restic, name: str, progress: Progress, *, reads_archives: boo
         result.repository.append(Omission(REPOSITORY, problem))
         restic_snapshots = restic.snapshots(catalog.TAG)  # recording damage changes their IDs
         summary = catalog.select(catalog.summaries(restic_snapshots), summary.id)
+    errors: list[DamagedError] = []
     try:
         backup = catalog.open_listed(restic, summary, restic_snapshots)
     except DamagedError as error:
@@ -80,17 +78,17 @@ def verify(restic: Restic, name: str, progress: Progress, *, reads_archives: boo
     else:
         result.manifest = backup.manifest
         if reads_archives:
-            _read_archives(backup, result, progress)
+            errors = _read_archives(backup, result, progress)
         _check_state(backup, result)
-    files = {entry.what for entry in result.damaged}
-    if result.manifest is None or result.unread or not reads_archives:
-        record_damage(restic, summary.id, files)
-    else:
-        _record(restic, summary.id, files, intact_status=result.manifest.status)
+    errors += [DamagedError(summary.id, entry.what, entry.reason) for entry in result.damaged]
+    damagerecords.record(restic, errors)
+    if result.manifest is not None and reads_archives and not result.unread:
+        damagerecords.record_result(restic, summary.id, {error.file for error in errors}, result.manifest.status)
     return result
 
 
-def _read_archives(backup: Backup, result: Verification, progress: Progress) -> None:
+def _read_archives(backup: Backup, result: Verification, progress: Progress) -> list[DamagedError]:
+    errors = []
     for part in backup.manifest.parts:
         progress.begin(f"reading {part.file}", part.size)
         try:
@@ -98,8 +96,10 @@ def _read_archives(backup: Backup, result: Verification, progress: Progress) -> 
                 progress.advance(len(chunk))
         except DamagedError as error:
             result.damaged.append(Omission(part.file, error.reason))
+            errors.append(error)
         except BackupError as error:
             result.unread.append(Omission(part.file, str(error)))
+    return errors
 
 
 def _check_state(backup: Backup, result: Verification) -> None:
@@ -147,7 +147,10 @@ def repair_advice(result: Verification) -> str:
     """What to do about damage that only reading the data shows. Other damage has its advice in `repository`."""
     if not result.damaged or result.repository:
         return ""
-    return f"New backups can refer to the same damaged data until you repair the repository: see {MANUAL}"
+    return (
+        "New backups can refer to the same damaged data until you repair the repository. Before that, get the files "
+        f"that you need with `steer backup restore --salvage`: see {MANUAL}"
+    )
 
 
 def repository_problem(restic: Restic) -> str:
@@ -166,10 +169,12 @@ def repository_problem(restic: Restic) -> str:
 
 def _repair(restic: Restic, found: Findings) -> str:
     if found.packs:
+        damagerecords.record_packs(restic, found.packs)
         command = shell_command("restic -r {} {}", restic.display_name, restic.index_repair_command())
         return (
             f"its index lists data files that are missing or truncated ({len(found.packs)}), so new backups can be "
-            f"unreadable too. Run `{command}`, and then make a new backup. See {MANUAL}"
+            f"unreadable too. Salvage the files that you need from damaged backups. Then run `{command}`, and make a "
+            f"new backup. See {MANUAL}"
         )
     stored = restic.unscoped.snapshots(catalog.TAG, layers.TAG)
     broken = [each for each in stored if each["tree"][:SHORT_ID] in found.trees]
@@ -181,52 +186,13 @@ def _repair(restic: Restic, found: Findings) -> str:
     broken_layers = set(map(layers.id_of, broken))
     affected = [*broken, *(each for each in stored if layers.needed_by([each]) & broken_layers)]
     backup_ids = sorted({tags_of(snapshot).get("backup", "") for snapshot in affected} - {""})
-    for backup_id in backup_ids:
-        record_damage(restic.unscoped, backup_id, catalog.archives_of(affected, backup_id))
+    damagerecords.record_snapshots(restic, broken)
     snapshot_ids = [snapshot["id"][:SHORT_ID] for snapshot in broken]
     command = shell_command("restic -r {} forget {}", restic.display_name, snapshot_ids)
     if not backup_ids:
         return f"layers that no backup needs have lost data, which stops pruning. `{command}` deletes them"
     return (
         f"archives of these backups have lost data, which stops pruning: {', '.join(backup_ids)}. Make a new backup, "
-        f"which stores that data again if it still exists. If this message stays, `{command}` deletes only the damaged "
-        f"archives. See {MANUAL}"
+        f"which stores that data again if it still exists. If this message stays, salvage the files that you need. Then "
+        f"`{command}` deletes only the damaged archives. See {MANUAL}"
     )
-
-
-def record_damage(restic: Restic, backup_id: str, files: Iterable[str]) -> None:
-    """Record that these archives of a backup are damaged too. If that fails, it warns.
-
-    This needs an exclusive lock, so release any `read_lock` first. The snapshot of `cluster.tar` gets a new ID: an open
-    `Backup` stays usable, but a `History` must be read again.
-    """
-    if damaged := set(files):
-        _record(restic, backup_id, damaged, intact_status="")
-
-
-def _record(restic: Restic, backup_id: str, files: Collection[str], *, intact_status: str) -> None:
-    """With `intact_status`, all other archives are known to be intact, and a backup without damage gets that status."""
-    try:
-        for snapshot in restic.snapshots(f"{catalog.TAG},backup={backup_id}"):
-            if "status" in tags_of(snapshot) and (changes := _tag_changes(snapshot, files, intact_status)):
-                restic.run("tag", *changes, snapshot["id"])
-                if any(each["id"] == snapshot["id"] for each in restic.snapshots(f"{catalog.TAG},backup={backup_id}")):
-                    raise BackupError("restic could not change its tags")  # it exits with 0 then
-    except BackupError as error:
-        restic.warn(
-            f"backup {backup_id} could not be marked as {'damaged' if files else 'intact'}, so its status in the list "
-            f"is wrong until you verify it again: {error}"
-        )
-
-
-def _tag_changes(snapshot: Document, files: Collection[str], intact_status: str) -> list[str]:
-    """The flags for `restic tag`."""
-    current = {tag for tag in snapshot["tags"] if tag.startswith(("status=", f"{DAMAGED_TAG}="))}
-    wanted = {f"status={DAMAGED if files else intact_status}", *(f"{DAMAGED_TAG}={file}" for file in files)}
-    if not intact_status:
-        if current == {f"status={DAMAGED}"}:  # an earlier version's record, which stands for all archives
-            return []
-        wanted |= {tag for tag in current if tag.startswith(f"{DAMAGED_TAG}=")}
-    removed = [f"--remove={tag}" for tag in sorted(current - wanted)]
-    added = [f"--add={tag}" for tag in sorted(wanted - current)]
-    return [*removed, *added]

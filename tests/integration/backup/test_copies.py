@@ -152,5 +152,5 @@ def test_the_erasure_asks_the_gate_itself(restic: Restic) -> None:
     only = save(restic, 1)
     history = History.read(restic)
     with pytest.raises(BackupError, match="must be kept"):
-        erasure.erase(restic, history.snapshots, [Prune(only, Facts(history.copies, None, {}), 0, 0)], NOW)
+        erasure.erase(restic, history.snapshots, [Prune(only, Facts(history.copies, None, {}, {}), 0, 0)], NOW)
     assert restic.snapshots(catalog.TAG) == history.snapshots

@@ -17,7 +17,7 @@ from unittest.mock import Mock
 import pytest
 
 from node.volumes.transfer import volumecopy
-from steersman_storage.backup import catalog, layers, verification
+from steersman_storage.backup import catalog, damagerecords, layers, verification
 from steersman_storage.backup.restic import BackupError, LockedError, Restic
 from tests.integration.backup.layered import Volume, describe
 from tests.integration.volumes.transfers import Frame, TransferHost
@@ -171,7 +171,7 @@ async def test_a_deleted_layer_damages_its_backups_and_is_read_again(volume: Vol
 
 @pytest.mark.slow
 async def test_no_backup_builds_on_a_layer_of_a_damaged_copy(volume: Volume) -> None:
-    verification.record_damage(volume.restic, next(iter(volume.expected)), [f"{volume.name}.tar"])
+    damagerecords.record(volume.restic, [catalog.DamagedError(next(iter(volume.expected)), f"{volume.name}.tar", "")])
     await volume.back_up()
     assert volume.sent > PHOTO_BYTES
 

@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from steersman_common.backups.retention import Retention
-from steersman_storage.backup import catalog, pruning, verification
+from steersman_storage.backup import catalog, damagerecords, pruning, verification
 from steersman_storage.backup.catalog import DamagedError
 from steersman_storage.backup.restic import BackupError, Restic
 from steersman_storage.backup.savedcopies import History
@@ -44,8 +44,8 @@ def test_a_damaged_archive_is_remembered_until_it_passes_again(restic: Restic) -
 @pytest.mark.slow
 def test_recorded_damage_adds_up(restic: Restic) -> None:
     backup_id = save(restic, 1)
-    verification.record_damage(restic, backup_id, ["orders.tar"])
-    verification.record_damage(restic, backup_id, ["users.tar"])
+    damagerecords.record(restic, [DamagedError(backup_id, "orders.tar", "")])
+    damagerecords.record(restic, [DamagedError(backup_id, "users.tar", "")])
     assert state(restic) == ("Damaged", {"orders": "Damaged", "users": "Damaged"})
 
 
@@ -53,7 +53,7 @@ def test_recorded_damage_adds_up(restic: Restic) -> None:
 def test_an_earlier_versions_record_stands_for_all_archives_until_a_verification(restic: Restic) -> None:
     backup_id = save(restic, 1)
     restic.run("tag", "--tag=status=Complete", "--remove=status=Complete", "--add=status=Damaged")
-    verification.record_damage(restic, backup_id, ["orders.tar"])
+    damagerecords.record(restic, [DamagedError(backup_id, "orders.tar", "")])
     assert state(restic) == ("Damaged", {"orders": "Damaged", "users": "Damaged"})
     assert not verification.verify(restic, backup_id, PROGRESS).problems
     assert state(restic)[0] == "Complete"
@@ -74,7 +74,7 @@ def test_a_network_failure_changes_no_record(
     restic: Restic, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, was_damaged: bool
 ) -> None:
     backup_id = save(restic, 1)
-    verification.record_damage(restic, backup_id, ["orders.tar"] if was_damaged else [])
+    damagerecords.record(restic, [DamagedError(backup_id, "orders.tar", "")] if was_damaged else [])
     before = state(restic)
     message = f"ReadFull(<data/{pack_of_orders(restic).name[:10]}>): unexpected EOF"
     (tmp_path / "restic").write_text(
@@ -94,7 +94,7 @@ def test_damage_that_cannot_be_recorded_is_reported(restic: Restic, monkeypatch:
     monkeypatch.setattr("steersman_storage.backup.restic.LOCK_WAIT_S", 0)
     restic = replace(restic, warn=Mock())
     with restic.read_lock(catalog.open_backup(restic, backup_id).snapshots["orders.tar"], "orders.tar", 60):
-        verification.record_damage(restic, backup_id, ["orders.tar"])
+        damagerecords.record(restic, [DamagedError(backup_id, "orders.tar", "")])
     assert "could not be marked as damaged" in restic.warn.call_args.args[0]
 
 

@@ -7,8 +7,6 @@ import math
 import re
 import shlex
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
@@ -20,19 +18,20 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman.config import ConfigError
 from steersman.errors import ApiError
+from steersman_cli.commands.admin.backupfiles import fetch, files
+from steersman_cli.commands.admin.backuprepository import backup_argument, open_repository, repository_options
 from steersman_cli.commands.admin.backupretention import retention_of, retention_options
 from steersman_cli.commands.admin.backupschedule import schedule
-from steersman_cli.framework.options import dry_run_flag, option_group
+from steersman_cli.framework.options import dry_run_flag
 from steersman_cli.framework.output import (
     DATA_FORMATS,
-    format_option,
     print_data,
     print_line,
     print_outcome,
     print_rows,
     print_warnings,
 )
-from steersman_cli.framework.progress import TransferProgress, on_interrupt, transfer_progress
+from steersman_cli.framework.progress import TransferProgress, on_interrupt
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
 from steersman_common.gate.pruning import DELETED_PERIOD_S
@@ -42,7 +41,7 @@ from steersman_storage.backup import restore as restoring
 from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.create import Creator
 from steersman_storage.backup.holders import Storage
-from steersman_storage.backup.restic import BackupError, Restic
+from steersman_storage.backup.restic import Restic
 from steersman_storage.backup.savedcopies import History
 from steersman_storage.backup.selection import label
 from steersman_storage.images.cluster_registry import ClusterRegistry
@@ -51,44 +50,6 @@ from steersman_storage.volumes.transfer import format_size
 CLAIMS_TIMEOUT_S: Final = 15.0  # how long `prune` waits for the cluster
 DNS_LABEL: Final = r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?"
 CLAIM_NAME: Final = rf"({DNS_LABEL}/)?[a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?"
-
-_backup_argument = click.argument("backup_id", metavar="[BACKUP]", default=catalog.LATEST)
-
-
-# The flags that `open_repository` takes, and --output.
-repository_options = option_group(
-    click.option(
-        "--repo",
-        envvar="RESTIC_REPOSITORY",
-        default="",
-        help="Directory, sftp:USER@HOST:/PATH or s3:https://HOST/BUCKET.  [env: RESTIC_REPOSITORY]",
-    ),
-    click.option(
-        "--password-file",
-        type=click.Path(path_type=Path, exists=True, dir_okay=False),
-        help="File with the repository's password.  [env: RESTIC_PASSWORD_FILE]",
-    ),
-    click.option(
-        "--restic-flag",
-        "restic_flags",
-        multiple=True,
-        metavar="FLAG",
-        help="Flag for restic, such as --restic-flag=--limit-upload=10000; repeatable.",
-    ),
-    format_option,
-)
-
-
-@contextmanager
-def open_repository(
-    repo: str, password_file: Path | None, restic_flags: tuple[str, ...]
-) -> Iterator[tuple[Restic, TransferProgress]]:
-    """The repository and a progress display. Errors in the block become the command's error message."""
-    try:
-        with transfer_progress() as progress:
-            yield room.guarded_without_cluster(Restic(repo, password_file, restic_flags, progress.warn)), progress
-    except BackupError as error:
-        raise click.ClickException(str(error)) from None
 
 
 def _guarded(session: Session, restic: Restic) -> Restic:
@@ -173,6 +134,8 @@ def backup() -> None:
     """
 
 
+backup.add_command(fetch)
+backup.add_command(files)
 backup.add_command(schedule)
 
 
@@ -247,13 +210,13 @@ def list_(output: str, **repository: Any) -> None:
 
 
 @backup.command()
-@_backup_argument
+@backup_argument
 @repository_options
 def verify(backup_id: str, output: str, **repository: Any) -> None:
     """Read a whole backup and check its checksums. This needs no cluster. BACKUP defaults to the latest.
 
     The result is recorded in the repository: `list` shows when a backup was verified, and lists a damaged one as Damaged
-    until it passes again.
+    until it passes again. That includes the other backups that need the same damaged layer.
 
     Exit code 1: the backup is damaged or partial, the repository is damaged, or something could not be read.
 
@@ -295,7 +258,7 @@ def _verdict(result: verification.Verification) -> str:
 
 
 @backup.command()
-@_backup_argument
+@backup_argument
 @click.option("--claim", default="", metavar="[NAMESPACE/]NAME", help="Restore the data of one claim.")
 @click.option("--all", "everything", is_flag=True, help="Restore all images and volume data that the cluster lacks.")
 @click.option(
@@ -312,6 +275,9 @@ def _verdict(result: verification.Verification) -> str:
     "--overwrite", is_flag=True, help="Replace the volumes' data, which goes to the trash. Their pods must be stopped."
 )
 @click.option("--keep-changes", is_flag=True, help="Accept volumes whose files have changed since the backup.")
+@click.option(
+    "--salvage", is_flag=True, help="From a damaged backup, restore the files that are intact, and name the others."
+)
 @repository_options
 @click.pass_obj
 @on_interrupt(
@@ -328,6 +294,7 @@ def restore(
     target: str,
     overwrite: bool,
     keep_changes: bool,
+    salvage: bool,
     output: str,
     **repository: Any,
 ) -> None:
@@ -343,12 +310,16 @@ def restore(
     A copy made with --into does not act on the original: it gets its own hosts and addresses, and its Jobs and CronJobs
     are suspended.
 
-    Exit code 1: something could not be restored, or a claim has other files than the backup.
+    With --salvage, no pod starts on a claim that lacks files until you accept the loss. A new claim that --claim and
+    --into make can be used at once. --salvage never replaces a claim's data.
+
+    Exit code 1: something could not be restored, a file is lost, or a claim has other files than the backup.
 
     \b
     Examples:
       steer backup restore --claim shop/data-db-0
       steer backup restore --namespace shop --into shop-copy
+      steer backup restore --claim shop/uploads --into rescued --salvage
       # The whole cluster in a lab or with Ansible. On other machines, use `steer cluster restore`.
       steer backup restore --control-plane restored
       steer backup restore --all
@@ -361,8 +332,10 @@ def restore(
         _check_new_name(into, of_claim=bool(claim))
     if overwrite and keep_changes:
         raise click.UsageError("--overwrite and --keep-changes cannot be used together")
-    if control_plane and (target or overwrite):
-        raise click.UsageError("--to and --overwrite do not apply to --control-plane")
+    if overwrite and salvage:
+        raise click.UsageError("--salvage never replaces data: leave out --overwrite, and name a new claim with --into")
+    if control_plane and (target or overwrite or salvage):
+        raise click.UsageError("--to, --overwrite and --salvage do not apply to --control-plane")
     with open_repository(**repository) as (restic, progress):
         opened = catalog.open_backup(restic, backup_id)
         manifest = opened.manifest
@@ -374,7 +347,8 @@ def restore(
         async def into_cluster(client: AsyncClient) -> restoring.Outcome:
             with ClusterRegistry.of(session.registry_config()) as registry:
                 restorer = restoring.Restorer(
-                    VolumeRestorer(client, opened, progress, target, overwrite, keep_changes), registry
+                    VolumeRestorer(client, opened, progress, target, overwrite, keep_changes, salvages=salvage),
+                    registry,
                 )
                 if claim:
                     namespace, _, name = claim.rpartition("/")
@@ -405,7 +379,13 @@ def restore(
                 f"4. Delete {control_plane}, because it holds the cluster's private keys.",
                 err=True,
             )
+    for lost in outcome.lost:
+        for loss in lost.files:
+            print_line(f"error: {lost.what}: {loss}", err=True)
+        print_line(f"error: {lost.what} lacks the files above. {lost.advice}".rstrip(), err=True)
     _fail_with(outcome.failed, "could not be restored")
+    if outcome.lost:
+        sys.exit(1)
 
 
 @backup.command()

@@ -19,7 +19,7 @@ from typing import Final
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.savedcopies import Holder, Quality, SavedCopy
 from steersman_common.text.shell import shell_command
-from steersman_storage.backup import catalog, verification
+from steersman_storage.backup import catalog, damagerecords
 from steersman_storage.backup.catalog import Backup, DamagedError, SavedVolume
 from steersman_storage.backup.choice import (
     Choice,
@@ -117,7 +117,7 @@ class Repository:
         """Record the damage that was found. Call this after the lock is released."""
         for error in self._damage:
             if self._history is not None:
-                verification.record_damage(self._history.restic, error.backup_id, [error.file])
+                damagerecords.record(self._history.restic, [error])
 
     def _read(self, status: pb.BackupScheduleStatus, holders: Sequence[Holder]) -> History:
         """Read the scheduled and manual backups, with the lineages of the holders' data."""

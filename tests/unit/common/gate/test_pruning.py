@@ -26,7 +26,7 @@ def request(backup: str, facts: Facts, age_s: float = 0) -> Prune:
 
 
 def kept(copies: list[SavedCopy], holders: list[Holder] | None, age_s: float = DELETED_PERIOD_S) -> str:
-    facts = Facts(copies, holders, {})
+    facts = Facts(copies, holders, {}, {})
     return "".join(
         backup for backup in dict.fromkeys(c.backup for c in copies) if decide(request(backup, facts, age_s))
     )
@@ -52,7 +52,7 @@ def test_a_claim_that_was_never_saved_keeps_its_data_or_else_its_name(holder: Ho
 
 
 def test_deleted_data_stays_for_the_period_and_the_reason_says_so() -> None:
-    facts = Facts([copy("a")], [], {})
+    facts = Facts([copy("a")], [], {}, {})
     assert decide(request("a", facts, 10 * DAY_S)).endswith(
         "shop/data. Such a copy is kept for 30d, of which 20d remain"
     )
@@ -65,7 +65,13 @@ def test_no_period_ends_while_the_cluster_is_unknown() -> None:
 
 
 def test_a_backup_stays_while_a_claim_is_restored_from_it() -> None:
-    assert decide(request("a", Facts([], [], {"a": "shop/data"})))
+    assert decide(request("a", Facts([], [], {"a": "shop/data"}, {})))
+
+
+def test_a_damaged_backup_stays_while_a_claim_lacks_its_files() -> None:
+    copies = [copy("a", Quality.DAMAGED), copy("s")]
+    assert kept(copies, [HOLDER], age_s=0) == "as"
+    assert decide(request("a", Facts(copies, [HOLDER], {}, {"a": "shop/data"}), DELETED_PERIOD_S))
 
 
 def test_a_doubtful_copy_replaces_nothing_and_stays_until_it_is_replaced() -> None:
@@ -82,7 +88,7 @@ def test_a_branch_that_a_recovery_left_behind_stays_for_the_period() -> None:
     copies = [copy("a"), copy("ab", Quality.LIVE), copy("abc", Quality.LIVE), copy("ad")]
     assert kept(copies, [HOLDER], age_s=DELETED_PERIOD_S - 1) == "cd"
     assert kept(copies, [HOLDER]) == "d"
-    assert "that no later intact copy" in decide(request("c", Facts(copies, [HOLDER], {})))
+    assert "that no later intact copy" in decide(request("c", Facts(copies, [HOLDER], {}, {})))
 
 
 def test_an_overwritten_branch_keeps_its_consistent_copy_beside_a_live_one() -> None:
@@ -95,7 +101,7 @@ def test_a_damaged_descendant_replaces_nothing_and_stays_in_case_it_is_repaired(
 
 def test_a_copy_without_a_lineage_stays_for_the_period() -> None:
     copies = [copy("a", versions=()), copy("b")]
-    assert "without a lineage" in decide(request("a", Facts(copies, [HOLDER], {})))
+    assert "without a lineage" in decide(request("a", Facts(copies, [HOLDER], {}, {})))
     assert kept(copies, [HOLDER]) == "b"
 
 
@@ -165,7 +171,7 @@ def test_deleting_all_that_is_allowed_loses_no_last_copy_and_keeps_few(seed: int
             continue
         holders = [*world.claims.values(), *world.trash]
         is_known, has_ended = world.random.random() < 0.8, world.random.random() < 0.3
-        facts = Facts(world.copies, holders if is_known else None, {})
+        facts = Facts(world.copies, holders if is_known else None, {}, {})
         consistent_before = {c.data_id for c in world.copies if c.is_consistent}
         before = world.best(holders)
         world.copies = [c for c in world.copies if decide(request(c.backup, facts, DELETED_PERIOD_S * has_ended))]
@@ -195,7 +201,7 @@ def test_no_saved_row_is_pruned_before_the_period_ends(seed: int) -> None:
         quality = draw.choices((Quality.CONSISTENT, Quality.LIVE, Quality.DAMAGED), weights=(5, 3, 1))[0]
         known = versions if draw.random() < 0.9 else ()
         rows_of[SavedCopy(str(step), "", name, f"shop/{name}", "rows", quality, versions=known)] = rows
-        facts = Facts(list(rows_of), [Holder(f"shop/{each}", "rows", each) for each in volumes], {})
+        facts = Facts(list(rows_of), [Holder(f"shop/{each}", "rows", each) for each in volumes], {}, {})
         remaining = {saved: rows for saved, rows in rows_of.items() if decide(request(saved.backup, facts))}
         for qualities in ({Quality.CONSISTENT}, {Quality.CONSISTENT, Quality.LIVE}):
             before, after = (

@@ -131,7 +131,10 @@ def test_a_named_backup_gives_the_claims_own_copy_and_no_arbitrary_one() -> None
 def test_a_damaged_copy_is_passed_over_and_named() -> None:
     assert chosen(copy("a"), copy("b", Quality.DAMAGED)) == (
         "a",
-        "claim shop/data has a later copy in backup b, but it is damaged",
+        (
+            "claim shop/data has a later copy in backup b, but it is damaged. Its intact files can be restored into a "
+            "second claim with --salvage"
+        ),
     )
 
 

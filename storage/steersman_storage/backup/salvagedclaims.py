@@ -1,0 +1,115 @@
+"""What a restore does differently for a claim that gets a damaged copy (`salvage`).
+
+A claim that will lack files gets the annotation `SALVAGED_FROM` before its data arrives, and usually a hold. Its volume
+starts a new lineage, so its backups replace neither the damaged backup nor older ones, which have the lost files.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, closing
+from dataclasses import dataclass
+
+import msgspec
+
+from steersman.client import AsyncClient
+from steersman.clock import SystemEntropy
+from steersman.document import Document, annotations_of
+from steersman_common.volumes.data import HELD, LACKS_FILES, SALVAGED_FROM, is_held_for_lost_files
+from steersman_common.volumes.lineage import VERSION_LENGTH
+from steersman_storage.backup import damagerecords
+from steersman_storage.backup.catalog import Backup, SavedVolume
+from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.salvage import Salvage
+from steersman_storage.backup.selection import claim_key, of_kind
+from steersman_storage.volumes import datacheck
+from steersman_storage.volumes.orphaned import CLAIMS
+from steersman_storage.volumes.transfer import Progress
+
+
+@dataclass(frozen=True, slots=True)
+class SalvagedCopy:
+    """A copy whose losses are known. `saved` has the lineage that its new volume gets."""
+
+    salvage: Salvage
+    saved: SavedVolume
+    backup_id: str
+    holds_claim: bool
+
+    async def mark(self, client: AsyncClient, volume: Document) -> None:
+        """Say in a volume's claim that it will lack files. Raises ApiError."""
+        if self.salvage.losses and (claim := await datacheck.claim_of(client, volume)):
+            annotations: dict[str, str | None] = {SALVAGED_FROM: self.backup_id}
+            if self.holds_claim:
+                annotations[HELD] = LACKS_FILES
+            await _annotate(client, claim, annotations)
+
+    async def is_in(self, client: AsyncClient, volume: Document) -> bool:
+        """Whether an earlier run has given a volume its data. Raises ApiError."""
+        claim = await datacheck.claim_of(client, volume)
+        return claim is not None and annotations_of(claim).get(SALVAGED_FROM) == self.backup_id
+
+
+class _StoppableProgress:
+    """Ends the thread that reports to it, once `stopped` is set."""
+
+    def __init__(self, progress: Progress) -> None:
+        self._progress = progress
+        self.stopped = threading.Event()
+
+    def _check(self) -> None:
+        if self.stopped.is_set():
+            raise BackupError("the salvage was interrupted")
+
+    def begin(self, step: str, total_bytes: int | None = None) -> None:
+        self._check()
+        self._progress.begin(step, total_bytes)
+
+    def advance(self, count: int) -> None:
+        self._check()
+        self._progress.advance(count)
+
+    def warn(self, message: str) -> None:
+        self._progress.warn(message)
+
+
+@asynccontextmanager
+async def examined(
+    backup: Backup, saved: SavedVolume, progress: Progress, *, holds_claim: bool
+) -> AsyncIterator[SalvagedCopy]:
+    """Find out what is left of a copy. Its temporary files exist until the block ends. Raises BackupError."""
+    stoppable = _StoppableProgress(progress)
+    with closing(Salvage(backup, saved.part, stoppable)) as salvage:
+        examining = asyncio.ensure_future(asyncio.to_thread(salvage.examine))
+        try:
+            await asyncio.shield(examining)
+        except asyncio.CancelledError:
+            stoppable.stopped.set()
+            await asyncio.gather(examining, return_exceptions=True)  # it may still write temporary files
+            raise
+        await asyncio.to_thread(damagerecords.record, backup.restic, salvage.damage)
+        if salvage.losses:
+            saved = msgspec.structs.replace(saved, lineage=SystemEntropy().token(VERSION_LENGTH))
+        yield SalvagedCopy(salvage, saved, backup.manifest.id, holds_claim)
+
+
+async def unmark(client: AsyncClient, volume: Document, backup: Backup, saved: SavedVolume) -> None:
+    """Remove the traces of a salvage from a claim that has got a whole copy. Raises ApiError."""
+    claim = await datacheck.claim_of(client, volume)
+    if claim is None or SALVAGED_FROM not in annotations_of(claim):
+        return
+    for original in of_kind(backup.objects, "PersistentVolumeClaim"):
+        if claim_key(original) == saved.claim and SALVAGED_FROM in annotations_of(original):
+            return  # that copy lacks the files too
+    annotations: dict[str, str | None] = {SALVAGED_FROM: None}
+    if is_held_for_lost_files(claim):
+        annotations[HELD] = None
+    await _annotate(client, claim, annotations)
+
+
+async def _annotate(client: AsyncClient, claim: Document, annotations: dict[str, str | None]) -> None:
+    metadata = claim["metadata"]
+    patch = {"metadata": {"uid": metadata["uid"], "annotations": annotations}}
+    await client.patch(CLAIMS, metadata["name"], patch, metadata["namespace"])
