@@ -27,7 +27,7 @@ from steersman.v1 import streams_pb2 as pb
 from steersman_cli.machine.progress import Progress
 from steersman_common.volumes import local as localvolumes
 from steersman_common.volumes.listing import MISSING
-from steersman_storage.volumes import orphaned
+from steersman_storage.volumes import loss, orphaned
 from steersman_storage.volumes.listing import list_volumes
 
 NAME: Final = "lost-disk"
@@ -114,7 +114,7 @@ class _LostDisk:
     async def _accept_loss(self, client: AsyncClient) -> bool:
         volume = orphaned.select((await list_volumes(client)).volumes, CLAIM, self._namespace, orphans_first=False)
         if volume.status == MISSING:
-            await orphaned.accept_loss(client, volume)
+            await loss.accept_loss(client, volume)
         return volume.status == MISSING
 
     def run(self, image: str, progress: Progress) -> Verdict:

@@ -49,7 +49,7 @@ from steersman_storage.backup.catalog import Backup, DamagedError, SavedVolume
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.salvagedclaims import SalvagedCopy
 from steersman_storage.backup.selection import claim_key, label, of_kind
-from steersman_storage.volumes import datacheck, moving, orphaned, placement, transfer
+from steersman_storage.volumes import datacheck, moving, orphaned, placement, rehoming, transfer, usage
 from steersman_storage.volumes.listing import list_volumes
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from steersman_storage.volumes.transfer import DataExistsError, Progress
@@ -292,7 +292,7 @@ class VolumeRestorer:
         if self.lost_node:
             volume = replace(volume, status=MISSING)
         if self.overwrite and _has_data(volume) and volume.name not in self._swaps:
-            await placement.check_unused(self.client, volume)
+            await usage.check_unused(self.client, volume)
         node = self._destination(nodes, volume.node)
         if local.MOVING_TO in document["metadata"]["annotations"] and node.name == volume.node:
             raise BackupError(local.moving_message(PersistentVolume.from_dict(document)))
@@ -340,7 +340,7 @@ class VolumeRestorer:
         name, moves = volume.name, volume.node not in ("", node.name)
         # An earlier run was interrupted after it assigned the volume to the new node.
         if document["metadata"]["annotations"].get(RESTORED_TO) == volume.node:
-            await placement.reschedule_pods(self.client, volume, volume.node, self.progress)
+            await usage.reschedule_pods(self.client, volume, volume.node, self.progress)
             await self._mark(document, None)
         if moves and _has_data(volume) and not self.overwrite:
             if problem := await datacheck.node_problem(self.client, volume):
@@ -350,18 +350,17 @@ class VolumeRestorer:
             await self._send(saved, document, node)
             return node.name
         if self.lost_node:
-            await switching.leave_lost_node(
-                self.client, document, node, await self._send(saved, document, node, moves=True)
-            )
+            layout = await self._send(saved, document, node, moves=True)
+            await switching.leave_lost_node(self.client, document, node, rehoming.Stored(layout))
             await self._mark(document, None)
             return node.name
-        async with placement.mounts_blocked(self.client, volume, node.name):
+        async with rehoming.mounts_blocked(self.client, volume, node.name):
             try:
                 is_own_copy = await self._has_own_copy(volume, node.name)
                 layout = await self._send(saved, document, node, is_own_copy=is_own_copy, moves=True)
             except DataExistsError as error:
                 raise await self._orphan_error(error, node.name, volume.path) from None
-            await placement.rehome(self.client, volume, node, layout, self.progress)
+            await rehoming.rehome(self.client, volume, node, rehoming.Stored(layout), self.progress)
         await self._mark(document, None)
         if volume.status != MISSING:
             self.progress.warn(f"the previous data of {name} is orphaned on {volume.node}: see `steer volume list`")

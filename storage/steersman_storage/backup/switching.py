@@ -15,7 +15,7 @@ from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
 from steersman.types import Node
 from steersman_common.volumes.data import SWAPPING
-from steersman_storage.volumes import datacheck, orphaned, placement
+from steersman_storage.volumes import datacheck, rehoming
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 
 MOVED_MEANWHILE: Final = "another command has just moved its volume"
@@ -54,16 +54,14 @@ async def _set_hold(client: AsyncClient, volume: Document, value: str | None) ->
     return bool(before)
 
 
-async def leave_lost_node(
-    client: AsyncClient, volume: Document, node: Node, layout: str, promoted_epoch: str = ""
-) -> None:
-    """Point a held claim's volume to a node, on which it starts empty without a `layout`. Raises ApiError, VolumeError."""
+async def leave_lost_node(client: AsyncClient, volume: Document, node: Node, data: rehoming.Data) -> None:
+    """Point a held claim's volume to a node. Raises ApiError, VolumeError."""
 
     async def attempt() -> None:
         current: Document = await client.get(VOLUMES, volume["metadata"]["name"])
         if current["metadata"]["uid"] != volume["metadata"]["uid"]:
             raise VolumeError(MOVED_MEANWHILE)
-        placement.check_still_wanted(volume, current, node.name)
-        await orphaned.recreate_on(client, current, node, layout, promoted_epoch=promoted_epoch)
+        rehoming.check_still_wanted(volume, current, node.name)
+        await rehoming.recreate_on(client, current, node, data)
 
     await retry_on_conflict(attempt)  # a node that returns reports on the volume

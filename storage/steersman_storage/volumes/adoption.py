@@ -29,7 +29,7 @@ from steersman_common.volumes.copies import can_switch, competing_copies, relati
 from steersman_common.volumes.data import HELD, belongs_to, is_provisioned
 from steersman_common.volumes.lineage import Relation
 from steersman_common.volumes.listing import MISSING, ORPHANED, Listing, Volume
-from steersman_storage.volumes import companions, datacheck, placement, replacement
+from steersman_storage.volumes import companions, datacheck, rehoming, replacement, usage
 from steersman_storage.volumes.listing import list_volumes
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from steersman_storage.volumes.transfer import Progress
@@ -225,18 +225,18 @@ async def _hold_and_switch(
     moves = [(member.volume, member.copy) for member in members if member.copy]
     for volume, _ in moves:
         if volume.status != MISSING:
-            await placement.check_unused(client, volume)
+            await usage.check_unused(client, volume)
     async with AsyncExitStack() as blocked:
         async with AsyncExitStack() as on_failure:
             for member in members:
                 on_failure.push_async_callback(_restore_hold, client, member.claim)
                 await _set_hold(client, member.claim, reason)
             for volume, _ in moves:
-                await blocked.enter_async_context(placement.mounts_blocked(client, volume, node.name))
+                await blocked.enter_async_context(rehoming.mounts_blocked(client, volume, node.name))
             on_failure.pop_all()
         for volume, copy in moves:
             layout = copy.document.get("layout", local.DIRECTORY)
-            await placement.rehome(client, volume, node, layout, progress, data_id=copy.data_id)
+            await rehoming.rehome(client, volume, node, rehoming.Stored(layout, copy.data_id), progress)
 
 
 async def _finish(client: AsyncClient, member: Member, progress: Progress) -> None:
@@ -244,7 +244,7 @@ async def _finish(client: AsyncClient, member: Member, progress: Progress) -> No
     volume, metadata = member.volume, member.claim["metadata"]
     if member.copy is None:
         await client.patch(VOLUMES, volume.name, {"metadata": {"annotations": {local.MOVING_TO: None}}})
-        await placement.reschedule_pods(client, volume, volume.node, progress)
+        await usage.reschedule_pods(client, volume, volume.node, progress)
     data_id = member.copy.data_id if member.copy else ""
     await datacheck.verify(client, metadata["namespace"], metadata["name"], data_id or volume.data_id)
 

@@ -28,7 +28,7 @@ from steersman_common.volumes import failover, local
 from steersman_common.volumes.copies import UNCLAIMED, Copy, advice_for, copies_of, relation_of
 from steersman_common.volumes.lineage import Lineage, Relation
 from steersman_common.volumes.listing import MISSING, ORPHANED, TERMINATING, Listing, Presence, Volume, compare
-from steersman_storage.volumes import datacheck, orphaned, placement, replacement, transfer
+from steersman_storage.volumes import datacheck, orphaned, placement, rehoming, replacement, transfer, usage
 from steersman_storage.volumes.listing import list_volumes
 from steersman_storage.volumes.orphaned import VOLUMES, VolumeError
 from steersman_storage.volumes.transfer import Progress
@@ -64,17 +64,17 @@ async def move(client: AsyncClient, volume: Volume, target: Node, progress: Prog
     if keeper == target.name:
         await _swap_with_failover_copy(client, volume, target, origin, progress)
         return
-    async with placement.mounts_blocked(client, volume, target.name):
+    async with rehoming.mounts_blocked(client, volume, target.name):
         try:
-            layout = await _copy(client, volume, target.name, progress)
+            data: rehoming.Data = rehoming.Stored(await _copy(client, volume, target.name, progress))
         except transfer.NoDataError:
             if volumedata.volume_state(volume.document) != volumedata.State.EMPTY:
                 raise
-            layout = ""  # the volume was never used
+            data = rehoming.StartEmpty()  # the volume was never used
         except transfer.DataExistsError as error:
             advice = await advice_for_place(client, target.name, volume.path)
             raise VolumeError(f"{error}. {advice}. {_alternatives(volume, target.name)}") from None
-        await placement.rehome(client, volume, target, layout, progress, moved_from=origin)
+        await rehoming.rehome(client, volume, target, data, progress, moved_from=origin)
     await _delete_original(client, volume, origin, progress)
     if keeper:
         progress.warn(
@@ -102,14 +102,14 @@ async def _swap_with_failover_copy(
         listing = await list_volumes(client, volume.node)
         return not any(copy.status == ORPHANED and copy.path == volume.path for copy in listing.volumes)
 
-    async with placement.mounts_blocked(client, volume, target.name):
+    async with rehoming.mounts_blocked(client, volume, target.name):
         await _own_copy(client, volume, target.name)
         last = Lineage.parse(await transfer.new_version(client, volume.node, volume.document))
         if problem := failover.problem_of(KubeObject.from_dict(volume.document)):
             progress.warn(f"the move must wait. {problem}")
         progress.begin(f"sending the last changes of {volume.claim or volume.name} from {volume.node} to {target.name}")
         await orphaned.until(is_copied, f"{volume.name} was not moved, because its failover copy is still behind")
-        await placement.rehome(client, volume, target, local.IMAGE, progress, moved_from=origin, promoted_epoch=epoch)
+        await rehoming.rehome(client, volume, target, rehoming.Promote(epoch), progress, moved_from=origin)
     await orphaned.until(is_promoted, f"{target.name} has not promoted its copy of {volume.name}")
     with suppress(VolumeError):  # the old data is then deleted as after any move, and sent again
         await orphaned.until(is_demoted, "", DEMOTION_S)
@@ -177,7 +177,7 @@ async def resume(
         # The new node may have been lost since, and then the old copy is the only one.
         check_movable(volume)
         placement.ready_node({node.name: node for node in map(Node.from_dict, nodes)}, volume.node)
-        await placement.reschedule_pods(client, volume, volume.node, progress)
+        await usage.reschedule_pods(client, volume, volume.node, progress)
         await _delete_original(client, volume, annotations_of(volume.document)[local.MOVED_FROM], progress)
     return volumes
 
@@ -214,7 +214,7 @@ async def _copy(client: AsyncClient, volume: Volume, target: str, progress: Prog
 
 async def _own_copy(client: AsyncClient, volume: Volume, node: str) -> None:
     """Record that the copy on a node belongs to this run, in the cluster and in `volume.document`."""
-    revision = (await placement.reread(client, volume))["metadata"]["resourceVersion"]
+    revision = (await rehoming.reread(client, volume))["metadata"]["resourceVersion"]
     annotations = {local.COPIED_TO: f"{node}/{SystemEntropy().token(8)}"}
     await client.patch(VOLUMES, volume.name, {"metadata": {"resourceVersion": revision, "annotations": annotations}})
     volume.document["metadata"]["annotations"].update(annotations)

@@ -1,4 +1,4 @@
-"""Adopting and deleting orphaned volumes, and accepting the loss of a volume's data.
+"""Adopting and deleting orphaned volumes.
 
 All of it works by writing PersistentVolumes, so it needs the permission to do that and appears in the audit log.
 """
@@ -6,14 +6,13 @@ All of it works by writing PersistentVolumes, so it needs the permission to do t
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Container, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from pathlib import PurePosixPath
 from typing import Final
 
 from steersman import quantity
 from steersman.client import AsyncClient
-from steersman.clock import SystemEntropy
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.types import Namespace, Node
@@ -21,15 +20,13 @@ from steersman.types.storage import PersistentVolume, StorageClass
 from steersman_common.notfound import or_none
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import failover, local
-from steersman_common.volumes.builder import affinity, moved_volume
+from steersman_common.volumes.builder import affinity
 from steersman_common.volumes.copies import UNCLAIMED
 from steersman_common.volumes.data import DATA_ID, RESTORING, deletion_claim, is_provisioned, unfinished_restore_advice
-from steersman_common.volumes.lineage import BACKUPS, LINEAGE
-from steersman_common.volumes.listing import MISSING, ORPHANED, TERMINATING, Volume, compare
+from steersman_common.volumes.listing import ORPHANED, TERMINATING, Volume, compare
 from steersman_common.volumes.trash import PERIOD, SETTINGS_NAMESPACE, TrashedVolume, fate_of, period_of
 from steersman_storage.errors import OperationError
 from steersman_storage.updates import update_object
-from steersman_storage.volumes import replacement
 
 VOLUMES: Final = "persistentvolumes"
 CLAIMS: Final = "persistentvolumeclaims"
@@ -192,10 +189,10 @@ def _check_unclaimed(volume: Volume, rule: str) -> None:
     if volume.status not in UNCLAIMED:
         raise VolumeError(f"{volume.name} is {volume.status} and belongs to the claim {volume.claim}. {rule}")
     if volume.status != ORPHANED:
-        _check_provisioned(volume)
+        check_provisioned(volume)
 
 
-def _check_provisioned(volume: Volume) -> None:
+def check_provisioned(volume: Volume) -> None:
     if not is_provisioned(volume.document):
         raise VolumeError(f"{volume.name} was not provisioned by the cluster: manage it and {volume.path} by hand")
 
@@ -234,97 +231,6 @@ async def _document_for(client: AsyncClient, orphan: Volume) -> Document:
             "volumeMode": orphan.document["volumeMode"],
         },
     }
-
-
-async def accept_loss(client: AsyncClient, volume: Volume, target: str = "", occupied: Container[str] = ()) -> str:
-    """Let a volume whose data is missing start empty. Returns its node, which is a new one if the old one is gone.
-
-    The `occupied` nodes have other data at the volume's path.
-
-    Raises ApiError, VolumeError.
-    """
-    if volume.status != MISSING:
-        is_accepted = local.LOSS_ACCEPTED in volume.document.get("metadata", {}).get("annotations", {})
-        if is_accepted and target in ("", volume.node):
-            return volume.node
-        raise VolumeError(f"{volume.name} is {volume.status}: its node has not reported its data as missing")
-    _check_provisioned(volume)
-    nodes = {node.name: node for node in (await client.list(Node)).items}
-    if not volume.node or volume.node in nodes:
-        if target not in ("", volume.node):
-            raise VolumeError(f"{volume.node} is still in the cluster, so the volume stays there: omit --to")
-        annotations = _starting_empty() | dict.fromkeys((local.PROBLEM, local.PROBLEM_MESSAGE, local.PROBLEM_REASON))
-        # A copy that an unfinished move left behind is no longer redundant.
-        annotations |= {local.COPIED_TO: None, local.MOVED_FROM: None}
-        metadata = {"resourceVersion": volume.document["metadata"]["resourceVersion"], "annotations": annotations}
-        await client.patch(VOLUMES, volume.name, {"metadata": metadata})
-        return volume.node
-    # Always choose the first usable node, so that the volumes of one pod stay together.
-    usable = sorted(name for name, node in nodes.items() if node.ready and not node.spec.unschedulable)
-    untainted = [name for name in usable if not nodes[name].spec.taints]
-    target = target or min(untainted, key=lambda name: name in occupied, default="")
-    if target in occupied:
-        raise VolumeError(
-            f"{volume.name} cannot start empty on {target}, which has a copy of it: see `steer volume list`"
-        )
-    if target not in usable:
-        raise VolumeError(
-            f"specify a Ready, schedulable node with --to; available nodes: {', '.join(usable) or 'none'}"
-        )
-    await recreate_on(client, volume.document, nodes[target])
-    return target
-
-
-def _starting_empty() -> Document:
-    """The annotations of a volume that starts again with other data."""
-    return {local.LOSS_ACCEPTED: "true", DATA_ID: f"pvc-{SystemEntropy().uid()}"}
-
-
-def revival_warnings(volume: Document) -> list[str]:
-    """Warn if a volume is being deleted, because the one that `recreate_on` creates is not."""
-    if "deletionTimestamp" not in volume["metadata"]:
-        return []
-    name = volume["metadata"]["name"]
-    command = shell_command("steer delete pv {}", name)
-    return [f"putting {name} on another node cancels its deletion. To delete it, run `{command}` afterwards"]
-
-
-async def recreate_on(
-    client: AsyncClient,
-    old: Document,
-    node: Node,
-    layout: str = "",
-    moved_from: str = "",
-    data_id: str = "",
-    promoted_epoch: str = "",
-) -> None:
-    """Replace a PersistentVolume, whose node affinity cannot change, by one on another node. Its claim stays.
-
-    `layout` is how that node stores the volume's data. Without it, the volume starts empty.
-    `data_id` is the ID of the data there, if it differs from the volume's.
-    With `promoted_epoch`, the node turns its failover copy of that epoch into the volume.
-    """
-    new = moved_volume(old, node)
-    annotations = new["metadata"]["annotations"]
-    annotations |= {local.LAYOUT: layout} if layout else _starting_empty()
-    if data_id:
-        annotations[DATA_ID] = data_id
-    if annotations.get(failover.NODE) == node.name:
-        del annotations[failover.NODE]
-    if promoted_epoch:
-        annotations[failover.PROMOTE] = promoted_epoch
-    if promoted_epoch and moved_from:
-        annotations[failover.NODE] = annotations_of(old)[local.SELECTED_NODE]
-    left_on = set(annotations_of(old).get(local.LEFT_ON, "").split()) - {node.name}
-    if moved_from:
-        annotations[local.MOVED_FROM] = moved_from
-    else:
-        left_on.add(annotations_of(old)[local.SELECTED_NODE])
-        for key in (LINEAGE, BACKUPS):  # they describe the copy that stays behind
-            annotations.pop(key, None)
-    if left_on:
-        annotations[local.LEFT_ON] = " ".join(sorted(left_on))
-    await replacement.replace(client, old, new)
 
 
 async def until(condition: Callable[[], Awaitable[bool]], otherwise: str, timeout_s: float = 0) -> None:

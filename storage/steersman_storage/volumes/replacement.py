@@ -103,6 +103,9 @@ def _is_unprotected(volume: Document, journal: Document, rollback: Document) -> 
 
 async def _stop_running_replacement(client: AsyncClient, volume: Document) -> None:
     """Change a volume's version. If the journal's command still runs, it gets a conflict, and starts a new journal."""
+    current = await or_none(client.get(VOLUMES, local.journal_name(volume["metadata"]["name"])))
+    if current is not None and annotations_of(volume).get(UNPROTECTED) == current["metadata"]["uid"]:
+        return  # a newer replacement has changed the version already, and needs its marker for a rollback
     for marker in ("none", None):
         metadata = {"resourceVersion": volume["metadata"]["resourceVersion"], "annotations": {UNPROTECTED: marker}}
         volume = await client.patch(VOLUMES, volume["metadata"]["name"], {"metadata": metadata})

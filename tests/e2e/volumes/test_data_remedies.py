@@ -106,7 +106,7 @@ def test_no_pod_starts_on_a_half_finished_overwrite(lab: Lab, namespace: str, cl
     assert "a mix" in refusal(lab, *restore)
     follow(lab, message, "volumes.data: steer annotate pvc {} {}-")
     lab.wait_ready(namespace, "user")
-    follow(lab, refusal(lab, *restore, "--overwrite"), "volumes.placement: steer delete {}")
+    follow(lab, refusal(lab, *restore, "--overwrite"), "volumes.usage: steer delete {}")
     moved = lab.run(*restore, "--overwrite", "--to", claim.target)
     assert (moved.returncode, claim.files(claim.target), other.files(claim.target)) == (0, ["rows"], ["rows"]), moved
     assert "cannot be undone" in refusal(lab, "undo", f"pvc/{other.name}", "-n", namespace, "--yes")

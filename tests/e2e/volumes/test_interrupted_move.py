@@ -12,7 +12,7 @@ import pytest
 from lab.drill.applications import BUSYBOX
 from steersman.types import Node
 from steersman_common.volumes import local
-from steersman_storage.volumes import placement, replacement, transfer
+from steersman_storage.volumes import rehoming, replacement, transfer
 from steersman_storage.volumes.moving import move
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from tests.e2e.raised import Lab, eventually
@@ -51,13 +51,13 @@ def test_data_written_after_a_cancelled_move_is_moved_too(lab: Lab, namespace: s
 def test_a_move_never_switches_to_a_copy_that_a_concurrent_move_has_deleted(
     lab: Lab, namespace: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    claim, real_rehome = Claim(lab, namespace), placement.rehome
+    claim, real_rehome = Claim(lab, namespace), rehoming.rehome
 
     async def rehome(*arguments, **options) -> None:
         assert run(claim.command, claim.env, target="kill at send stdin #1").status < 0
         await real_rehome(*arguments, **options)
 
-    monkeypatch.setattr(placement, "rehome", rehome)
+    monkeypatch.setattr(rehoming, "rehome", rehome)
     (volume,), target = claim.copies(), lab.client.get(Node, claim.target)
     with pytest.raises(VolumeError, match="another command is moving"):
         lab.client.call(lambda client: move(client, volume, target, Mock()))

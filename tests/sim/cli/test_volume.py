@@ -50,7 +50,7 @@ def test_accept_loss_says_that_it_cancels_a_volumes_deletion(steer, cluster, nam
     output = steer("volume accept-loss data")
     cluster.settle()
     assert "deletionTimestamp" not in cluster.client.get("pv", volume)["metadata"]
-    steer(shlex.join([*advised(output, "volumes.orphaned: steer delete pv {}"), "--wait=false"]))
+    steer(shlex.join([*advised(output, "volumes.rehoming: steer delete pv {}"), "--wait=false"]))
     assert "deletionTimestamp" in cluster.client.get("pv", volume)["metadata"]
 
 

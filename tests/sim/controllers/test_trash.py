@@ -24,7 +24,7 @@ from steersman_storage.backup.catalog import Manifest
 from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.restore import Restorer
-from steersman_storage.volumes import datacheck, listing, orphaned, removal, trash
+from steersman_storage.volumes import datacheck, listing, orphaned, rehoming, removal, trash
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class
 
@@ -365,7 +365,9 @@ async def test_a_volume_cannot_return_to_a_node_where_its_copy_was_adopted(world
     )
     await finish(world, orphaned.adopt(world.client, orphan, "shop", "copy", "1Gi"))
     with pytest.raises(ApiError, match="choose another node"):
-        await orphaned.recreate_on(world.client, before, await world.client.get(orphaned.Node, "n2"))
+        await rehoming.recreate_on(
+            world.client, before, await world.client.get(orphaned.Node, "n2"), rehoming.StartEmpty()
+        )
     assert await phases(world) == ["Bound", "Bound"]
 
 

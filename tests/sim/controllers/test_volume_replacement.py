@@ -6,7 +6,7 @@ import asyncio
 import json
 from collections.abc import Awaitable, Callable
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -16,7 +16,7 @@ from steersman_common.notfound import ignoring
 from steersman_common.volumes import listing, local
 from steersman_common.wellknown import VOLUME_FINALIZER
 from steersman_storage.backup import switching
-from steersman_storage.volumes import orphaned, placement, replacement
+from steersman_storage.volumes import rehoming, replacement
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from steersman_storage.volumes.replacement import POLICY
 from tests.sim.controllers.volumes import claim, nodes, storage_class
@@ -70,7 +70,7 @@ async def volume(world: Any) -> dict[str, Any]:
 
 async def replace(world: Any, volume: dict[str, Any], write: int, action: Callable[[], Awaitable[Any]]) -> None:
     client: Any = InterceptedClient(world.client, write, action)
-    await orphaned.recreate_on(client, volume, await world.client.get(Node, "n2"), local.IMAGE)
+    await rehoming.recreate_on(client, volume, await world.client.get(Node, "n2"), rehoming.Stored(local.IMAGE))
 
 
 async def kill_before(world: Any, volume: dict[str, Any], write: int) -> None:
@@ -219,7 +219,7 @@ async def test_ctrl_c_is_not_lost_in_an_error(world, volume, reason, caplog):
 
     client: Any = InterceptedClient(world.client, UNPROTECT, interrupt)
     target = await world.client.get(Node, "n2")
-    command = asyncio.ensure_future(switching.leave_lost_node(client, volume, target, local.IMAGE))
+    command = asyncio.ensure_future(switching.leave_lost_node(client, volume, target, rehoming.Stored(local.IMAGE)))
     with pytest.raises(asyncio.CancelledError):
         await command
     assert [node_of(document) for document in await world.client.list(VOLUMES)] == ["n1"]
@@ -229,7 +229,9 @@ async def test_ctrl_c_is_not_lost_in_an_error(world, volume, reason, caplog):
 async def test_a_recovery_does_not_revive_a_volume_that_was_deleted_meanwhile(world, volume):
     await world.client.delete(VOLUMES, volume["metadata"]["name"])
     with pytest.raises(VolumeError, match="was deleted meanwhile"):
-        await switching.leave_lost_node(world.client, volume, await world.client.get(Node, "n2"), local.IMAGE)
+        await switching.leave_lost_node(
+            world.client, volume, await world.client.get(Node, "n2"), rehoming.Stored(local.IMAGE)
+        )
     assert [node_of(document) for document in await world.client.list(VOLUMES)] == ["n1"]
 
 
@@ -238,8 +240,32 @@ async def test_a_move_says_that_it_cancels_the_deletion_of_a_bound_volume(world,
     await world.fixpoint()
     (listed,) = listing.compare(await world.client.list(VOLUMES), await world.client.list("nodes"), {})
     progress = Mock()
-    async with placement.mounts_blocked(world.client, listed, "n2"):
-        await placement.rehome(world.client, listed, await world.client.get(Node, "n2"), local.IMAGE, progress)
+    async with rehoming.mounts_blocked(world.client, listed, "n2"):
+        await rehoming.rehome(
+            world.client, listed, await world.client.get(Node, "n2"), rehoming.Stored(local.IMAGE), progress
+        )
     await world.fixpoint()
     assert (await world.client.get(CLAIMS, "data", "default"))["status"]["phase"] == "Bound"
     assert f"steer delete pv {listed.name}" in progress.warn.call_args.args[0]
+
+
+async def test_the_cancelled_deletion_is_named_before_the_volume_is_replaced(world, volume):
+    await world.client.delete(VOLUMES, volume["metadata"]["name"])
+    (listed,) = listing.compare(await world.client.list(VOLUMES), await world.client.list("nodes"), {})
+    target = await world.client.get(Node, "n2")
+    client: Any = InterceptedClient(world.client, DELETE_OLD, kill)
+    progress = Mock()
+    with pytest.raises(KilledError):
+        async with rehoming.mounts_blocked(world.client, listed, "n2"):
+            await rehoming.rehome(client, listed, target, rehoming.Stored(local.IMAGE), progress)
+    assert "cancels its deletion" in progress.warn.call_args.args[0]
+
+
+async def test_resuming_an_older_journal_leaves_a_newer_replacement_its_rollback(world, volume):
+    await kill_before(world, volume, UNPROTECT)
+    outdated_list = await world.client.list(VOLUMES)
+    await kill_before(world, await resumed(world), DELETE_OLD)
+    late_client = Mock(wraps=world.client, list=AsyncMock(return_value=outdated_list))
+    with pytest.raises(ApiError):  # its journal is gone
+        await replacement.resume(late_client, lambda _volume: True)
+    assert (await resumed(world))["spec"][POLICY] == "Delete"

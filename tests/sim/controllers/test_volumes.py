@@ -26,7 +26,7 @@ from steersman_common.volumes.local import (
     name_on_node,
 )
 from steersman_common.volumes.trash import PERIOD
-from steersman_storage.volumes import orphaned
+from steersman_storage.volumes import loss, orphaned
 from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class
 
 BACKOFF_S = 12.0  # longer than a refused pod waits
@@ -203,7 +203,7 @@ async def test_accepting_the_loss_of_a_node_keeps_the_claim_and_lets_its_pod_sta
     await world.fixpoint()
     assert not world.ready()
     (lost,) = await listed(world)
-    assert await orphaned.accept_loss(world.client, lost) == "n2"
+    assert await loss.accept_loss(world.client, lost) == "n2"
     await world.advance(BACKOFF_S, step=4.0)
     assert [(ready.name, ready.spec.node_name) for ready in world.ready()] == [("b", "n2")]
     assert "conditions" not in (await world.client.get("persistentvolumeclaims", "data", "default"))["status"]

@@ -35,9 +35,11 @@ from steersman_storage.volumes import (
     datacheck,
     deletionchecks,
     hints,
+    loss,
     moving,
     orphaned,
     placement,
+    rehoming,
     removal,
     replacement,
     trash,
@@ -320,9 +322,9 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
     listing = _listing(session, "")
     selected = _select_from(listing, name, session.namespace, orphans_first=False)
     if selected.status == MISSING:
-        print_warnings([*hints.other_copies(listing, selected), *orphaned.revival_warnings(selected.document)])
+        print_warnings([*hints.other_copies(listing, selected), *rehoming.revival_warnings(selected.document)])
     occupied = {entry.node for entry in (*listing.volumes, *listing.trash) if entry.path == selected.path}
-    node = session.run(lambda client: orphaned.accept_loss(client, selected, target, occupied - {selected.node}))
+    node = session.run(lambda client: loss.accept_loss(client, selected, target, occupied - {selected.node}))
     text = f"volume/{selected.name} of claim {selected.claim} starts empty{f' on {node}' if node else ''}"
     print_outcome(output, {"volume": selected.name, "claim": selected.claim, "node": node}, text)
 

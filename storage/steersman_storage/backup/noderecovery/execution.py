@@ -25,7 +25,6 @@ from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.notfound import ignoring, or_none
 from steersman_common.volumes.data import data_id
-from steersman_common.volumes.local import IMAGE
 from steersman_storage.backup import switching
 from steersman_storage.backup.catalog import DamagedError
 from steersman_storage.backup.claimrestore import RESTORED_TO, VolumeRestorer
@@ -43,6 +42,7 @@ from steersman_storage.backup.noderecovery.survey import (
 from steersman_storage.backup.restic import BackupError, ResticError
 from steersman_storage.volumes import datacheck
 from steersman_storage.volumes.orphaned import VOLUMES, VolumeError
+from steersman_storage.volumes.rehoming import Promote, StartEmpty
 from steersman_storage.volumes.transfer import Progress
 
 ATTACHMENTS: Final = "storage.k8s.io/v1/VolumeAttachment"
@@ -187,12 +187,12 @@ class Executor:
                 elif plan.promotion is not None and claim.key == plan.promotion.claim:
                     self._progress.begin(f"promoting the failover copy of claim {claim.key} on {plan.node}")
                     node, epoch = await self._client.get(Node, plan.node), plan.promotion.copy.epoch
-                    await switching.leave_lost_node(self._client, claim.volume, node, IMAGE, epoch)
+                    await switching.leave_lost_node(self._client, claim.volume, node, Promote(epoch))
                 else:
                     assert claim.key in plan.empty
                     self._progress.begin(f"creating an empty volume for claim {claim.key} on {plan.node}")
                     node = await self._client.get(Node, plan.node)
-                    await switching.leave_lost_node(self._client, claim.volume, node, "")
+                    await switching.leave_lost_node(self._client, claim.volume, node, StartEmpty())
             except BaseException:
                 moved = waiting[:index]
                 plan.group.claims = [replace(c, moved_to=plan.node) if c in moved else c for c in plan.group.claims]

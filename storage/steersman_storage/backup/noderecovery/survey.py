@@ -23,7 +23,7 @@ from steersman_common.volumes import local
 from steersman_common.volumes.data import SWAPPING, belongs_to, is_provisioned
 from steersman_common.volumes.listing import compare
 from steersman_storage.backup.selection import claim_key
-from steersman_storage.volumes.orphaned import revival_warnings
+from steersman_storage.volumes.rehoming import revival_warnings
 
 RECOVERY: Final = "steersman.io/recovery"  # annotation of a volume: a `Marker`
 WORKLOADS: Final = ("apps/v1/StatefulSet", "apps/v1/Deployment", "batch/v1/CronJob")
