@@ -114,7 +114,7 @@ class _LostDisk:
     async def _accept_loss(self, client: AsyncClient) -> bool:
         volume = orphaned.select((await list_volumes(client)).volumes, CLAIM, self._namespace, orphans_first=False)
         if volume.status == MISSING:
-            await loss.accept_loss(client, volume)
+            await loss.accept_loss(client, volume, lambda _warning: None)
         return volume.status == MISSING
 
     def run(self, image: str, progress: Progress) -> Verdict:

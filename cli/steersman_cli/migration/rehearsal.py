@@ -15,12 +15,14 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.simulation import simulate
 from steersman.types import Node
-from steersman_cli.migration.inventory import CLAIM, claims_of, key, name, namespace, pod_template, uid
+from steersman_cli.migration.inventory import CLAIM, key, name, namespace, pod_template, uid
 from steersman_cli.migration.plan import Level, Plan
 from steersman_common.backups.savedobjects import core_kind, is_history
 from steersman_common.volumes.builder import Settings, build_volume, request_of
 from steersman_storage.backup.writer import ObjectWriter, with_warnings
-from steersman_storage.volumes import placement
+from steersman_storage.volumes.companions import ClaimUsers
+from steersman_storage.volumes.orphaned import VolumeError
+from steersman_storage.volumes.placement import NodeFinder, ready_node
 
 ON_ANY_NODE = Settings(parent="/simulated", is_shared=True)
 NO_NODE = Node.from_dict({"metadata": {"name": ""}})
@@ -75,42 +77,38 @@ async def rehearse(client: AsyncClient, plan: Plan) -> None:
         subject = re.sub(r"\.[^/]{0,253}/", "/", pod.workload) or f"pod/{pod.name}"
         if pod.namespace in plan.namespaces:
             plan.note(Level.PROBLEM, f"{pod.namespace}/{subject}", f"a pod would not start: {pod.reason}")
-    choose_nodes(plan, pods)
+    await choose_nodes(client, plan, pods)
 
 
-def choose_nodes(plan: Plan, pods: Sequence[Document]) -> None:
-    """Choose the node for each copied claim. Local volumes that are mounted together share a node. Raises VolumeError."""
-    nodes = {name(node): Node.from_dict(node) for node in plan.target.of_kind("Node")}
-    users = [*pods, *filter(pod_template, plan.objects.values())]
+async def choose_nodes(client: AsyncClient, plan: Plan, pods: Sequence[Document]) -> None:
+    """Choose the node for each copied claim, given the simulation's pods. Raises ApiError, VolumeError.
+
+    Local volumes that are mounted together share a node. The simulation has not tried stopped workloads and CronJobs,
+    and may have spread the pods of one claim. The real scheduler is asked about those.
+    """
+    workloads = [
+        document for document in plan.objects.values() if pod_template(document) and core_kind(document) != "Pod"
+    ]
+    users = ClaimUsers(pods, workloads)
+    finder = NodeFinder(client, plan.target.of_kind("Node"), [], users)
     local_claims = {key(entry.claim) for entry in plan.copies if not entry.settings.is_shared}
-    groups = [{key(entry.claim)} for entry in plan.copies]
-    for mounted in filter(None, (claims_of(user) & local_claims for user in users)):
-        merged = mounted.union(*(group for group in groups if group & mounted))
-        groups = [merged, *(group for group in groups if not group & mounted)]
-    for group in groups:
+    shared_claims = [{key(entry.claim)} for entry in plan.copies if entry.settings.is_shared]
+    for group in (*users.groups(local_claims), *shared_claims):
         copies = [entry for entry in plan.copies if key(entry.claim) in group]
-        specs = [pod_template(user)["spec"] for user in users if claims_of(user) & group]
-        node = next((entry.node for entry in copies if entry.node), plan.options.node) or _best_node(specs, nodes)
+        node = next((entry.node for entry in copies if entry.node), plan.options.node)
+        simulated = [pod["spec"].get("nodeName") for pod in users.all_of(group)]
+        if len(set(simulated)) == 1 and simulated[0] and node in ("", simulated[0]):
+            node = simulated[0]
+        elif not all(entry.is_done for entry in copies):
+            fit = await finder.fit(group, needs_btrfs=any(entry.settings.is_replicated for entry in copies))
+            candidates = fit.nodes or finder.last_resorts(group)
+            if not node and not candidates:
+                raise VolumeError("no node is Ready: see `steer get nodes`")
+            node = node or min(candidates, key=lambda name: name not in simulated)
+            if group <= local_claims and (warning := fit.warning(group, node)):
+                level = Level.WARNING if fit.doubt or plan.options.node else Level.PROBLEM
+                plan.note(level, copies[0].claim, warning)
         for entry in copies:
-            entry.node = entry.node or placement.ready_node(nodes, node).name
-            if not all(_matches(spec, nodes[node]) for spec in specs if node in nodes and group <= local_claims):
-                plan.note(
-                    Level.PROBLEM,
-                    entry.claim,
-                    f"goes to {node}, which does not match its pods' nodeSelector. Label a node",
-                )
-
-
-def _matches(pod_spec: Document, node: Node) -> bool:
-    return bool(pod_spec.get("nodeSelector", {}).items() <= node.metadata.labels.items())
-
-
-def _best_node(pod_specs: Sequence[Document], nodes: dict[str, Node]) -> str:
-    constrained_first = sorted(pod_specs, key=lambda spec: "affinity" not in spec)
-    scheduled: list[str] = [spec["nodeName"] for spec in constrained_first if spec.get("nodeName") in nodes]
-    candidates = scheduled or placement.schedulable(nodes)
-    ready = [node.name for node in nodes.values() if node.ready]
-    return next(
-        (node for node in (*candidates, *ready) if all(_matches(spec, nodes[node]) for spec in pod_specs)),
-        candidates[0],
-    )
+            entry.node = entry.node or ready_node(finder.nodes, node).name
+        if group <= local_claims:
+            finder.place(group, node)

@@ -1,7 +1,8 @@
 """Chooses the node that keeps a replicated volume's failover copy, and offers the class `replicated`.
 
-A copy stays on its node while that node is in the cluster, even if it is off, because the node may return with it. It
-goes elsewhere only if the node was deleted, or had no room for a first copy.
+The scheduler's filters say where the volume's pods could run. A copy then stays on its node, even if that is busy,
+cordoned or off, because the node may return with it. It goes elsewhere only if the node was deleted,
+or had no room for a first copy.
 
 An adopted orphan has the path of the volume that it came from. A node stores copies by path, so such *twins* never share
 a node for their copies. If they have chosen one at the same time, the twin with the greater name leaves.
@@ -18,17 +19,29 @@ from typing import Final
 from msgspec.structs import replace
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
-from control.controllers.workloads.daemonset_nodes import Eligibility, Placement
-from control.scheduler.pod import claims_of
-from control.views.kinds import Pod, PodSpec
+from control.scheduler import filters
+from control.scheduler.decide import FilterCache, Profile, passing
+from control.scheduler.nodes import NodeTable
+from control.scheduler.plugin import Filter
+from control.scheduler.pod import claims_of, pod_info
+from control.views.kinds import Pod
 from steersman._reconciliation.intents import NOTHING, Create, Failure, Patch, Plan, Result
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, StorageClass
 from steersman_common.volumes import failover, local
+from steersman_common.volumes.trash import TrashedVolume
 
 NAME: Final = "failover-copy-controller"
 CLASS_KEY: Final = ""  # any other key is a volume's name
 RETRY_S: Final = 30.0  # for a volume without a node, whose pod may change
+NODE_FILTERS: Final = tuple(rule for rule in filters.DEFAULT if rule.static)  # selectors, taints and cordons
+# These depend on the other pods, which come and go. So they only rank the nodes.
+POD_FILTERS: Final = (
+    filters.node_ports.FILTER,
+    filters.node_resources_fit.FILTER,
+    filters.pod_topology_spread.FILTER,
+    filters.inter_pod_affinity.FILTER,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,16 +53,30 @@ class View:
     pods: Sequence[Pod] = ()
     loads: Mapping[str, int] = field(default_factory=dict)
     twins: Sequence[PersistentVolume] = ()
+    trashed_on: Sequence[str] = ()  # the nodes whose trash has data at the volume's path
+    other_pods: Sequence[Pod] = ()
 
 
 def _supports(node: Node) -> bool:
     return failover.FEATURE in node.status.declared_features
 
 
-def _could_run(pods: Sequence[Pod], node: Node) -> bool:
-    """Whether the pods' selectors and tolerations allow a node. Without pods, it must have no taint."""
-    specs = [replace(pod.spec, node_name="") for pod in pods] or [PodSpec()]
-    return all(Placement(spec, spec.tolerations).decide(node).eligibility == Eligibility.ELIGIBLE for spec in specs)
+def _feasible(view: View, rules: Sequence[Filter]) -> set[str]:
+    """Return the nodes that these filters allow for all pods of the volume. Without pods, a node must have no taint."""
+    table = NodeTable()
+    for node in view.nodes:
+        table.set_node(node)
+    own = {pod.uid for pod in view.pods}
+    if not all(rule.static for rule in rules):
+        for pod in view.other_pods:
+            if pod.spec.node_name in table.rows and not pod.finished and pod.uid not in own:
+                table.place(pod_info(pod), pod.spec.node_name)
+    names = set(table.rows)
+    for pod in view.pods or [Pod()]:
+        unplaced = pod_info(replace(pod, spec=replace(pod.spec, node_name="")))
+        feasible, _ = passing(table, unplaced, Profile(filters=tuple(rules)), FilterCache())
+        names &= set(table.named(feasible))
+    return names
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001
@@ -66,20 +93,23 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001
     may_stay = not must_leave and any(node.name == present for node in view.nodes)
     if may_stay and f"{present} {failover.NO_ROOM}" not in annotations.get(failover.PROBLEM, ""):
         return NOTHING
+    allowed = _feasible(view, NODE_FILTERS)
     candidates = [
         node.name
         for node in view.nodes
         if node.name not in (present, local.node_of(volume), *map(failover.node_of, view.twins))
         and node.ready
-        and not node.spec.unschedulable
         and _supports(node)
-        and _could_run(view.pods, node)
+        and node.name in allowed
     ]
+    occupied = {*map(local.node_of, view.twins), *view.trashed_on}  # a copy is not promoted beside that data
     if may_stay:  # try the nodes in turn
+        candidates = [name for name in candidates if name not in occupied] or candidates
         chosen = min(candidates, key=lambda name: (name < present, name), default=present)
     else:
-        occupied = set(map(local.node_of, view.twins))  # a copy is not promoted beside a twin
-        chosen = min(candidates, key=lambda name: (name in occupied, view.loads.get(name, 0), name), default="")
+        free = _feasible(view, (*NODE_FILTERS, *POD_FILTERS)) if len(candidates) > 1 else set()
+        ranks = {name: (name in occupied, name not in free, view.loads.get(name, 0), name) for name in candidates}
+        chosen = min(candidates, key=ranks.__getitem__, default="")
     if chosen != annotations.get(failover.NODE, ""):
         problem = failover.unconfirmed_message(chosen) if chosen else None
         patch = {"metadata": {"annotations": {failover.NODE: chosen or None, failover.PROBLEM: problem}}}
@@ -106,6 +136,7 @@ class FailoverCopyController(Controller[str, View]):
         self._classes = context.cache(StorageClass)
         self._nodes = context.cache(Node)
         self._pods = context.cache(Pod)
+        self._trash = context.cache(TrashedVolume)
         self._replicated: set[str] = set()
         self._has_seen_class = False
 
@@ -151,4 +182,6 @@ class FailoverCopyController(Controller[str, View]):
             for pod in (self._pods.list(claim.namespace) if claim else ())
             if claim and not pod.finished and any(used.name == claim.name for used in claims_of(pod))
         ]
-        return View(volume, nodes, pods, Counter(map(failover.node_of, self._volumes.list())), self._twins(volume))
+        trashed_on = [each.spec.node for each in self._trash.list() if each.volume.spec.local == volume.spec.local]
+        loads = Counter(map(failover.node_of, self._volumes.list()))
+        return View(volume, nodes, pods, loads, self._twins(volume), trashed_on, self._pods.list())

@@ -46,9 +46,10 @@ from steersman_common.volumes.lineage import LINEAGE, Ancestry
 from steersman_common.volumes.listing import MISSING, ORPHANED, Volume, compare
 from steersman_storage.backup import ancestry, comparison, salvagedclaims, switching
 from steersman_storage.backup.catalog import Backup, DamagedError, SavedVolume
+from steersman_storage.backup.destinations import Destinations, Request
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.salvagedclaims import SalvagedCopy
-from steersman_storage.backup.selection import claim_key, label, of_kind
+from steersman_storage.backup.selection import claim_key, label
 from steersman_storage.volumes import datacheck, moving, orphaned, placement, rehoming, transfer, usage
 from steersman_storage.volumes.listing import list_volumes
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
@@ -73,7 +74,7 @@ class VolumeRestorer:
     """Restores volumes of one backup. Its methods return the node, and raise ApiError, BackupError or VolumeError.
 
     Attributes:
-        target: the node to restore on. "": the volume's own node, or another if that one has left the cluster.
+        target: the node to restore on. "": the volume's own node, or one on which its pods can run.
         keep_changes: whether the saved data counts as present if it has changed since.
         lost_node: the node that the volumes leave in a recovery, even if it returns. The caller holds their claims. An
             orphan at a volume's new place is then kept under a new name, instead of being an error.
@@ -90,25 +91,38 @@ class VolumeRestorer:
     lost_node: str = ""
     salvages: bool = False
     salvaged: SalvagedCopy | None = None
+    destinations: Destinations = field(default_factory=Destinations)
     _commits: dict[str, transfer.Commit] = field(default_factory=dict)  # by PersistentVolume
     _swaps: dict[str, asyncio.Future[VolumeEnd]] = field(default_factory=dict)  # by PersistentVolume
 
-    def _destination(self, nodes: dict[str, Node], home: str) -> Node:
-        """Choose the node to restore on. `home` is the node to which the volume belongs."""
-        if self.target or home in nodes:
-            return placement.ready_node(nodes, self.target or home)
-        # Every run chooses the same successor for a lost node, so that a pod's volumes stay together.
-        saved_nodes = sorted({home, *(node["metadata"]["name"] for node in of_kind(self.backup.objects, "Node"))})
-        candidates = placement.schedulable(nodes)
-        return nodes[candidates[saved_nodes.index(home) % len(candidates)]]
+    async def _destination(self, request: Request) -> Node:
+        objects, warn = self.backup.objects, self.progress.warn
+        return await self.destinations.choose(self.client, request, objects, self.target or None, warn)
 
     async def _node_for(self, saved: SavedVolume, claim: Document) -> Node:
         """Choose the node for a claim's new volume. A second claim need not wait for the original's node."""
         nodes = {node.name: node for node in (await self.client.list(Node)).items}
-        home = nodes.get(saved.node)
-        if home is not None and not home.ready and not self.target and claim_key(claim) != saved.claim:
-            del nodes[home.name]
-        return self._destination(nodes, saved.node)
+        if saved.node in nodes and not self.target and claim_key(claim) == saved.claim:
+            placement.ready_node(nodes, saved.node)
+        settings, _ = await self._settings(saved, claim)
+        request = Request(
+            claim_key(claim), saved.claim, saved.node, is_shared=settings.is_shared, needs_btrfs=settings.is_replicated
+        )
+        return await self._destination(request)
+
+    async def _node_of(self, saved: SavedVolume, volume: Volume, nodes: Mapping[str, Node]) -> Node:
+        """Choose the node for an existing volume. It stays on its node, unless that is gone or the user names another."""
+        if self.lost_node or (volume.node in nodes and self.target in ("", volume.node)):
+            return placement.ready_node(nodes, self.target or volume.node)
+        request = Request(
+            volume.claim if volume.phase == "Bound" else volume.name,
+            saved.claim,
+            volume.node,
+            attempted=annotations_of(volume.document).get(RESTORED_TO),
+            is_shared=not volume.node,
+            needs_btrfs=placement.has_replicated([volume.document]),
+        )
+        return await self._destination(request)
 
     async def _send(
         self, saved: SavedVolume, volume: Document, node: Node, *, is_own_copy: bool = False, moves: bool = False
@@ -293,7 +307,7 @@ class VolumeRestorer:
             volume = replace(volume, status=MISSING)
         if self.overwrite and _has_data(volume) and volume.name not in self._swaps:
             await usage.check_unused(self.client, volume)
-        node = self._destination(nodes, volume.node)
+        node = await self._node_of(saved, volume, nodes)
         if local.MOVING_TO in document["metadata"]["annotations"] and node.name == volume.node:
             raise BackupError(local.moving_message(PersistentVolume.from_dict(document)))
         return volume, node
@@ -419,7 +433,6 @@ class VolumeRestorer:
     async def reservation(self, saved: SavedVolume, claim: Document) -> Document:
         """The merge patch that makes an unbound claim wait for a saved volume's data. It cannot be taken back."""
         await self._node_for(saved, claim)  # fail before a claim is created or changed
-        await self._settings(saved, claim)
         return {
             "metadata": {"annotations": {RESTORING: self.backup.manifest.id, SWAPPING: None}},
             "spec": {"volumeName": _new_name()},

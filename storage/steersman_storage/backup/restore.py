@@ -281,6 +281,7 @@ class Restorer:
     async def claim(self, namespace: str, name: str, into: str) -> Outcome:
         """Restore the data of one claim, into a claim that is named `into` ("name" or "namespace/name")."""
         await self._warn_of_newer_data(namespace, name)
+        self._volumes.destinations.is_single_claim = True
         self._sources.is_for_second_claim = into not in ("", name, f"{namespace}/{name}")
         return await self._sources.passing_over_damage(partial(self._claim, namespace, name, into))
 

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Callable, Container
 
 from steersman.client import AsyncClient
-from steersman.types import Node
 from steersman_common.volumes import local
 from steersman_common.volumes.listing import MISSING, Volume
 from steersman_storage.volumes import rehoming
 from steersman_storage.volumes.orphaned import VOLUMES, VolumeError, check_provisioned
+from steersman_storage.volumes.placement import NodeFinder, has_replicated, ready_node
 
 
-async def accept_loss(client: AsyncClient, volume: Volume, target: str = "", occupied: Container[str] = ()) -> str:
+async def accept_loss(
+    client: AsyncClient,
+    volume: Volume,
+    warn: Callable[[str], None],
+    target: str | None = None,
+    occupied: Container[str] = (),
+) -> str:
     """Let a volume whose data is missing start empty. Returns its node, which is a new one if the old one is gone.
 
     The `occupied` nodes have other data at the volume's path.
@@ -21,13 +27,13 @@ async def accept_loss(client: AsyncClient, volume: Volume, target: str = "", occ
     """
     if volume.status != MISSING:
         is_accepted = local.LOSS_ACCEPTED in volume.document.get("metadata", {}).get("annotations", {})
-        if is_accepted and target in ("", volume.node):
+        if is_accepted and target in (None, volume.node):
             return volume.node
         raise VolumeError(f"{volume.name} is {volume.status}: its node has not reported its data as missing")
     check_provisioned(volume)
-    nodes = {node.name: node for node in (await client.list(Node)).items}
-    if not volume.node or volume.node in nodes:
-        if target not in ("", volume.node):
+    finder = await NodeFinder.read(client, [volume.claim])
+    if not volume.node or volume.node in finder.nodes:
+        if target not in (None, volume.node):
             raise VolumeError(f"{volume.node} is still in the cluster, so the volume stays there: omit --to")
         annotations = rehoming.starting_empty() | dict.fromkeys(
             (local.PROBLEM, local.PROBLEM_MESSAGE, local.PROBLEM_REASON)
@@ -37,17 +43,19 @@ async def accept_loss(client: AsyncClient, volume: Volume, target: str = "", occ
         metadata = {"resourceVersion": volume.document["metadata"]["resourceVersion"], "annotations": annotations}
         await client.patch(VOLUMES, volume.name, {"metadata": metadata})
         return volume.node
-    # Always choose the first usable node, so that the volumes of one pod stay together.
-    usable = sorted(name for name, node in nodes.items() if node.ready and not node.spec.unschedulable)
-    untainted = [name for name in usable if not nodes[name].spec.taints]
-    target = target or min(untainted, key=lambda name: name in occupied, default="")
+    keys = {volume.claim}
+    fit = await finder.fit(keys, needs_btrfs=has_replicated([volume.document]))
+    if target is None and not fit.nodes:
+        raise VolumeError(
+            f"no node can run {fit.subject}. {fit.refusal}. To continue regardless, name a node with --to"
+        )
+    target = target or min(fit.nodes, key=lambda name: name in occupied)
     if target in occupied:
         raise VolumeError(
             f"{volume.name} cannot start empty on {target}, which has a copy of it: see `steer volume list`"
         )
-    if target not in usable:
-        raise VolumeError(
-            f"specify a Ready, schedulable node with --to; available nodes: {', '.join(usable) or 'none'}"
-        )
-    await rehoming.recreate_on(client, volume.document, nodes[target], rehoming.StartEmpty())
+    node = ready_node(finder.nodes, target)
+    for warning in filter(None, [fit.warning(keys, target), *rehoming.revival_warnings(volume.document)]):
+        warn(warning)
+    await rehoming.recreate_on(client, volume.document, node, rehoming.StartEmpty())
     return target

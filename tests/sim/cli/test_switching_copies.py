@@ -9,7 +9,7 @@ from steersman.document import annotations_of
 from steersman_common.volumes import local
 from steersman_common.volumes.data import HELD
 from steersman_storage import nodepages
-from steersman_storage.volumes import placement
+from steersman_storage.volumes import usage
 from tests.e2e.advice import advised
 from tests.sim.controllers.volumes import claim
 
@@ -106,9 +106,9 @@ def test_a_refusal_for_the_second_claim_leaves_both_as_they_were(steer, claims, 
 
     async def refuse_once_blocked(client, volume):
         if volume.claim.endswith("/wal") and local.MOVING_TO in annotations_of(await client.get("pv", volume.name)):
-            raise placement.VolumeError("a pod has just started")
+            raise usage.VolumeError("a pod has just started")
 
-    monkeypatch.setattr(placement, "check_unused", refuse_once_blocked)
+    monkeypatch.setattr(usage, "check_unused", refuse_once_blocked)
     assert "a pod has just started" in steer(command, 1)
     for name in ("data", "wal"):
         assert HELD not in annotations_of(claims.get(name))

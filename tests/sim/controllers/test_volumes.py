@@ -203,7 +203,7 @@ async def test_accepting_the_loss_of_a_node_keeps_the_claim_and_lets_its_pod_sta
     await world.fixpoint()
     assert not world.ready()
     (lost,) = await listed(world)
-    assert await loss.accept_loss(world.client, lost) == "n2"
+    assert await loss.accept_loss(world.client, lost, print) == "n2"
     await world.advance(BACKOFF_S, step=4.0)
     assert [(ready.name, ready.spec.node_name) for ready in world.ready()] == [("b", "n2")]
     assert "conditions" not in (await world.client.get("persistentvolumeclaims", "data", "default"))["status"]

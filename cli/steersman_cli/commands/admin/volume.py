@@ -36,10 +36,10 @@ from steersman_storage.volumes import (
     deletionchecks,
     hints,
     loss,
+    moveplan,
     moving,
     orphaned,
     placement,
-    rehoming,
     removal,
     replacement,
     trash,
@@ -322,9 +322,14 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
     listing = _listing(session, "")
     selected = _select_from(listing, name, session.namespace, orphans_first=False)
     if selected.status == MISSING:
-        print_warnings([*hints.other_copies(listing, selected), *rehoming.revival_warnings(selected.document)])
+        print_warnings(hints.other_copies(listing, selected))
     occupied = {entry.node for entry in (*listing.volumes, *listing.trash) if entry.path == selected.path}
-    node = session.run(lambda client: loss.accept_loss(client, selected, target, occupied - {selected.node}))
+    occupied.discard(selected.node)
+
+    def warn(warning: str) -> None:
+        print_warnings([warning])
+
+    node = session.run(lambda client: loss.accept_loss(client, selected, warn, target or None, occupied))
     text = f"volume/{selected.name} of claim {selected.claim} starts empty{f' on {node}' if node else ''}"
     print_outcome(output, {"volume": selected.name, "claim": selected.claim, "node": node}, text)
 
@@ -332,7 +337,9 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
 @volume.command()
 @click.argument("names", metavar="[CLAIM|VOLUME]...", nargs=-1)
 @click.option("--from", "source", default="", metavar="NODE", help="Move all volumes of this node.")
-@click.option("--to", "target", default="", metavar="NODE", help="The new node.  [default: the first schedulable node]")
+@click.option(
+    "--to", "target", default="", metavar="NODE", help="The new node.  [default: one on which the pods can run]"
+)
 @format_option
 @click.pass_obj
 @on_interrupt(
@@ -343,8 +350,8 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
     """Move volumes with their data to another node. The claims stay as they are.
 
     No pod may use the volumes meanwhile. If one does, the command says how to stop it without deleting its claim. Move
-    all claims of a pod to the same node. A replicated volume moves to its failover copy's node by default, and that
-    sends only the last changes.
+    all claims of a pod together. Without --to, they go to a node on which the pod can be scheduled, and nothing moves
+    if there is none. A replicated volume prefers its failover copy's node, because that sends only the last changes.
 
     \b
     Examples:
@@ -355,8 +362,6 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
         raise click.UsageError("name the claims to move, or a node with --from")
     with transfer_progress() as progress:
         resumed = session.run(lambda client: moving.resume(client, names, session.namespace, source, progress))
-    if resumed and not target:
-        target = resumed[0].node
     listing = _listing(session, source)
     volumes = listing.volumes
 
@@ -370,24 +375,28 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
             if source in listing.unsearched and not volumes:
                 raise orphaned.VolumeError(f"cannot list the volumes of {source}: {listing.unsearched[source]}")
             selected = [entry for entry in volumes if not entry.is_being_deleted]
-        sources = {entry.node for entry in selected}
-        others = {name: node for name, node in nodes.items() if name not in sources}
-        node = placement.ready_node(nodes, target or placement.default_target(selected, others))
         result: dict[str, list[dict[str, str]]] = {"moved": [], "unchanged": [], "failed": []}
         for entry in resumed:
             origin = moving.moved_from(entry.document)
             result["moved"].append({"volume": entry.name, "claim": entry.claim, "from": origin, "to": entry.node})
-        finished = {entry.name for entry in resumed if entry.node == node.name}
+        finished = {entry.name for entry in resumed if target in ("", entry.node)}
         selected = [entry for entry in selected if entry.name not in finished]
+        plan = await moveplan.plan_moves(client, selected, target or None)
+        print_warnings(plan.warnings)
         with transfer_progress() as progress:
             for entry in selected:
-                report = {"volume": entry.name, "claim": entry.claim, "from": entry.node, "to": node.name}
+                obstacle = next((reason for other, reason in plan.obstacles if other is entry), None)
+                node = target if obstacle else plan.nodes.get(entry.name, target)
+                report = {"volume": entry.name, "claim": entry.claim, "from": entry.node, "to": node}
+                if obstacle:
+                    result["failed"].append(report | {"reason": obstacle})
+                    continue
                 try:
-                    if entry.node == node.name:
+                    if entry.node == node:
                         datacheck.check_confirmed(listing, entry)
                     else:
-                        await moving.move(client, entry, node, progress)
-                    result["moved" if entry.node != node.name else "unchanged"].append(report)
+                        await moving.move(client, entry, nodes[node], progress)
+                    result["moved" if entry.node != node else "unchanged"].append(report)
                 except orphaned.VolumeError as error:
                     result["failed"].append(report | {"reason": str(error)})
         return result

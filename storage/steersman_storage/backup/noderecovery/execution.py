@@ -35,12 +35,12 @@ from steersman_storage.backup.noderecovery.survey import (
     Claim,
     Marker,
     begun_with,
-    claims_of,
     is_stuck,
     marker_of,
 )
 from steersman_storage.backup.restic import BackupError, ResticError
 from steersman_storage.volumes import datacheck
+from steersman_storage.volumes.companions import claims_of
 from steersman_storage.volumes.orphaned import VOLUMES, VolumeError
 from steersman_storage.volumes.rehoming import Promote, StartEmpty
 from steersman_storage.volumes.transfer import Progress

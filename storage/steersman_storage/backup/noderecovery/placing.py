@@ -7,14 +7,13 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Container, Mapping
+from collections.abc import Container, Mapping, Sequence
 from pathlib import PurePosixPath
 from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
 from steersman.client import AsyncClient
-from steersman.document import Document, annotations_of
-from steersman.v1 import scheduling_pb2
+from steersman.document import annotations_of
 from steersman_common.backups.savedobjects import controller_of
 from steersman_common.gate.erasing import is_part_of
 from steersman_common.volumes import local
@@ -24,15 +23,10 @@ from steersman_storage import nodepages
 from steersman_storage.backup.claimrestore import RESTORED_TO
 from steersman_storage.backup.noderecovery.survey import Group
 from steersman_storage.backup.restic import BackupError
+from steersman_storage.volumes.placement import Fit, NodeFinder, has_replicated
 from steersman_storage.volumes.transfer import format_size
 
 CALL_TIMEOUT_S: Final = 30.0
-ANY_POD: Final = {
-    "apiVersion": "v1",
-    "kind": "Pod",
-    "metadata": {"name": "any", "namespace": "default"},
-    "spec": {"containers": [{"name": "any"}]},
-}
 
 
 class Disk(NamedTuple):
@@ -45,23 +39,32 @@ class Disk(NamedTuple):
 class Placer:
     """Places one group after another. The pods and volumes of each count for the later groups."""
 
-    def __init__(
-        self, client: AsyncClient, listing: Listing, lost_node: str, bound_claims: Container[str], empty: Container[str]
-    ) -> None:
+    def __init__(self, client: AsyncClient, listing: Listing, finder: NodeFinder, empty: Container[str]) -> None:
         self._client = client
         self._listing = listing
-        self._lost_node = lost_node
-        self._bound_claims = bound_claims
+        self._finder = finder
         self._empty = empty  # the claims that start empty, and would get an orphan's data
-        self._assumed: list[scheduling_pb2.FitRequest.Assumed] = []
         self._promised = Counter[tuple[str, int]]()  # bytes, by node and device
 
-    async def place(self, group: Group, sizes: Mapping[str, int], required: str = "") -> str:
-        """Return a group's node. `sizes` has the bytes that each claim needs. Raises ApiError, BackupError.
+    async def place(self, group: Group, sizes: Mapping[str, int]) -> str:
+        """Return a group's node. `sizes` has the bytes that each claim needs. Raises ApiError, BackupError."""
+        fit = await self._fit(group)
+        if not fit.nodes:
+            raise BackupError(
+                f"{fit.subject} cannot be scheduled on another node: {fit.refusal}. Add a node, or change the workload"
+            )
+        return await self._take_first(group, sizes, fit.nodes, has_failover_copy=False)
 
-        The `required` node has a failover copy. That is promoted even if the pod must then wait for room.
-        """
-        pods, nodes = ([], [required]) if required else await self._schedulable(group)
+    async def place_at_copy(self, group: Group, sizes: Mapping[str, int], node: str) -> list[str]:
+        """Like `place`, for the node of a failover copy, even if the pod must wait there. Returns warnings."""
+        fit = await self._fit(group, wanted=node)
+        await self._take_first(group, sizes, [node], has_failover_copy=True)
+        warning = fit.warning(group.keys, node)
+        return [f"{warning}. `steer volume move` can move the data afterwards"] if warning else []
+
+    async def _take_first(
+        self, group: Group, sizes: Mapping[str, int], nodes: Sequence[str], *, has_failover_copy: bool
+    ) -> str:
         if started := next((claim.moved_to for claim in group.claims if claim.moved_to), ""):
             if started not in nodes:
                 raise BackupError(f"its pod's other volumes are on {started} already, where the pod does not fit")
@@ -70,41 +73,28 @@ class Placer:
         obstacles = []
         for node in sorted(nodes, key=lambda node: (node not in attempted, self._has_orphan(group, node))):
             try:
-                self._check_unoccupied(group, node, has_failover_copy=bool(required))
+                self._check_unoccupied(group, node, has_failover_copy=has_failover_copy)
                 self._promised += await self._check_room(group, sizes, node)
             except BackupError as error:
                 obstacles.append(str(error))
                 continue
-            self._assumed += [scheduling_pb2.FitRequest.Assumed(pod=pod, node=node) for pod in pods]
+            self._finder.place(group.keys, node)
             return node
         raise BackupError(f"no node can take its volume: {'; '.join(obstacles)}")
 
-    async def _schedulable(self, group: Group) -> tuple[list[bytes], list[str]]:
-        """Return the pods that will run, and the nodes that fit them.
+    async def _fit(self, group: Group, wanted: str | None = None) -> Fit:
+        """Return the first answer that has a node, or the `wanted` one.
 
-        A pod without a controller is deleted, so its requirements count only if a node meets them.
+        A pod without a controller is deleted, so its requirements count only if a node meets them. The same holds for
+        other pods that wait to start.
         """
         controlled = [pod for pod in group.pods if controller_of(pod)]
-        for choice in (group.pods, controlled):
-            pods = [self._without_claims(pod, group) for pod in choice or [ANY_POD]]
-            request = scheduling_pb2.FitRequest(pods=pods, assumed=self._assumed, lost_node=self._lost_node)
-            fit = await self._client.transport.unary("Scheduling", "Fit", request, timeout=CALL_TIMEOUT_S)
-            if fit.nodes:
-                return pods, list(fit.nodes)
-        subject = f"its pod {controlled[0]['metadata']['name']}" if controlled else "a pod"
-        raise BackupError(
-            f"{subject} cannot be scheduled on another node: {fit.refused.rstrip('.')}. Add a node, or change the workload"
-        )
-
-    def _without_claims(self, pod: Document, group: Group) -> bytes:
-        """Return a pod's JSON without the claims that move, and without those that have no volume yet."""
-        moving = {claim.key for claim in group.claims}
-        volumes = []
-        for volume in pod["spec"].get("volumes", ()):
-            key = f"{pod['metadata']['namespace']}/{volume.get('persistentVolumeClaim', {}).get('claimName')}"
-            if key in self._bound_claims and key not in moving:
-                volumes.append(volume)
-        return json.dumps(pod | {"spec": pod["spec"] | {"volumes": volumes}}).encode()
+        needs_btrfs = has_replicated(claim.volume for claim in group.claims)
+        for pods, spares_waiting in ((group.pods, True), (controlled, True), (controlled, False)):
+            fit = await self._finder.fit_pods(pods, group.keys, needs_btrfs=needs_btrfs, spares_waiting=spares_waiting)
+            if wanted in fit.nodes or (wanted is None and fit.nodes):
+                break
+        return fit
 
     def _has_orphan(self, group: Group, node: str) -> bool:
         paths = {str(path_of(claim.volume)) for claim in group.claims if "local" in claim.volume["spec"]}

@@ -32,10 +32,12 @@ from steersman_storage.backup.noderecovery import survey as surveying
 from steersman_storage.backup.noderecovery.placing import Placer
 from steersman_storage.backup.noderecovery.promotion import Promotion
 from steersman_storage.backup.noderecovery.repository import Repository
-from steersman_storage.backup.noderecovery.survey import Claim, Group, Objects, Survey, begun_with, claims_of
+from steersman_storage.backup.noderecovery.survey import Claim, Group, Objects, Survey, begun_with
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.selection import claim_key
+from steersman_storage.volumes.companions import WORKLOADS, ClaimUsers, claims_of
 from steersman_storage.volumes.listing import list_volumes
+from steersman_storage.volumes.placement import NodeFinder
 
 
 @dataclass(slots=True)
@@ -129,7 +131,7 @@ async def read_objects(client: AsyncClient) -> Objects:
         pods=await read("v1/Pod"),
         claims=await read("v1/PersistentVolumeClaim"),
         volumes=await read("v1/PersistentVolume"),
-        workloads=await read(*surveying.WORKLOADS),
+        workloads=await read(*WORKLOADS),
         attachments=await read("storage.k8s.io/v1/VolumeAttachment"),
     )
 
@@ -153,8 +155,9 @@ async def make_plan(client: AsyncClient, repository: Repository, request: pb.Rec
         recovery.has_returned = True
         recovery.survey = survey = _only_begun(survey, name)
     recovery.warnings += survey.warnings
-    bound = {claim_key(claim) for claim in objects.claims if claim["spec"].get("volumeName")}
-    placer = Placer(client, listing, name, bound, set(request.start_empty))
+    users = ClaimUsers(objects.pods, objects.workloads)
+    finder = NodeFinder(client, objects.nodes, objects.volumes, users, lost_node=name)
+    placer = Placer(client, listing, finder, set(request.start_empty))
     holds = {claim_key(claim): decide(UseClaim(KubeObject.from_dict(claim))) for claim in objects.claims}
     for group in survey.groups:
         decision = await promotion.decide(group, listing, repository, request)
@@ -166,7 +169,11 @@ async def make_plan(client: AsyncClient, repository: Repository, request: pb.Rec
                 plan.problems[claim.key] = holds[claim.key]
         if not plan.problems and any(not claim.is_unpinned for claim in plan.waiting):
             try:
-                plan.node = await placer.place(group, _sizes(plan), plan.promotion.node if plan.promotion else "")
+                if plan.promotion:
+                    plan.warnings += await placer.place_at_copy(group, _sizes(plan), plan.promotion.node)
+                    plan.node = plan.promotion.node
+                else:
+                    plan.node = await placer.place(group, _sizes(plan))
             except BackupError as error:
                 plan.block(str(error))
         recovery.groups.append(plan)

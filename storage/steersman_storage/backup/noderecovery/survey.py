@@ -1,14 +1,12 @@
 """Finds what a dead node leaves behind, from the cluster's objects. Pure functions.
 
-Claims that one pod uses form a group, which is restored from one backup on one node. The pods may not exist: a
-StatefulSet creates its second pod only when the first is ready. So the templates of workloads count too, and so does
-the annotation RECOVERY, which an interrupted recovery has left on the volumes.
+Claims that one pod uses form a group, which is restored from one backup on one node. The annotation RECOVERY, which an
+interrupted recovery has left on the volumes, links claims too.
 """
 
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final
@@ -18,15 +16,14 @@ import msgspec
 from steersman.document import Document, annotations_of
 from steersman.types import Pod
 from steersman_common.backups.savedobjects import controller_of, is_ephemeral_claim
-from steersman_common.pods.references import claim_names
 from steersman_common.volumes import local
 from steersman_common.volumes.data import SWAPPING, belongs_to, is_provisioned
 from steersman_common.volumes.listing import compare
 from steersman_storage.backup.selection import claim_key
+from steersman_storage.volumes.companions import ClaimUsers, claims_of, is_finished, linked
 from steersman_storage.volumes.rehoming import revival_warnings
 
 RECOVERY: Final = "steersman.io/recovery"  # annotation of a volume: a `Marker`
-WORKLOADS: Final = ("apps/v1/StatefulSet", "apps/v1/Deployment", "batch/v1/CronJob")
 
 
 class Marker(msgspec.Struct, frozen=True):
@@ -39,7 +36,7 @@ class Marker(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Objects:
-    """The objects of a cluster that a recovery reads. `workloads` have the kinds in WORKLOADS."""
+    """The objects of a cluster that a recovery reads. `workloads` have the kinds in `companions.WORKLOADS`."""
 
     nodes: Sequence[Document] = ()
     pods: Sequence[Document] = ()
@@ -74,6 +71,10 @@ class Group:
 
     claims: list[Claim]
     pods: list[Document] = field(default_factory=list)
+
+    @property
+    def keys(self) -> set[str]:
+        return {claim.key for claim in self.claims}
 
     @property
     def must_finish(self) -> bool:
@@ -156,15 +157,6 @@ def is_stuck(pod: Document, node: str) -> bool:
     return pod["spec"].get("nodeName") == node and not is_finished(pod) and not is_daemon
 
 
-def is_finished(pod: Document) -> bool:
-    return pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
-
-
-def claims_of(pod: Document) -> set[str]:
-    """Return a pod's claims as "namespace/name"."""
-    return {f"{pod['metadata']['namespace']}/{name}" for name in claim_names(Pod.from_dict(pod))}
-
-
 def _is_tied_to(volume: Document, node: str) -> bool:
     """Whether a volume's node affinity names only this node, as that of a CSI driver for local disks does."""
     terms = volume["spec"].get("nodeAffinity", {}).get("required", {}).get("nodeSelectorTerms", ())
@@ -184,74 +176,10 @@ def _host_path_warnings(pods: Iterable[Document], node: str) -> Iterator[str]:
 
 
 def _groups(claims: Sequence[Claim], objects: Objects) -> list[Group]:
-    users = _users({claim.key for claim in claims}, objects)
-    groups = [Group([claim]) for claim in claims]
+    keys = {claim.key for claim in claims}
+    users = ClaimUsers(objects.pods, objects.workloads).of(keys)
     links = [*(claims_of(pod) for pod in users), *(set(marker_of(claim.volume).group) for claim in claims)]
-    for keys in links:
-        linked = [group for group in groups if any(claim.key in keys for claim in group.claims)]
-        for other in linked[1:]:
-            linked[0].claims += other.claims
-            groups.remove(other)
-    for group in groups:
-        keys = {claim.key for claim in group.claims}
-        group.pods = [pod for pod in users if claims_of(pod) & keys]
-    return groups
-
-
-def _users(keys: set[str], objects: Objects) -> list[Document]:
-    """Return the pods that will need these claims.
-
-    Existing pods are preferred to templates, because admission may have changed them. During a rollout, they are not.
-    """
-    pods = [pod for pod in objects.pods if not is_finished(pod)]
-    rolling_out = [workload for workload in objects.workloads if _is_rolling_out(workload)]
-    sources = (
-        _template_pods(rolling_out, keys),
-        [pod for pod in pods if "deletionTimestamp" not in pod["metadata"]],
-        _template_pods(objects.workloads, keys),
-        pods,
-    )
-    users: list[Document] = []
-    unused = set(keys)
-    for source in sources:
-        matches = [pod for pod in source if unused and claims_of(pod) & unused]
-        users += matches
-        unused -= {key for pod in matches for key in claims_of(pod)}
-    return users
-
-
-def _is_rolling_out(workload: Document) -> bool:
-    status = workload.get("status", {})
-    return bool(status.get("updatedReplicas", 0) < status.get("replicas", 0))
-
-
-def _template_pods(workloads: Iterable[Document], keys: Iterable[str]) -> Iterator[Document]:
-    """Yield a pod of each workload. A StatefulSet has one for each ordinal that one of the claims belongs to."""
-    for workload in workloads:
-        metadata, spec = workload["metadata"], workload["spec"]
-        prefixes = {claim["metadata"]["name"] for claim in spec.get("volumeClaimTemplates", ())}
-        ordinals = set()
-        for prefix in prefixes:
-            pattern = re.compile(re.escape(f"{metadata['namespace']}/{prefix}-{metadata['name']}-") + r"(\d+)")
-            ordinals |= {match[1] for key in keys if (match := pattern.fullmatch(key))}
-        for name in [f"{metadata['name']}-{ordinal}" for ordinal in sorted(ordinals)] or [metadata["name"]]:
-            yield _pod_of(workload, name, prefixes)
-
-
-def _pod_of(workload: Document, name: str, claim_templates: set[str]) -> Document:
-    spec = workload["spec"]
-    template = spec["jobTemplate"]["spec"]["template"] if "jobTemplate" in spec else spec["template"]
-    volumes = [volume for volume in template["spec"].get("volumes", ()) if volume["name"] not in claim_templates]
-    volumes += [
-        {"name": prefix, "persistentVolumeClaim": {"claimName": f"{prefix}-{name}"}}
-        for prefix in sorted(claim_templates)
+    return [
+        Group([claim for claim in claims if claim.key in group], [pod for pod in users if claims_of(pod) & group])
+        for group in linked(keys, links)
     ]
-    owner = {"apiVersion": workload["apiVersion"], "kind": workload["kind"], "controller": True}
-    owner |= {key: workload["metadata"][key] for key in ("name", "uid")}
-    metadata = {
-        "name": name,
-        "namespace": workload["metadata"]["namespace"],
-        "labels": template.get("metadata", {}).get("labels", {}),
-        "ownerReferences": [owner],
-    }
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {**template["spec"], "volumes": volumes}}

@@ -9,8 +9,13 @@ from unittest.mock import AsyncMock, Mock
 import click
 import pytest
 
+from control.scheduler import fit
+from control.scheduler.decide import Profile
+from control.scheduler.nodes import NodeTable
 from steersman._mergepatch import merge_patch
 from steersman.document import Document
+from steersman.types import Node
+from steersman.v1.scheduling_pb2 import FitRequest, FitResponse
 from steersman_cli.commands.admin import migrate
 from steersman_cli.migration import migrator, planner, reader, rehearsal, stopping, workloads
 from steersman_cli.migration.inventory import Inventory, title
@@ -307,13 +312,22 @@ def test_a_workload_does_not_start_without_the_data_of_its_host_path(path: str, 
     assert (web["spec"]["replicas"], bool(plan.at(Level.PROBLEM))) == (replicas, not replicas)
 
 
-def test_volumes_that_are_mounted_together_go_to_a_node_that_suits_all_their_pods() -> None:
+async def test_volumes_that_are_mounted_together_go_to_a_node_that_suits_all_their_pods() -> None:
+    table = NodeTable()
+    for node in NODES:
+        table.set_node(Node.from_dict(merge_patch(node, {"status": {"allocatable": {"pods": "9"}}})))
+
+    async def unary(_service: str, _method: str, request: FitRequest, timeout: float) -> FitResponse:
+        nodes, refused = fit.nodes_for(table, Profile(), list(map(fit.imagined, request.pods)), [], "")
+        return FitResponse(nodes=nodes, refused=refused)
+
     users = (
         workload("shop/Deployment/x", "one", "two"),
         workload("shop/Deployment/y", "two", nodeSelector={"disk": "b"}),
     )
     plan = plan_for(*bound("one"), *bound("two"), *bound("unused"), *users)
-    rehearsal.choose_nodes(plan, [make("shop/Pod/x", spec=pod_spec("one", "two", nodeName="a"))])
+    simulated = make("shop/Pod/x", spec=pod_spec("one", "two", nodeName="a"))
+    await rehearsal.choose_nodes(Mock(transport=Mock(unary=unary)), plan, [simulated])
     assert [entry.node for entry in plan.copies] == ["b", "b", "a"]
 
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from steersman.types import Node
 from steersman_common.volumes import local
-from steersman_storage.volumes.orphaned import affinity
+from steersman_common.volumes.builder import affinity
 
 
 def document(kind: str, name: str, **fields: Any) -> dict[str, Any]:

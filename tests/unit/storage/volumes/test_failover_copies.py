@@ -1,7 +1,7 @@
 """A node with the last copy of a replicated volume is not removed, and other volumes do not inherit that copy."""
 
 from types import SimpleNamespace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -13,6 +13,7 @@ from steersman_storage.backup.noderecovery.placing import Placer
 from steersman_storage.backup.noderecovery.survey import Claim, Group
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.volumes import listing, removal
+from steersman_storage.volumes.placement import Fit
 
 CLAIM = {
     "metadata": {"namespace": "shop", "name": "db"},
@@ -69,9 +70,10 @@ async def test_a_node_with_what_may_be_the_last_copy_is_not_removed(monkeypatch,
 async def test_no_copy_is_promoted_into_the_directory_of_another_volume(status):
     """The other volume is the orphan of an earlier recovery, which a second claim has adopted."""
     adopted = Volume("pvc-a-n2", status, "n2", PATH, "shop/lost-writes")
-    placer = Placer(AsyncMock(), Listing([adopted], {}), "n1", bound_claims=(), empty=())
+    finder = Mock(fit_pods=AsyncMock(return_value=Fit([], ["n2"])))
+    placer = Placer(AsyncMock(), Listing([adopted], {}), finder, empty=())
     with pytest.raises(BackupError, match=r"n2 has the volume pvc-a-n2 .* Save what you need from that volume"):
-        await placer.place(Group([Claim("shop/db", replicated())]), {}, required="n2")
+        await placer.place_at_copy(Group([Claim("shop/db", replicated())]), {}, "n2")
 
 
 def test_a_restored_volume_is_replicated_but_has_no_state_of_the_saved_one():

@@ -18,12 +18,13 @@ TAINT = {"key": "gpu", "effect": "NoSchedule"}
 def node(name, *, ready=True, btrfs=True, **spec):
     status = {
         "conditions": [{"type": "Ready", "status": "True" if ready else "Unknown"}],
+        "allocatable": {"pods": "9", "cpu": "1"},
         "declaredFeatures": [failover.FEATURE] * btrfs,
     }
     return Node.from_dict({"metadata": {"name": name, "labels": {"name": name}}, "spec": spec, "status": status})
 
 
-def chosen(nodes, annotations=None, pod_spec=None, loads=None, twin_on=None):
+def chosen(nodes, annotations=None, pod_spec=None, loads=None, twin_on=None, **more):
     own = {
         local.PROVISIONED_BY: local.PROVISIONER,
         local.SELECTED_NODE: "a",
@@ -34,7 +35,7 @@ def chosen(nodes, annotations=None, pod_spec=None, loads=None, twin_on=None):
     pods = [Pod.from_dict({"metadata": {"name": "db"}, "spec": {"nodeName": "a", **pod_spec}})] if pod_spec else []
     twin = {"name": "pvc-b", "annotations": own | {local.SELECTED_NODE: "b2", failover.NODE: twin_on}}
     twins = [PersistentVolume.from_dict({"metadata": twin})] if twin_on else []
-    intents = reconcile(View(volume, [node("a"), *nodes], pods, loads or {}, twins), NOW).intents
+    intents = reconcile(View(volume, [node("a"), *nodes], pods, loads or {}, twins, **more), NOW).intents
     return intents[0].patch["metadata"]["annotations"][failover.NODE] if intents else UNCHANGED
 
 
@@ -92,3 +93,25 @@ def test_a_copy_is_deleted_only_if_the_deleted_volume_still_has_its_data(metadat
         "status": {"phase": phase},
     }
     assert failover.may_discard(volume, is_node_ready=is_ready) == expected
+
+
+def test_the_copy_avoids_a_node_with_an_old_copy_also_after_a_lack_of_room():
+    no_room = {failover.NODE: "b", failover.PROBLEM: f"b {failover.NO_ROOM}"}
+    assert chosen([node("b"), node("b2"), node("c")], no_room, twin_on="z") == "c"
+    assert chosen([node("b"), node("b2"), node("c")], no_room, trashed_on=["b2"]) == "c"
+    assert chosen([node("b"), node("c")], trashed_on=["b"]) == "c"
+
+
+def test_the_copy_prefers_a_node_without_a_replica_that_the_pod_must_avoid():
+    metadata = {"name": "db-1", "uid": "db-1", "labels": {"app": "db"}}
+    others = [Pod.from_dict({"metadata": metadata, "spec": {"nodeName": "b"}})]
+    term = {"labelSelector": {"matchLabels": {"app": "db"}}, "topologyKey": "name"}
+    apart = {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}
+    assert chosen([node("b"), node("c")], pod_spec=apart, other_pods=others) == "c"
+    assert chosen([node("b")], pod_spec=apart, other_pods=others) == "b"
+
+
+@pytest.mark.parametrize("options", [{"unschedulable": True}, {"taints": [TAINT]}])
+def test_a_copy_stays_on_a_node_that_is_cordoned_or_tainted_later(options):
+    """https://github.com/longhorn/longhorn/issues/2475"""
+    assert chosen([node("b", **options), node("c")], {failover.NODE: "b"}) == UNCHANGED

@@ -1,0 +1,104 @@
+"""Chooses the nodes for `steer volume move`, before anything is changed."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from steersman.client import AsyncClient
+from steersman.document import annotations_of
+from steersman_common.volumes import failover, local
+from steersman_common.volumes.listing import Listing, Volume
+from steersman_storage.volumes import moving, usage
+from steersman_storage.volumes.listing import list_volumes
+from steersman_storage.volumes.orphaned import VolumeError
+from steersman_storage.volumes.placement import Fit, NodeFinder, has_replicated, ready_node
+
+
+@dataclass(slots=True)
+class MovePlan:
+    """`nodes` has the new node of each volume that can move, and `obstacles` says why the others cannot."""
+
+    nodes: dict[str, str] = field(default_factory=dict)  # by the volume's name
+    obstacles: list[tuple[Volume, str]] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+
+
+async def plan_moves(client: AsyncClient, volumes: Sequence[Volume], target: str | None) -> MovePlan:
+    """Raises ApiError, or VolumeError if the user has named no `target` and a pod fits on no other node."""
+    plan, movable = MovePlan(), []
+    for volume in volumes:
+        if volume.node == target:
+            continue
+        try:
+            moving.check_movable(volume)
+            await usage.check_unused(client, volume)
+        except VolumeError as error:
+            plan.obstacles.append((volume, str(error)))
+        else:
+            movable.append(volume)
+    finder = await NodeFinder.read(client, map(_key, movable))
+    if target is not None:
+        ready_node(finder.nodes, target)
+    listing = await list_volumes(client) if target is None and movable else Listing([], {})
+    waiting = _groups(finder, movable)
+    while waiting:  # a pod may need to be near one that is placed after it
+        refused = []
+        for group in waiting:
+            keys = set(map(_key, group))
+            fit = await finder.fit(keys, needs_btrfs=has_replicated(volume.document for volume in group))
+            if (node := target or _best_node(fit, group, listing)) is None:
+                refused.append((group, fit))
+                continue
+            finder.place(keys, node)
+            plan.nodes |= {volume.name: node for volume in group}
+            if warning := fit.warning(keys, node):
+                plan.warnings.append(warning)
+        if len(refused) == len(waiting):
+            raise VolumeError(_refusal(refused))
+        waiting = [group for group, _ in refused]
+    return plan
+
+
+def _key(volume: Volume) -> str:
+    """A released volume still has the name of its deleted claim, whose successor must not count."""
+    return volume.claim if volume.phase == "Bound" else volume.name
+
+
+def _groups(finder: NodeFinder, volumes: Sequence[Volume]) -> list[list[Volume]]:
+    """Group the volumes by their pods. Those without a known pod stay together, because they may share one."""
+    groups, unused = [], []
+    for keys in finder.users.groups(set(map(_key, volumes))):
+        group = [volume for volume in volumes if _key(volume) in keys]
+        if finder.users.of(keys):
+            groups.append(group)
+        else:
+            unused += group
+    return [*groups, unused] if unused else groups
+
+
+def _best_node(fit: Fit, group: Sequence[Volume], listing: Listing) -> str | None:
+    """Prefer a node without another copy at the volumes' paths, and then one with their failover copy."""
+    annotations = [annotations_of(volume.document) for volume in group]
+    keepers = [each.get(failover.NODE) for each in annotations]
+    attempted = {each.get(local.COPIED_TO, "").partition("/")[0] for each in annotations}
+    paths = {volume.path for volume in group}
+    copies = [copy for copy in (*listing.volumes, *listing.trash) if copy.path in paths]
+    occupied = {copy.node for copy in copies if not copy.document.get("empty")} - attempted
+    sources = {volume.node for volume in group}
+    candidates = [node for node in fit.nodes if node not in sources]
+    return min(
+        candidates, key=lambda node: (node in occupied, -keepers.count(node), node not in attempted), default=None
+    )
+
+
+def _refusal(refused: Sequence[tuple[Sequence[Volume], Fit]]) -> str:
+    lines = ["nothing was moved:"]
+    for group, fit in refused:
+        reason = fit.refusal or f"It fits only on {', '.join(fit.nodes)}"
+        lines.append(f"  {', '.join(map(_key, group))}: no other node can run {fit.subject}. {reason}")
+    lines.append(
+        "Move all claims of a pod together, add a node that suits it, or change the workload. To move the data "
+        "regardless, name a node with --to"
+    )
+    return "\n".join(lines)
