@@ -9,8 +9,9 @@ from steersman.document import annotations_of
 from steersman.types import KubeObject
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import failover, local
-from steersman_common.volumes.copies import Copy, competing_copies
+from steersman_common.volumes.copies import can_switch, competing_copies, relation_of, switch_command
 from steersman_common.volumes.data import HELD, SWAPPING, State, swapping_message, volume_state
+from steersman_common.volumes.lineage import PREDECESSORS, Relation
 from steersman_common.volumes.listing import Listing, Volume
 
 
@@ -62,21 +63,34 @@ class Resume:
     volume: Volume
 
     def refusal(self) -> str:
-        copies = [copy for copy in competing_copies(self.listing, self.volume) if self._may_be_successor(copy)]
+        copies = [copy for copy in competing_copies(self.listing, self.volume) if not self._is_predecessor(copy.volume)]
         if not copies:
             return ""
-        copy = copies[0].volume
-        namespace, _, claim = self.volume.claim.partition("/")
-        command = shell_command(
-            "steer volume adopt {} --node={} --claim {}", copy.name, copy.node, claim, namespace=namespace
-        )
         what = "has no data" if volume_state(self.volume.document) == State.EMPTY else "may be outdated"
-        return (
-            f"the cluster's state was restored, and the claim's volume on {self.volume.node} {what}: "
-            f"{copies[0].description}. To give the claim that copy, run `{command}`"
-        )
+        problem = f"the cluster's state was restored, and the claim's volume on {self.volume.node} {what}"
+        newest = [
+            copy for copy in copies if all(relation_of(copy.volume, other.volume) != Relation.OLDER for other in copies)
+        ]
+        if len(newest) > 1:
+            descriptions = "; ".join(copy.description for copy in newest)
+            return (
+                f"{problem}: {descriptions}. Nothing records which is the newest. `steer volume list` shows how to look "
+                "into each copy, and how to switch to it"
+            )
+        (copy,) = newest
+        if not can_switch(self.volume, copy.volume):
+            return f"{problem}: {copy.advice}"
+        command = switch_command(copy.volume.name, copy.volume.node, self.volume.claim)
+        return f"{problem}: {copy.description}. To give the claim that copy, run `{command}`"
 
-    def _may_be_successor(self, copy: Copy) -> bool:
-        """Whether the volume may have moved to that copy's node after the state was saved."""
-        left_on = annotations_of(self.volume.document).get(local.LEFT_ON, "").split()
-        return copy.volume.path == self.volume.path and copy.volume.node not in left_on
+    def _is_predecessor(self, copy: Volume) -> bool:
+        """Whether the restored state knows that its volume has replaced this copy, and nothing has used the copy since.
+
+        The copy's node and path say nothing: a volume can return to a node, and an orphan can get another name.
+        """
+        annotations = annotations_of(self.volume.document)
+        predecessors = annotations.get(PREDECESSORS, "").split()
+        if origin := copy.document.get(failover.ORPHANED_COPY):
+            epoch = origin.rpartition("/")[2]
+            return epoch in predecessors and epoch != annotations.get(failover.EPOCH, epoch)  # a move keeps the epoch
+        return copy.document.get("uid") in predecessors

@@ -17,7 +17,7 @@ import msgspec
 
 from steersman.document import annotations_of
 from steersman.types import KubeObject, View
-from steersman_common.text.shell import shell_command
+from steersman_common.nodes.recovery import recover_command
 from steersman_common.volumes import local
 from steersman_common.volumes.lineage import Lineage
 
@@ -27,6 +27,7 @@ PARAMETER: Final = "replicated"  # of a StorageClass: "true"
 FEATURE: Final = "SteersmanReplicatedVolumes"  # in the `declaredFeatures` of a node that has Btrfs
 PATH: Final = "failover-copy"  # in the kubelet API
 SUFFIX: Final = ".failover"  # of a failover copy's files, as in .pvc-….failover.img
+ORPHANED_COPY: Final = "failoverCopy"  # in the description of an orphan that was one: "VOLUME/EPOCH"
 PERIOD_S: Final = 20.0
 MAX_AGE_S: Final = 60.0
 
@@ -145,10 +146,10 @@ def problem_of(volume: KubeObject) -> str:
     if annotations.get(local.PROBLEM) == local.DATA_MISSING:
         if not node_of(volume):
             return ""  # the copy was released, and missing data gets no new one
-        release = shell_command("steer annotate pv {} {}-", volume.name, NODE)
         return (
-            f"The failover copy on {node_of(volume)} may be the last copy of the data. To use it, run `{release}`. "
-            "Within two minutes, `steer volume list` then shows it as an orphan, and how to adopt it"
+            f"The failover copy on {node_of(volume)} may be the last copy of the data. If the volume's disk is only "
+            f"unmounted, mount it: that loses nothing. Otherwise run `{recover_command(local.node_of(volume))}`, which "
+            "gives the claim that copy"
         )
     if not node_of(volume):
         return (

@@ -24,6 +24,10 @@ MAX_BACKUPS: Final = 5  # in an ancestry. It needs only those whose versions the
 # The annotations of a PersistentVolume that hold its `Ancestry`.
 LINEAGE: Final = "steersman.io/lineage"
 BACKUPS: Final = "steersman.io/backups"
+# Annotation of a PersistentVolume: the UIDs and epochs of those that it has replaced on other nodes, the oldest first.
+# A copy records the UID of the volume that used it last. So a copy with one of these has not been used since.
+PREDECESSORS: Final = "steersman.io/predecessors"
+MAX_PREDECESSORS: Final = 40  # a copy that is further behind counts as a possible successor
 
 
 class Relation(StrEnum):

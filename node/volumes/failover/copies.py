@@ -20,7 +20,7 @@ import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -37,13 +37,10 @@ from steersman._files import sync_directory, write_atomically
 from steersman.clock import SystemEntropy, rfc3339
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.archives import environment
-from steersman_common.volumes.failover import SUFFIX, FailoverCopy
+from steersman_common.volumes.failover import ORPHANED_COPY, SUFFIX, FailoverCopy
 from steersman_common.volumes.listing import lineage_in
 
 log = logging.getLogger(__name__)
-
-
-ORPHANED_COPY: Final = "failoverCopy"  # in the description of an orphan that was one: "VOLUME/EPOCH"
 
 
 class StreamError(OSError):

@@ -32,6 +32,7 @@ from steersman_common.volumes.listing import MISSING, ORPHANED, Listing, Volume
 from steersman_storage.volumes import companions, datacheck, rehoming, replacement, usage
 from steersman_storage.volumes.listing import list_volumes
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
+from steersman_storage.volumes.placement import NodeFinder
 from steersman_storage.volumes.transfer import Progress
 
 SWITCHING: Final = "the claim is being switched to another copy of its data"  # starts the annotation HELD
@@ -116,6 +117,10 @@ async def switch(client: AsyncClient, selected: Volume, key: str, progress: Prog
     group = _members(listing, claims, node.name)
     _check(group, key, node.name)
     warnings = list(_warnings(listing, group, node))
+    keys = {member.volume.claim for member in group if member.copy or member.volume.node}
+    fit = await (await NodeFinder.read(client, keys)).fit(keys)
+    if warning := fit.warning(keys, node.name):
+        warnings.append(warning)
 
     members = [member for member in group if member.copy or _is_switching(member.claim)]
     command = switch_command(selected.name, node.name, key)
@@ -214,8 +219,6 @@ def _warnings(listing: Listing, group: Sequence[Member], node: Node) -> Iterator
                 f"{node.name} also has a copy of claim {volume.claim}, which was not switched. If it belongs to the "
                 f"same application, run `{switch_command(copy.name, node.name, volume.claim)}` before you start that"
             )
-    if node.spec.unschedulable:
-        yield f"{node.name} is cordoned, so the claim's pods stay Pending until you uncordon it"
 
 
 async def _hold_and_switch(

@@ -102,5 +102,7 @@ def _left_behind(listing: Listing) -> Iterator[str]:
 
 def other_copies(listing: Listing, volume: Volume) -> Iterator[str]:
     """Yield a warning for each unclaimed copy that may have something that a volume lacks."""
+    if problem := failover.problem_of(KubeObject.from_dict(volume.document)):
+        yield problem
     for copy in copies_of(listing, volume).worth_keeping:
         yield copy.advice

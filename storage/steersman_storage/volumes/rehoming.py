@@ -16,7 +16,7 @@ from steersman_common.text.shell import shell_command
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.builder import moved_volume
 from steersman_common.volumes.data import DATA_ID
-from steersman_common.volumes.lineage import BACKUPS, LINEAGE
+from steersman_common.volumes.lineage import BACKUPS, LINEAGE, MAX_PREDECESSORS, PREDECESSORS
 from steersman_common.volumes.listing import MISSING, Volume
 from steersman_storage.volumes import replacement, usage
 from steersman_storage.volumes.orphaned import VOLUMES, VolumeError
@@ -157,4 +157,13 @@ async def recreate_on(
             annotations.pop(key, None)
     if left_on:
         annotations[local.LEFT_ON] = " ".join(sorted(left_on))
+    annotations[PREDECESSORS] = _predecessors(old)
     await replacement.replace(client, old, new)
+
+
+def _predecessors(old: Document) -> str:
+    annotations = annotations_of(old)
+    names = [*annotations.get(PREDECESSORS, "").split(), old["metadata"]["uid"]]
+    if epoch := annotations.get(failover.EPOCH):
+        names.append(epoch)
+    return " ".join(names[-MAX_PREDECESSORS:])

@@ -19,7 +19,7 @@ from tests.e2e.sampledata import repository_flags, scale, start_database
 pytestmark = pytest.mark.suite("data")
 
 USE_AS_IT_IS = "gate.mounting: steer annotate pvc {} {}-"
-ADOPT = "gate.mounting: steer volume adopt {} --node={} --claim {}"
+ADOPT = "volumes.copies: steer volume adopt {} --node={} --claim {}"
 
 
 @pytest.fixture(scope="module")

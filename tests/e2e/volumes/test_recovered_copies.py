@@ -127,7 +127,7 @@ def test_a_running_node_that_has_lost_its_data_gets_it_from_the_advised_restore(
     path = volume["spec"]["local"]["path"]
     lab.on(DEAD, f"umount {path}; rm {path}.img")
     eventually(lambda: "DataMissing" in str(lab.client.get("pvc", "data-db-0", "default")["status"]), "a report")
-    follow(lab, lab.run(*RECOVER).stderr, "noderecovery.planning: steer backup restore --claim {}")
+    follow(lab, lab.run(*RECOVER).stderr, "noderecovery.runningnode: steer backup restore --claim {}")
     lab.steer("scale", "statefulset", "db", "--replicas", "1")
     assert rows(lab) == ["first", "first"]
 
@@ -174,7 +174,7 @@ def test_a_node_that_returns_during_a_recovery_never_splits_a_pods_claims(
         lab.steer("annotate", "pvc", claim, f"{SWAPPING}=backup/{DEAD}")
     power_on(lab)
     for _ in range(2):
-        follow(lab, lab.run(*RECOVER).stderr, "noderecovery.planning: steer annotate pvc {} {}-")
+        follow(lab, lab.run(*RECOVER).stderr, "noderecovery.runningnode: steer annotate pvc {} {}-")
     assert rows(lab) == ["unsaved", "unsaved"]
 
     async def return_after_the_first_switch(*args):

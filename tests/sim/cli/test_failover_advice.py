@@ -54,12 +54,10 @@ def keeper(cluster, volume):
     return cluster.client.get("pv", volume)["metadata"]["annotations"].get(failover.NODE)
 
 
-def test_the_copy_of_missing_data_is_released_and_not_assigned_again(steer, cluster, namespace, volume):
+def test_the_copy_of_missing_data_is_released_and_not_assigned_again(steer, cluster, volume):
     report(cluster, volume, {local.PROBLEM: local.DATA_MISSING})
     assert keeper(cluster, volume) == "node-2"
-    conditions = cluster.client.get("pvc", "data", namespace)["status"]["conditions"]
-    (message,) = (condition["message"] for condition in conditions if condition["type"] == failover.BEHIND)
-    steer(shlex.join(advised(message, "volumes.failover: steer annotate pv {} {}-")))
+    steer(f"annotate pv {volume} {failover.NODE}-")
     assert keeper(cluster, volume) is None
 
 

@@ -46,7 +46,10 @@ def client_of(world: Any, refusal: str | None = None) -> AsyncClient:
 
 def answer_for_nodes(monkeypatch: Any, disks: dict[str, Any] | None = None) -> None:
     async def page(_client: Any, node: str, name: str, *_: Any) -> tuple[int, str]:
-        return (200, json.dumps((disks or {}).get(node, {"volumes": []}))) if name == "volumes" else (404, "")
+        found = (disks or {}).get(node, {"volumes": []})
+        if found is None:
+            return 503, "it is not connected"
+        return (200, json.dumps(found)) if name == "volumes" else (404, "")
 
     monkeypatch.setattr(nodepages, "read", page)
 

@@ -14,6 +14,7 @@ from steersman import ApiError
 from steersman.types import Node
 from steersman_common.notfound import ignoring
 from steersman_common.volumes import listing, local
+from steersman_common.volumes.lineage import PREDECESSORS
 from steersman_common.wellknown import VOLUME_FINALIZER
 from steersman_storage.backup import switching
 from steersman_storage.volumes import rehoming, replacement
@@ -269,3 +270,13 @@ async def test_resuming_an_older_journal_leaves_a_newer_replacement_its_rollback
     with pytest.raises(ApiError):  # its journal is gone
         await replacement.resume(late_client, lambda _volume: True)
     assert (await resumed(world))["spec"][POLICY] == "Delete"
+
+
+async def test_a_volume_records_the_volumes_that_it_has_replaced(world, volume):
+    uids = []
+    for node in ("n2", "n1"):
+        uids.append(volume["metadata"]["uid"])
+        await rehoming.recreate_on(world.client, volume, await world.client.get(Node, node), rehoming.Promote("e1"))
+        await world.fixpoint()
+        volume = await resumed(world)
+    assert volume["metadata"]["annotations"][PREDECESSORS].split() == uids

@@ -12,7 +12,7 @@ from google.protobuf.json_format import MessageToDict
 
 from steersman import config as configuration
 from steersman.client import AsyncClient
-from steersman.clock import SystemClock, SystemEntropy, parse_time
+from steersman.clock import SystemClock, SystemEntropy, parse_time, rfc3339
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
 from steersman.v1 import cluster_pb2 as pb
@@ -44,6 +44,7 @@ Plan = pb.NodeRecoveryPlan
 CALL_TIMEOUT_S: Final = 30.0
 POLL_S: Final = 0.25
 LEADER_WAIT_S: Final = 60.0  # how long the cluster may be without a leader
+CONTACT_PRECISION_S: Final = 5.0  # a node's Lease can be this much older than its last heartbeat
 MAX_RESTARTS: Final = 3  # after changes of leader
 CLAIM_ACTIONS: Final = {
     RESTORE: "restore",
@@ -60,7 +61,7 @@ POD_ACTIONS: Final = {
 
 @click.group()
 def node() -> None:
-    """Recover from the loss of a node.
+    """Recover from the loss of a node or its disk.
 
     \b
     Examples:
@@ -109,7 +110,10 @@ def recover(
     repository or password, but the permission to set the schedule. The command shows its plan and asks first. It can be
     interrupted and repeated. Nothing on the node's disks is erased.
 
-    Exit code 1: the node is not dead, a claim cannot be recovered, or a pod did not become ready.
+    If the node runs but has lost a disk, its replicated volumes whose data is missing get their failover copies. Its
+    other pods are left alone.
+
+    Exit code 1: the node runs and has no such volume, a claim cannot be recovered, or a pod did not become ready.
 
     \b
     Examples:
@@ -135,6 +139,7 @@ def recover(
         print_warnings([] if yes else problems)
         confirm(_question(name, plan), yes=yes)
         request = pb.RecoverNodeRequest(node=name, start_empty=claims, named_backups=named)
+        request.only_missing_data = plan.node_is_running
         if not yes:  # with --yes, an older copy may take the place of one that turns out to be damaged
             request.backups.update({claim.name: claim.backup for claim in plan.claims if claim.action != DONE})
         with on_interrupt("The recovery continues in the cluster. Repeat the command to see its result."):
@@ -253,14 +258,22 @@ def _merged(shown: Plan, result: Plan) -> Plan:
     return result
 
 
-def _age(claim: Plan.Claim) -> str:
-    return human_duration(max(0.0, (SystemClock().now() - parse_time(claim.backup_time)).total_seconds()))
+def _lost_writes(plan: Plan, claim: Plan.Claim) -> str:
+    """Return the time from a claim's copy to the node's last contact, or else the copy's time."""
+    if not plan.last_contact:
+        return f"since {claim.backup_time}"
+    seconds = (parse_time(plan.last_contact) - parse_time(claim.backup_time)).total_seconds()
+    return f"about {human_duration(max(seconds, CONTACT_PRECISION_S))}"
 
 
 def _plan_lines(plan: Plan) -> Iterator[str]:
-    rows = [["CLAIM", "ACTION", "TO NODE", "BACKUP", "AGE", "COPY"]]
+    rows = [["CLAIM", "ACTION", "TO NODE", "BACKUP", "LOST WRITES", "COPY"]]
     for claim in plan.claims:
-        copy = [_age(claim), "live" if claim.live_reason else "consistent"] if claim.backup_time else ["-", "-"]
+        copy = (
+            [_lost_writes(plan, claim), "live" if claim.live_reason else "consistent"]
+            if claim.backup_time
+            else ["-", "-"]
+        )
         action = (
             "promote its failover copy"
             if claim.failover_copy and claim.action == RESTORE
@@ -269,6 +282,10 @@ def _plan_lines(plan: Plan) -> Iterator[str]:
         rows.append([claim.name, action, claim.node or "-", claim.backup or "-", *copy])
     if plan.claims:
         yield from (*aligned(rows), "")
+    if plan.last_contact and any(claim.backup_time for claim in plan.claims):
+        contact = rfc3339(parse_time(plan.last_contact))
+        yield f"LOST WRITES is the time from the copy to the node's last contact, at {contact}."
+        yield from ("If the node ran for longer, its later writes are lost too.", "")
     if plan.pods:
         yield from (*aligned([["POD", "ACTION"], *([pod.name, POD_ACTIONS[pod.action]] for pod in plan.pods)]), "")
     if plan.attachments:
@@ -284,12 +301,15 @@ def _problems(plan: Plan) -> Iterator[str]:
 def _question(name: str, plan: Plan) -> str:
     if plan.node_has_returned:
         return f"Finish the interrupted recovery of {name}?"
-    lines = [f"If {name} still runs, for example without its network, its applications will run twice."]
+    lines = []
+    if not plan.node_is_running:
+        lines.append(f"If {name} still runs, for example without its network, its applications will run twice.")
     if any(claim.action == RESTORE and claim.failover_copy for claim in plan.claims):
         lines.append("The promoted claims will lack everything that was written after their failover copy's time.")
     if any(claim.action == RESTORE and not claim.failover_copy for claim in plan.claims):
         lines.append("The restored claims will lack everything that was written after their backup.")
-    return "\n".join([*lines, f"Is {name} switched off?"])
+    lines.append(f"Is this data on {name} gone for good?" if plan.node_is_running else f"Is {name} switched off?")
+    return "\n".join(lines)
 
 
 async def _wait(client: AsyncClient, workloads: Sequence[Plan.Workload], timeout_s: float) -> list[str]:
@@ -321,10 +341,10 @@ async def _is_back(client: AsyncClient, workload: Plan.Workload) -> bool:
 def _outcome(plan: Plan) -> Iterator[str]:
     for claim in plan.claims:
         if claim.action == RESTORE and claim.failover_copy:
-            yield f"claim {claim.name} has its failover copy on {claim.node}, from {claim.backup_time}, {_age(claim)} old"
+            yield f"claim {claim.name} has its failover copy on {claim.node}, from {claim.backup_time}"
         elif claim.action == RESTORE:
             copy = "a live copy in " if claim.live_reason else ""
-            yield f"claim {claim.name} restored on {claim.node} from {copy}backup {claim.backup}, {_age(claim)} old"
+            yield f"claim {claim.name} restored on {claim.node} from {copy}backup {claim.backup} of {claim.backup_time}"
         elif claim.action == START_EMPTY:
             yield f"claim {claim.name} starts empty{f' on {claim.node}' if claim.node else ''}"
         elif claim.action == DONE:
@@ -343,6 +363,8 @@ async def _next_steps(client: AsyncClient, name: str, plan: Plan) -> list[str]:
             *lines,
             f"The copies on {name} may have newer data. `steer volume list` shows how to switch back to them.",
         ]
+    if plan.node_is_running:
+        return [*lines, f"If the disk of {name} comes back, its data is kept, and `steer volume list` shows it."]
     with suppress(ApiError):
         if any(member.name == name for member in (await client.cluster_status()).members):
             lines.append(f"{name} is also a control plane member. `steer cluster status` shows how many more may fail.")

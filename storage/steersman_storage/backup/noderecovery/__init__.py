@@ -3,6 +3,7 @@
 survey.py       finds the node's pods and claims, and which claims must stay together
 repository.py   reads the schedule's repository while backups and prunes may run
 planning.py     chooses a backup and a node for each group of claims
+runningnode.py  selects the claims to recover if the node runs, as after the death of a disk
 promotion.py    decides whether a claim gets its failover copy instead
 placing.py      asks the scheduler and the nodes where a group fits
 execution.py    restores the claims and releases the pods

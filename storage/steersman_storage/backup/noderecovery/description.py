@@ -25,7 +25,9 @@ def describe(recovery: Recovery) -> Plan:
         workloads=_workloads(recovery),
         warnings=dict.fromkeys(recovery.warnings),
         takes_named_backups=True,
-        node_has_returned=recovery.has_returned,
+        node_has_returned=recovery.is_running and all(plan.group.must_finish for plan in recovery.groups),
+        node_is_running=recovery.is_running,
+        last_contact=recovery.last_contact,
         node_exists=any(node["metadata"]["name"] == recovery.node for node in recovery.objects.nodes),
     )
     for pod in recovery.survey.pods:

@@ -24,7 +24,7 @@ from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.notfound import ignoring, or_none
-from steersman_common.volumes.data import data_id
+from steersman_common.volumes.data import State, data_id, volume_state
 from steersman_storage.backup import switching
 from steersman_storage.backup.catalog import DamagedError
 from steersman_storage.backup.claimrestore import RESTORED_TO, VolumeRestorer
@@ -72,7 +72,7 @@ class Executor:
 
     async def run(self) -> None:
         """Raises ApiError, or BackupError if the node has returned before anything was changed."""
-        if not self._recovery.has_returned:
+        if not self._recovery.is_running:
             await self._check_dead()
             await self._release_pods()
         for plan in self._recovery.groups:
@@ -84,6 +84,17 @@ class Executor:
 
     async def _check_dead(self) -> None:
         check_dead(await or_none(self._client.get(Node, self._node)))
+
+    async def _check_still_lost(self, plan: GroupPlan) -> None:
+        """Raise BackupError if a group's data is available again, and no claim has been switched yet."""
+        if plan.group.must_finish:
+            return
+        if not self._recovery.is_running:
+            await self._check_dead()
+            return
+        for claim in plan.waiting:
+            if volume_state(await self._client.get(VOLUMES, claim.volume["metadata"]["name"])) != State.LOST:
+                raise BackupError(f"{self._node} has found the data of {claim.key} again, so the claim stays there")
 
     async def _release_pods(self, claims: set[str] | None = None) -> None:
         """Delete the node's pods, or those with one of these claims, without waiting for the node."""
@@ -105,17 +116,15 @@ class Executor:
 
     async def _recover(self, plan: GroupPlan) -> None:
         claims = [claim for claim in plan.group.claims if not claim.is_unpinned]
-        keys = {claim.key for claim in plan.group.claims}
-        if not plan.group.must_finish:
-            await self._check_dead()
+        keys = plan.group.keys
+        await self._check_still_lost(plan)
         async with AsyncExitStack() as stack:
             restorer = await self._unpack(plan, stack)
             if plan.problems:
                 return
             backup = plan.backup.manifest.id if plan.backup else begun_with(plan.group)
             async with switching.holding(self._client, [claim.volume for claim in claims], backup, self._node):
-                if not plan.group.must_finish:
-                    await self._check_dead()  # a node that returns after this sees the hold
+                await self._check_still_lost(plan)  # a node or disk that returns after this sees the hold
                 await self._mark([claim for claim in claims if not claim.moved_to], backup, [c.key for c in claims])
                 self._staying -= keys
                 await self._release_pods(keys)
@@ -154,7 +163,7 @@ class Executor:
                     self._repository,
                     self._request,
                     plan.promotion,
-                    has_returned=self._recovery.has_returned,
+                    has_returned=self._recovery.is_running and plan.group.must_finish,
                 )
                 plan.backup, plan.copies, plan.problems = other.backup, other.copies, other.problems
                 for warning in other.warnings:

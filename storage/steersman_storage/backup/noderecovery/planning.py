@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
+from typing import Final
 
 from steersman import quantity
 from steersman.client import AsyncClient
@@ -19,15 +20,16 @@ from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.savedobjects import controller_of
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
+from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
-from steersman_common.volumes import local
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.builder import path_of
-from steersman_common.volumes.data import SWAPPING, State, is_provisioned, volume_state
-from steersman_common.volumes.listing import ORPHANED, Listing
+from steersman_common.volumes.data import is_provisioned
+from steersman_common.volumes.listing import ORPHANED, Listing, compare
 from steersman_common.wellknown import UNREACHABLE_TAINT
 from steersman_storage.backup.catalog import Backup, SavedVolume
 from steersman_storage.backup.newerdata import newer_data
-from steersman_storage.backup.noderecovery import promotion
+from steersman_storage.backup.noderecovery import promotion, runningnode
 from steersman_storage.backup.noderecovery import survey as surveying
 from steersman_storage.backup.noderecovery.placing import Placer
 from steersman_storage.backup.noderecovery.promotion import Promotion
@@ -38,6 +40,8 @@ from steersman_storage.backup.selection import claim_key
 from steersman_storage.volumes.companions import WORKLOADS, ClaimUsers, claims_of
 from steersman_storage.volumes.listing import list_volumes
 from steersman_storage.volumes.placement import NodeFinder
+
+LEASE_NAMESPACE: Final = "kube-node-lease"
 
 
 @dataclass(slots=True)
@@ -76,12 +80,13 @@ class GroupPlan:
 
 @dataclass(slots=True)
 class Recovery:
-    """The plan for a node. If it `has_returned`, the plan only finishes the groups that were begun."""
+    """The plan for a node. If it `is_running`, the plan has only the groups that `runningnode` selects."""
 
     node: str
     objects: Objects
     survey: Survey
-    has_returned: bool = False
+    is_running: bool = False
+    last_contact: str = ""
     groups: list[GroupPlan] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
 
@@ -91,7 +96,7 @@ class Recovery:
 
     def attachments(self, staying_claims: set[str]) -> list[Document]:
         """The node's attachments of CSI volumes, except those of the pods that stay."""
-        if self.has_returned:  # its agent detaches them
+        if self.is_running:  # its agent detaches them
             return []
         pods = [pod for pod in self.objects.pods if pod["spec"].get("nodeName") == self.node]
         staying = [
@@ -144,72 +149,88 @@ async def make_plan(client: AsyncClient, repository: Repository, request: pb.Rec
     if not survey.is_known:
         raise BackupError(f'there is no node "{name}", and no pod or volume is left of it: see `steer get nodes`')
     listing = await list_volumes(client)
-    recovery = Recovery(name, objects, survey, warnings=[*_check_flags(request, objects, survey)])
+    recovery = Recovery(name, objects, survey)
     try:
         check_dead(nodes.get(name))
         if name in nodes and name not in listing.unsearched:
             raise _alive(name, "is not Ready, but its agent answers")
     except BackupError as error:
-        if not any(group.must_finish for group in survey.groups):
-            raise BackupError(". ".join([str(error), *_advice_for_running_node(survey, name)])) from None
-        recovery.has_returned = True
-        recovery.survey = survey = _only_begun(survey, name)
-    recovery.warnings += survey.warnings
+        if not runningnode.has_work(survey):
+            raise BackupError(". ".join([str(error), *runningnode.advice(survey, name)])) from None
+        recovery.is_running = True
+        recovery.survey = survey = runningnode.narrowed(survey, name)
+    if request.only_missing_data and not recovery.is_running:
+        raise BackupError(
+            f"{name} has stopped answering since the plan was made, so nothing was changed. Repeat the command"
+        )
+    recovery.warnings += [*_check_flags(request, objects, survey), *survey.warnings]
+    for group in survey.groups:
+        recovery.groups.append(await _plan_group(recovery, group, listing, repository, request))
+    # A promotion takes seconds, and cannot choose its node. A restore may take hours.
+    recovery.groups.sort(key=lambda plan: (bool(plan.copies), plan.promotion is None))
     users = ClaimUsers(objects.pods, objects.workloads)
     finder = NodeFinder(client, objects.nodes, objects.volumes, users, lost_node=name)
     placer = Placer(client, listing, finder, set(request.start_empty))
-    holds = {claim_key(claim): decide(UseClaim(KubeObject.from_dict(claim))) for claim in objects.claims}
-    for group in survey.groups:
-        decision = await promotion.decide(group, listing, repository, request)
-        plan = await choose_data(group, repository, request, decision.promotion, has_returned=recovery.has_returned)
-        plan.problems |= decision.problems
-        plan.warnings += decision.warnings
-        for claim in plan.waiting:
-            if holds[claim.key] and not claim.is_held:
-                plan.problems[claim.key] = holds[claim.key]
-        if not plan.problems and any(not claim.is_unpinned for claim in plan.waiting):
-            try:
-                if plan.promotion:
-                    plan.warnings += await placer.place_at_copy(group, _sizes(plan), plan.promotion.node)
-                    plan.node = plan.promotion.node
-                else:
-                    plan.node = await placer.place(group, _sizes(plan))
-            except BackupError as error:
-                plan.block(str(error))
-        recovery.groups.append(plan)
+    for plan in recovery.groups:
+        await _place(plan, placer)
         recovery.warnings += [*plan.warnings, *_newer_data(plan, listing)]
-    if name in nodes and not recovery.has_returned:
-        recovery.warnings += _tolerating_pods(recovery)
+    if name in nodes and not recovery.is_running:
+        recovery.warnings += [*_tolerating_pods(recovery), *_unprotected_claims(recovery)]
+        recovery.last_contact = await _last_contact(client, nodes[name])
     return recovery
 
 
-def _only_begun(survey: Survey, node: str) -> Survey:
-    groups = [group for group in survey.groups if group.must_finish]
-    keys = {claim.key for group in groups for claim in group.claims}
-    warning = (
-        f"{node} has returned, but an interrupted recovery has switched some claims of a pod already. Only these pods' "
-        f"claims are recovered. Their copies on {node} are kept"
-    )
-    return replace(
-        survey, groups=groups, pods=[pod for pod in survey.pods if claims_of(pod) & keys], warnings=[warning]
-    )
+async def _plan_group(
+    recovery: Recovery, group: Group, listing: Listing, repository: Repository, request: pb.RecoverNodeRequest
+) -> GroupPlan:
+    """Choose a group's data."""
+    if recovery.is_running and (problems := runningnode.problems(group, recovery.node)):
+        return GroupPlan(group, problems=problems)
+    decision = await promotion.decide(group, listing, repository, request)
+    has_returned = recovery.is_running and group.must_finish
+    plan = await choose_data(group, repository, request, decision.promotion, has_returned=has_returned)
+    plan.problems |= decision.problems
+    plan.warnings += decision.warnings
+    documents = {claim_key(claim): claim for claim in recovery.objects.claims}
+    for claim in plan.waiting:
+        if not claim.is_held and (hold := decide(UseClaim(KubeObject.from_dict(documents[claim.key])))):
+            plan.problems[claim.key] = hold
+    return plan
 
 
-def _advice_for_running_node(survey: Survey, node: str) -> Iterator[str]:
-    for group in survey.groups:
-        if moved := [claim.key for claim in group.claims if claim.moved_to]:
-            yield (
-                f"An interrupted recovery has moved {', '.join(moved)}, but not its pod's other claims, so that pod "
-                f"cannot start. `steer volume list` shows how to switch back to the copies on {node}"
-            )
-        for claim in group.claims:
-            namespace, _, name = claim.key.partition("/")
-            if claim.is_held and not claim.moved_to:
-                command = shell_command("steer annotate pvc {} {}-", name, SWAPPING, namespace=namespace)
-                yield f"An interrupted recovery still holds {claim.key}. To use its data on {node}, run `{command}`"
-            elif not claim.moved_to and volume_state(claim.volume) == State.LOST:
-                command = shell_command("steer backup restore --claim {}", claim.key)
-                yield f"{node} does not find the data of {claim.key}. If it is gone, run `{command}`"
+async def _place(plan: GroupPlan, placer: Placer) -> None:
+    if plan.problems or all(claim.is_unpinned for claim in plan.waiting):
+        return
+    try:
+        if plan.promotion:
+            plan.warnings += await placer.place_at_copy(plan.group, _sizes(plan), plan.promotion.node)
+            plan.node = plan.promotion.node
+        else:
+            plan.node = await placer.place(plan.group, _sizes(plan))
+    except BackupError as error:
+        plan.block(str(error))
+
+
+async def _last_contact(client: AsyncClient, node: Node) -> str:
+    """Return the time of a dead node's last heartbeat, or "" if it is unknown."""
+    with ignoring("NotFound", "Forbidden"):
+        lease = await client.get("coordination.k8s.io/v1/Lease", node.name, LEASE_NAMESPACE)
+        return str(lease["spec"].get("renewTime", ""))
+    return ""
+
+
+def _unprotected_claims(recovery: Recovery) -> Iterator[str]:
+    """Yield a warning for the claims on other nodes whose failover copies are on the dead node."""
+    node, claims = recovery.node, []
+    for volume in compare(recovery.objects.volumes, recovery.objects.nodes, {}):
+        if volume.phase == "Bound" and annotations_of(volume.document).get(failover.NODE) == node != volume.node:
+            claims.append(volume.claim)
+    if claims:
+        yield (
+            f"the failover copies of {', '.join(sorted(claims))} are on {node}, so these claims have no protection now. "
+            f"They get it back when {node} returns. If it is gone for good, run "
+            f"`{shell_command('steer delete node {}', node)}`, and other nodes make new copies"
+        )
 
 
 def _tolerating_pods(recovery: Recovery) -> Iterator[str]:
@@ -236,7 +257,7 @@ def _check_flags(request: pb.RecoverNodeRequest, objects: Objects, survey: Surve
             if key not in map(claim_key, objects.claims):
                 choices = ", ".join(sorted(waiting)) or "none"
                 raise BackupError(f"{flag}: there is no claim {key}. The claims on {request.node}: {choices}")
-            yield f"the claim {key} is not on {request.node}, so it keeps its data despite {flag}"
+            yield f"the claim {key} is not recovered from {request.node}, so it keeps its data despite {flag}"
 
 
 async def choose_data(

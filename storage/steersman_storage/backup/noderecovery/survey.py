@@ -17,7 +17,7 @@ from steersman.document import Document, annotations_of
 from steersman.types import Pod
 from steersman_common.backups.savedobjects import controller_of, is_ephemeral_claim
 from steersman_common.volumes import local
-from steersman_common.volumes.data import SWAPPING, belongs_to, is_provisioned
+from steersman_common.volumes.data import SWAPPING, State, belongs_to, is_provisioned, volume_state
 from steersman_common.volumes.listing import compare
 from steersman_storage.backup.selection import claim_key
 from steersman_storage.volumes.companions import ClaimUsers, claims_of, is_finished, linked
@@ -63,6 +63,11 @@ class Claim:
     moved_to: str = ""
     is_unpinned: bool = False
     is_held: bool = False
+
+    @property
+    def is_missing(self) -> bool:
+        """Whether it still belongs to the node, which has reported its data as missing."""
+        return not self.moved_to and volume_state(self.volume) == State.LOST
 
 
 @dataclass(slots=True)

@@ -3,7 +3,8 @@
 import pytest
 
 from control.member.volumecopies import LOST, hold_of, narrowed, other_copy
-from steersman_common.volumes import local
+from steersman_common.volumes import failover, local
+from steersman_common.volumes.lineage import PREDECESSORS
 from steersman_common.volumes.listing import Disks, join
 from steersman_common.wellknown import HOSTNAME
 
@@ -58,10 +59,35 @@ def test_an_older_unrelated_or_unused_copy_holds_nothing(other):
     assert (other_copy(listing, volume), hold_of(listing, CLAIM)) == ("", "")
 
 
-def test_a_copy_that_the_claim_is_known_to_have_left_is_only_reported():
-    listing, volume = listing_of(copy("a", uid="own"), copy("a", changed=True), HAS_DATA | {local.LEFT_ON: "n2"})
+FAILED_OVER = HAS_DATA | {local.LEFT_ON: "n2", PREDECESSORS: "first epoch-1", failover.EPOCH: "epoch-2"}
+
+
+@pytest.mark.parametrize("description", [{"uid": "first"}, {"path": "/v/pvc-9", "failoverCopy": "pvc-1/epoch-1"}])
+def test_a_copy_that_nothing_has_used_since_the_volume_replaced_it_is_only_reported(description):
+    listing, volume = listing_of(copy("a", uid="own"), copy("a", changed=True, **description), FAILED_OVER)
     assert other_copy(listing, volume)
     assert not hold_of(listing, CLAIM)
+
+
+def test_a_volume_that_has_failed_back_to_a_node_that_it_once_left_is_held():
+    listing, _ = listing_of(copy(uid="own"), copy(uid="third"), FAILED_OVER)
+    assert "`steer volume adopt pvc-1 --node=n2 --claim db -n shop`" in hold_of(listing, CLAIM)
+
+
+@pytest.mark.parametrize("description", [{}, {"failoverCopy": "pvc-1/epoch-2"}, {"failoverCopy": "pvc-1/epoch-3"}])
+def test_a_copy_under_another_name_holds_the_claim(description):
+    listing, _ = listing_of(copy(uid="own"), copy(path="/v/pvc-9", **description), FAILED_OVER)
+    assert "second claim" in hold_of(listing, CLAIM)
+
+
+def test_the_hold_recommends_no_copy_that_may_be_outdated():
+    renamed = copy("a", changed=True, path="/v/pvc-9").volumes
+    listing, _ = listing_of(copy("a", uid="own"), Disks([*copy("a", changed=True).volumes, *renamed]))
+    assert "--claim" not in hold_of(listing, CLAIM)
+    known = copy("a", changed=True, uid="first").volumes
+    listing, _ = listing_of(copy("a", uid="own"), Disks([*known, *renamed]), FAILED_OVER)
+    assert "adopt pvc-9" in hold_of(listing, CLAIM)
+    assert "adopt pvc-1" not in hold_of(listing, CLAIM)
 
 
 def test_a_claim_that_was_pending_does_not_start_empty_on_another_node():

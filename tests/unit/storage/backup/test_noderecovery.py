@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 import shutil
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
 from steersman.v1 import cluster_pb2 as pb
 from steersman.v1 import scheduling_pb2
-from steersman_common.volumes import local
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import SWAPPING
 from steersman_common.volumes.listing import ORPHANED, Listing, Volume
 from steersman_storage.backup.catalog import Manifest, Part, SavedVolume
@@ -62,6 +63,9 @@ class Cluster:
 
     async def unary(self, _service, _method, _request, timeout) -> scheduling_pb2.FitResponse:
         return scheduling_pb2.FitResponse(nodes=list(self.spare), refused="Insufficient cpu")
+
+    async def get(self, _kind, _name, _namespace) -> dict:
+        return {"spec": {}}  # the node's Lease
 
     async def plan(self, name: str = "a", repository=None, **request) -> pb.NodeRecoveryPlan:
         recovery = await planning.make_plan(self, repository or self, pb.RecoverNodeRequest(node=name, **request))
@@ -125,6 +129,14 @@ async def test_a_pods_claims_go_to_one_node_that_has_room_for_all(cluster):
     cluster.objects.pods.append(pod("db", "data", "wal"))
     cluster.spare["c"] = 200 * MB
     assert await cluster.actions() == {"data": "Restore c", "wal": "Restore c", "db": "Replace"}
+
+
+async def test_a_promotion_does_not_wait_behind_a_restore(cluster):
+    cluster.add_claim("archive")
+    cluster.add_claim("db", size=0)["metadata"]["annotations"] |= {failover.NODE: "b", failover.EPOCH: "e1"}
+    copy = failover.FailoverCopy("db", "/volumes/db", "e1", 1, "2026-01-01T00:00:00Z")
+    cluster.listing = replace(cluster.listing, nodes=frozenset("abc"), failover_copies={"b": [copy]})
+    assert [claim.name for claim in (await cluster.plan()).claims] == ["shop/db", "shop/archive"]
 
 
 async def test_room_is_promised_only_once(cluster):

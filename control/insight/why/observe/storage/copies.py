@@ -14,7 +14,8 @@ from steersman.answers import Finding
 from steersman.document import annotations_of
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolumeClaim
-from steersman_common.volumes import failover
+from steersman_common.nodes.recovery import recover_command
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.copies import Copy, copies_of, rescue_command
 from steersman_common.volumes.lineage import Relation
 from steersman_common.volumes.listing import (
@@ -87,6 +88,8 @@ def _unclaimed(view: View, namespace: str, claim: str, volume_name: str = "") ->
 
 def of_lost_claim(view: View, claim: PersistentVolumeClaim) -> tuple[str, Remedy] | None:
     """Say where a copy of a claim's missing data is, and how to get it. Return None if none was found."""
+    if failover_copy := _failover_remedy(view, claim):
+        return failover_copy
     copies = _unclaimed(view, claim.namespace, claim.name, claim.spec.volume_name)
     if not copies:
         return None
@@ -97,6 +100,19 @@ def of_lost_claim(view: View, claim: PersistentVolumeClaim) -> tuple[str, Remedy
     where = f"{place} has a copy, the {volume.status.lower()} volume {volume.name}"
     text = "get that copy in a second claim, and check it before you restore a backup or accept the loss"
     return where, Advice(text, rescue_command(volume), volume.claim.rpartition("/")[0])
+
+
+def _failover_remedy(view: View, claim: PersistentVolumeClaim) -> tuple[str, Remedy] | None:
+    """A failover copy continues the claim's own history, so it comes before any orphan."""
+    volume = view.get(VOLUMES, "", claim.spec.volume_name)
+    if not volume or not failover.current_copy(volume, _listing(view).failover_copies):
+        return None
+    annotations = annotations_of(volume)
+    text = "give the claim its failover copy, which lacks the last writes"
+    if annotations.get(local.PROBLEM_REASON) == local.DISK_UNAVAILABLE:
+        text = f"mount the disk, which loses nothing. If the disk is dead, {text}"
+    remedy = Advice(text, recover_command(annotations[local.SELECTED_NODE]))
+    return f"node {annotations[failover.NODE]} has its failover copy", remedy
 
 
 def findings(view: View, claim: PersistentVolumeClaim) -> Iterator[Finding]:

@@ -34,11 +34,8 @@ def test_the_claim_is_fine_and_the_answer_quotes_the_condition(reason: str, heal
     assert "the copy on n2 is old" in answer.cause
 
 
-@pytest.mark.parametrize(("epoch", "is_named"), [("present", True), ("earlier", False)])
-def test_a_dead_nodes_claim_has_the_time_of_its_failover_copy(epoch: str, is_named: bool) -> None:
-    world = Scene()
-    world.put(node("node-1"))
-    world.put(node("node-2", ready=False))
+def put_volume(world: Scene, more: dict[str, str]) -> None:
+    """Add a volume on node-2, whose failover copy is on node-1."""
     annotations = {
         local.PROVISIONED_BY: local.PROVISIONER,
         local.SELECTED_NODE: "node-2",
@@ -51,8 +48,16 @@ def test_a_dead_nodes_claim_has_the_time_of_its_failover_copy(epoch: str, is_nam
         "capacity": {"storage": "1Gi"},
         "nodeAffinity": {"required": {"nodeSelectorTerms": [host]}},
     }
-    metadata = {"name": "v", "annotations": annotations}
+    metadata = {"name": "v", "annotations": annotations | more}
     world.put({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec})
+
+
+@pytest.mark.parametrize(("epoch", "is_named"), [("present", True), ("earlier", False)])
+def test_a_dead_nodes_claim_has_the_time_of_its_failover_copy(epoch: str, is_named: bool) -> None:
+    world = Scene()
+    world.put(node("node-1"))
+    world.put(node("node-2", ready=False))
+    put_volume(world, {})
     world.put(claim("") | {"status": {"phase": "Bound"}})
     copy = {"volume": "v", "path": "/v/v", "epoch": epoch, "number": 7, "time": "2026-01-01T11:59:40Z"}
     world.agents.replies[ListVolumes] = {"volumes": [], "failoverCopies": [copy]}
@@ -77,3 +82,20 @@ def test_a_claim_of_the_missing_class_leads_to_the_nodes() -> None:
     world = Scene()
     world.put(claim("") | {"spec": {"storageClassName": failover.CLASS}, "status": {"phase": "Pending"}})
     assert b"steer doctor" in world.why("PersistentVolumeClaim", "data").encode()
+
+
+@pytest.mark.parametrize("reason", ["", local.DISK_UNAVAILABLE])
+def test_missing_data_leads_to_the_failover_copy_and_not_to_an_older_orphan(reason: str) -> None:
+    world = Scene()
+    world.put(node("node-1"))
+    world.put(node("node-2"))
+    put_volume(world, {local.PROBLEM: local.DATA_MISSING, local.PROBLEM_REASON: reason})
+    missing = {"type": local.DATA_MISSING, "status": "True", "message": "The volume's data is missing"}
+    world.put(claim("") | {"status": {"phase": "Bound", "conditions": [missing]}})
+    copy = {"volume": "v", "path": "/v/v", "epoch": "present", "number": 7, "time": "2026-01-01T11:59:40Z"}
+    orphan = {"path": "/v/old", "claim": "default/data", "dataId": "v", "uid": "earlier"}
+    world.agents.replies[ListVolumes] = {"volumes": [orphan], "failoverCopies": [copy]}
+    answer = world.why("PersistentVolumeClaim", "data")
+    assert "node node-1 has its failover copy" in answer.cause
+    assert b"steer node recover node-2" in answer.encode()
+    assert (b"which loses nothing" in answer.encode()) == bool(reason)
