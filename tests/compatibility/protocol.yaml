@@ -633,8 +633,10 @@ steersman.v1.NodeRecoveryPlan.Workload.pods: 4 uint32
 steersman.v1.NodeRecoveryPlan.Workload.uid: 3 string
 steersman.v1.NodeRecoveryPlan.attachments: 3 repeated string
 steersman.v1.NodeRecoveryPlan.claims: 1 repeated steersman.v1.NodeRecoveryPlan.Claim
+steersman.v1.NodeRecoveryPlan.last_contact: 10 string
 steersman.v1.NodeRecoveryPlan.node_exists: 6 bool
 steersman.v1.NodeRecoveryPlan.node_has_returned: 7 bool
+steersman.v1.NodeRecoveryPlan.node_is_running: 9 bool
 steersman.v1.NodeRecoveryPlan.pods: 2 repeated steersman.v1.NodeRecoveryPlan.Pod
 steersman.v1.NodeRecoveryPlan.takes_named_backups: 8 bool
 steersman.v1.NodeRecoveryPlan.warnings: 5 repeated string
@@ -765,6 +767,7 @@ steersman.v1.RecoverNodeRequest.dry_run: 3 bool
 steersman.v1.RecoverNodeRequest.id: 1 string
 steersman.v1.RecoverNodeRequest.named_backups: 6 repeated steersman.v1.RecoverNodeRequest.NamedBackupsEntry
 steersman.v1.RecoverNodeRequest.node: 2 string
+steersman.v1.RecoverNodeRequest.only_missing_data: 7 bool
 steersman.v1.RecoverNodeRequest.start_empty: 4 repeated string
 steersman.v1.RemoveMemberRequest.name: 1 string
 steersman.v1.RenewExpiredRequest.certificate_pem: 1 bytes
