@@ -134,7 +134,10 @@ class NodeFinder:
             if error.reason not in ("Forbidden", "MethodNotAllowed"):
                 raise
             names, refusal = self.last_resorts(claims), "No other node is Ready"
-            doubt = f"the scheduler cannot be asked ({error.message})"
+            if pods:
+                doubt = f"the scheduler cannot be asked ({error.message})"
+            else:
+                names = [name for name in names if not self.nodes[name].spec.taints] or names
         else:
             names = list(answer.nodes) if pods else sorted(answer.nodes)
             refusal = answer.refused.rstrip(".") or f"It fits only on {', '.join(names)}"
