@@ -14,7 +14,7 @@ from lab.drill.applications import BUSYBOX, stateful_set
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman_common.volumes import local
-from steersman_common.volumes.lineage import LINEAGE
+from steersman_common.volumes.lineage import LINEAGE, PREDECESSORS
 from steersman_common.volumes.listing import Volume
 from steersman_storage.volumes import transfer
 from steersman_storage.volumes.listing import list_volumes
@@ -127,6 +127,8 @@ class Claim:
         annotations = volume["metadata"]["annotations"] | {local.ACTUAL_CAPACITY: "reported later"}
         if LINEAGE in annotations:
             annotations[LINEAGE] = len(annotations[LINEAGE])  # its versions are random
+        if PREDECESSORS in annotations:
+            annotations[PREDECESSORS] = len(annotations[PREDECESSORS].split())
         return {
             "copies": [(copy.node, self.files(copy.node)) for copy in self.copies()],
             "policy": volume["spec"]["persistentVolumeReclaimPolicy"],
