@@ -11,6 +11,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO, Final
 
+from node.volumes import speciallinks
 from node.volumes.longpaths import LongPaths
 from steersman._streamframes import FRAME_BYTES, enlarge_pipe
 from steersman_common.volumes import archives
@@ -29,11 +30,12 @@ def packing(
     With `names`, it has only these entries. tar would follow a link that replaces a directory, so nothing may change.
     """
     command = archives.create_command(source, block=block) if names is None else archives.create_listed_command(source)
+    inodes = {} if block else speciallinks.find(source)
     with os.fdopen(os.memfd_create("names"), "w+b") as name_list:
         name_list.writelines(name + b"\0" for name in names or ())
         name_list.seek(0)
         with _tar(command, changed, name_list) as (_, output):
-            yield iter(lambda: output.read(CHUNK), b"")
+            yield speciallinks.linked(output, inodes, CHUNK) if inodes else iter(lambda: output.read(CHUNK), b"")
 
 
 @contextmanager

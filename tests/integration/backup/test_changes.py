@@ -43,6 +43,10 @@ ln -s program link; ln -P link same-link; mknod device c 1 3
 for name in holes "$(printf 'holes\377\n')" "$(printf 'holes%0200d')"; do truncate -s 10M "$name"; echo x >>"$name"; done
 cd ..; name=z$(printf '%0250d'); for _ in {{1..13}}; do mkdir $name; cd $name; done; echo deep >file; ln file link
 """
+LINKED_SPECIAL_FILES = r"""
+mkdir a; head -c 700000 /dev/urandom >a/file; truncate -s 5M a/sparse; mknod device c 1 3; ln device a/device
+mkfifo fifo alone; ln fifo "a/$(printf 'x\377\n%0200d')"; ln fifo "$(printf 'z\377')"; ln fifo größe; chown 70:71 fifo
+"""
 NET_RAW = struct.pack("<5I", 0x02000001, 1 << 13, 0, 0, 0)
 ACL_ENTRIES = ((1, 7, -1), (2, 5, 70), (4, 5, -1), (16, 5, -1), (32, 0, -1))  # u::rwx,u:70:rx,g::rx,m::rx,o::-
 ACL = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in ACL_ENTRIES)
@@ -94,6 +98,16 @@ async def test_reused_files_keep_their_own_attributes_and_holes(host: TransferHo
     for restored in (await volume.restored(last), volume.restored_by_hand(last)):
         assert describe(restored) == volume.expected[last]
         assert [path.stat().st_blocks < 100 for path in restored.rglob("holes*")] == [True] * 3
+
+
+async def test_hard_links_between_fifos_and_devices_are_kept(host: TransferHost, restic: Restic) -> None:
+    volume = Volume(host, restic, watched=True)
+    volume.shell(LINKED_SPECIAL_FILES)
+    volume.settle()
+    for _ in ("all files", "only changes"):
+        last = await volume.back_up_and_record()
+        await volume.assert_restores(last)
+    assert describe(volume.restored_by_hand(last)) == volume.expected[last]
 
 
 @pytest.mark.slow
