@@ -44,4 +44,5 @@ namespacecopy.py adapts saved objects for a namespace copy, which must not act o
 helm.py         does the same inside Helm's release records
 noderecovery/   restores a dead node's claims on other nodes, in the leader
 leaderjobs.py   the leader's child process, for scheduled backups and recoveries
+sftp.py         its one connection to an SFTP server
 """

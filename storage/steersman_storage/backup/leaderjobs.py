@@ -39,7 +39,7 @@ from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.job import STOP_S, WRITABLE_DIRECTORY, Report, Request, sftp_server
 from steersman_common.backups.results import OPT_OUT
 from steersman_common.backups.retention import Retention
-from steersman_storage.backup import catalog, ownership, pruning, room, rotation, verification
+from steersman_storage.backup import catalog, ownership, pruning, room, rotation, sftp, verification
 from steersman_storage.backup.create import Creator
 from steersman_storage.backup.noderecovery.job import StepReporter, recover
 from steersman_storage.backup.restic import BackupError, Restic
@@ -52,13 +52,6 @@ NICENESS: Final = 5
 OOM_SCORE: Final = 500  # the kernel kills a backup before a member
 RECORDS: Final = "restic-runs"  # in the data directory, because the member has no other that outlives it
 MAX_MESSAGES: Final = 10  # the most warnings or failures that the stored status lists
-SSH_OPTIONS: Final = (
-    "BatchMode=yes",
-    "IdentitiesOnly=yes",
-    "StrictHostKeyChecking=yes",
-    "ConnectTimeout=20",
-    "ServerAliveInterval=60",
-)
 SHARED_DIRECTORY: Final = (
     "Any member may make the backup, so every control host must have the same file system mounted there. Otherwise use "
     "S3 or SFTP"
@@ -109,6 +102,7 @@ def main() -> None:
     except KeyboardInterrupt:
         result.error = "the backup process was told to stop"
     finally:
+        sftp.close(Path(request.directory))
         shutil.rmtree(request.directory, ignore_errors=True)  # the member cannot clean up if it was killed
     result.warnings.extend(_limited(reporter.warnings))
     _send(Report(result=result.SerializeToString()))
@@ -154,12 +148,13 @@ def _restic(job: pb.BackupJob, request: Request, reporter: Progress) -> Restic:
     flags = [f"--cacert={_private_file(directory / 's3-ca.pem', credentials.ca_pem)}"] if credentials.ca_pem else []
     if server:
         account, port = server
-        options = (
-            *SSH_OPTIONS,
-            f"IdentityFile={_private_file(directory / 'ssh-key', credentials.ssh_key)}",
-            f"UserKnownHostsFile={_private_file(directory / 'known-hosts', credentials.ssh_known_hosts)}",
-        )
-        ssh_config = _private_file(directory / "ssh-config", "\n".join(options).encode())
+        key = _private_file(directory / "ssh-key", credentials.ssh_key)
+        known_hosts = _private_file(directory / "known-hosts", credentials.ssh_known_hosts)
+        ssh_config = _private_file(directory / "ssh-config", sftp.configuration(directory, key, known_hosts))
+        if not sftp.can_share(directory):
+            reporter.warn(
+                f"each step logs in to {account} again, because the path {directory} is too long: shorten TMPDIR"
+            )
         flags.append(f"--option=sftp.command=ssh -F {ssh_config} -p {port} {account} -s sftp")
     records = Path(request.data_dir, RECORDS)
     restic = Restic(repository, None, flags, reporter.warn, scope=job.status.tag, records=records)
