@@ -233,6 +233,7 @@ steer backup prune --keep-daily: {takes: integer range}
 steer backup prune --keep-deleted: {takes: duration, default: 720h}
 steer backup prune --keep-monthly: {takes: integer range}
 steer backup prune --keep-weekly: {takes: integer range}
+steer backup prune --of-cluster: {takes: text, repeatable: true}
 steer backup prune --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup prune --password-file: {takes: file}
 steer backup prune --repo: {takes: text}

@@ -932,6 +932,7 @@ steersman.v1.VolumesReady.live_reason: 1 string
 steersman.v1.VolumesReady.plain_reasons: 13 repeated steersman.v1.VolumesReady.PlainReasonsEntry
 steersman.v1.VolumesReady.wants_stamps: 11 bool
 steersman.v1.VolumesStart.Mode.EXPORT: '1'
+steersman.v1.VolumesStart.Mode.EXPORT_STEPS: '5'
 steersman.v1.VolumesStart.Mode.EXPORT_UNUSED: '2'
 steersman.v1.VolumesStart.Mode.IMPORT: '3'
 steersman.v1.VolumesStart.Mode.IMPORT_OVERWRITE: '4'
@@ -939,6 +940,7 @@ steersman.v1.VolumesStart.Mode.MODE_UNSPECIFIED: '0'
 steersman.v1.VolumesStart.hold: 5 bool
 steersman.v1.VolumesStart.lineage: 11 string
 steersman.v1.VolumesStart.max_freeze_seconds: 4 uint32
+steersman.v1.VolumesStart.max_steps: 20 uint32
 steersman.v1.VolumesStart.mode: 3 steersman.v1.VolumesStart.Mode
 steersman.v1.VolumesStart.node: 1 string
 steersman.v1.VolumesStart.renames_orphan: 12 bool

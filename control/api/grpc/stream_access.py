@@ -50,7 +50,8 @@ def access_of(start: StreamFrame, caller: Caller) -> Access:
         case "volumes":
             # These verbs are separate, so that a role that may `get` everything cannot read volume data.
             volumes = start.volumes
-            verb = "export" if volumes.mode in (volumes.EXPORT, volumes.EXPORT_UNUSED) else "import"
+            exports = (volumes.EXPORT, volumes.EXPORT_UNUSED, volumes.EXPORT_STEPS)
+            verb = "export" if volumes.mode in exports else "import"
             return Access(verb, "", "nodes", "", volumes.node, "volumes")
     if not caller.is_member:
         raise ApiError("Forbidden", "only members may call Inspect: use `steer why`")

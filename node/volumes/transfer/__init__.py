@@ -3,6 +3,7 @@
 export.py     a point-in-time copy of volumes that are in use
 volumecopy.py the copy of one of them
 changes.py    finds the files that an earlier backup already has
+steps.py      sends files ahead, in several copies, if the disk has no space for one copy
 restore.py    a new volume that replaces the old one when it is complete
 streams.py    serves the call `Streams.Volumes` with these
 

@@ -81,6 +81,19 @@ class Layer(NamedTuple):
     files: Sequence[stamps.File]
     omits_files: bool
 
+    def only(self, chosen: Container[bytes]) -> Layer:
+        """Return a layer of just the files with these stamps, known or not. It has no directories."""
+        files = [file for file in self.files if file.stamp in chosen]
+        return Layer([file.name for file in files], sum(file.size for file in files), files, omits_files=True)
+
+
+class Inode(NamedTuple):
+    """A regular file with the stamps of all of its names. `size` estimates their bytes in an archive."""
+
+    changed_at: float
+    size: int
+    stamps: Sequence[bytes]
+
 
 def scan(directory: Path, *, may_change: bool = False) -> Scan:
     """List a volume without opening its files. Raises NotComparableError, OSError.
@@ -150,6 +163,20 @@ def layer_of(found: Scan, known: Container[bytes]) -> Layer:
         names.append(entry.name)
         total += size
     return Layer(names, total, files, omits_files=len(names) < len(found.entries))
+
+
+def unknown_inodes(found: Scan, known: Container[bytes]) -> list[Inode]:
+    """Return the files that have a stamp, but not a known one."""
+    entries = {entry.name: entry for entry in found.entries}
+    links = defaultdict[bytes, list[stamps.File]](list)
+    for file in layer_of(found, known).files:
+        if file.stamp not in known:
+            links[entries[file.name].linked_inode or file.name].append(file)
+    inodes = []
+    for files in links.values():
+        size = sum(file.size for file in files)
+        inodes.append(Inode(entries[files[0].name].changed_at, size, [file.stamp for file in files]))
+    return inodes
 
 
 def _hashes_of_links(entries: Sequence[Entry]) -> Mapping[bytes, bytes]:

@@ -4,7 +4,7 @@ A disk image's file system is frozen. A directory or a block volume has no file 
 are paused instead. All volumes of one export are frozen together, because a database may keep its log on a second volume.
 
 Where no such copy is possible, the volumes themselves are read, and `Sources.live_reason` says why.
-That is the case on shared storage, and if the copy does not fit into the free space (`room`).
+That is the case on shared storage, and if the copy does not fit into the free space (`room`), even after `steps`.
 It also says so if something that was not paused could write during the copy. Such a live copy has all files, and no stamps.
 """
 
@@ -97,25 +97,39 @@ class _TornError(Exception):
 
 
 @contextmanager
-def _copied(
-    volumes: Sequence[PersistentVolume], pod_cgroups: CgroupsOf, notes: Path, limit_s: int, room: Room, known: Known
-) -> Iterator[Sources]:
+def planning(
+    volumes: Sequence[PersistentVolume], notes: Path, room: Room, known: Known
+) -> Iterator[tuple[list[VolumeCopy], Allowance]]:
+    """Yield copies that have not been taken yet, and delete them when the block ends. Raises NoRoomError, OSError."""
     with ExitStack() as cleanup:
-        snapshots = {volume.name: cleanup.enter_context(snapshot_place(volume)) for volume in volumes}
+        snapshots = {}
+        for volume in volumes:
+            snapshots[volume.name] = cleanup.enter_context(snapshot_place(volume))
         directories = [provisioned.path_of(volume).parent for volume in volumes if snapshots[volume.name] is None]
         allowance = cleanup.enter_context(room.writing(directories))
+        planned = []
         with allowance.enforced():
-            planned = []
             for volume in volumes:
                 original = provisioned.path_of(volume)
                 place = cleanup.enter_context(staging.staged(original, "backup", notes))
                 archive_place = cleanup.enter_context(staging.staged(original, "layer", notes))
                 planned.append(VolumeCopy(volume, place, archive_place, known.get(volume.name), snapshots[volume.name]))
+        yield planned, allowance
+
+
+@contextmanager
+def _copied(
+    volumes: Sequence[PersistentVolume], pod_cgroups: CgroupsOf, notes: Path, limit_s: int, room: Room, known: Known
+) -> Iterator[Sources]:
+    with planning(volumes, notes, room, known) as (planned, allowance):
+        with allowance.enforced():
             _prepare(planned, room)
-            live_reason = _copy_frozen(planned, pod_cgroups, notes, limit_s, allowance)
+            live_reason = copy_frozen(planned, pod_cgroups, notes, limit_s, allowance)
             if live_reason and any(copy.is_archive for copy in planned):
                 raise _TornError(live_reason)
-            paths = [copy.open() for copy in planned]
+            paths = []
+            for copy in planned:
+                paths.append(copy.open())
         layers = {copy.volume.name: copy.layer for copy in planned if copy.layer and not live_reason}
         reasons = {copy.volume.name: copy.plain_reason for copy in planned if copy.plain_reason}
 
@@ -146,7 +160,7 @@ def _prepare(planned: Sequence[VolumeCopy], room: Room) -> None:
             )
 
 
-def _copy_frozen(
+def copy_frozen(
     planned: Sequence[VolumeCopy], pod_cgroups: CgroupsOf, notes: Path, limit_s: int, allowance: Allowance
 ) -> str:
     """Copy the volumes. Returns why the copies may not be from one moment, or ""."""

@@ -26,7 +26,7 @@ from node.volumes import archives, inventory, lineage, pathusers, provisioned
 from node.volumes.filecopy import Check
 from node.volumes.lineage import Stage
 from node.volumes.room import Room
-from node.volumes.transfer import export
+from node.volumes.transfer import export, steps
 from node.volumes.transfer.restore import DataExistsError, Restore, Target
 from node.volumes.trash import Trash
 from steersman.types.core import Pod
@@ -129,6 +129,8 @@ class VolumeStreams:
         with self._exclusive({provisioned.path_of(volume) for volume in volumes}):
             if start.mode in (start.EXPORT, start.EXPORT_UNUSED):
                 self._export(start, volumes, peer)
+            elif start.mode == start.EXPORT_STEPS:
+                self._export_steps(start, volumes, peer)
             elif start.mode in (start.IMPORT, start.IMPORT_OVERWRITE) and len(volumes) == 1:
                 self._import(start, volumes[0], peer)
             else:
@@ -176,9 +178,11 @@ class VolumeStreams:
     def _export(self, start: pb.VolumesStart, volumes: Sequence[PersistentVolume], peer: _BlockingPeer) -> None:
         known = {}
         if start.wants_layers and start.mode == start.EXPORT:
-            peer.send(Frame(volumes_ready=pb.VolumesReady(wants_stamps=True)))
-            known = {volume.name: _receive_stamps(peer) for volume in volumes}
-        lineages = [self._lineage(start, volume) for volume in volumes if start.wants_lineage]
+            known = _ask_for_stamps(peer, volumes)
+        lineages = []
+        if start.wants_lineage:
+            for volume in volumes:
+                lineages.append(self._lineage(start, volume))
         opened: AbstractContextManager[export.Sources]
         if start.mode == start.EXPORT_UNUSED:
             opened = nullcontext(export.unused(volumes, self._notes))
@@ -196,6 +200,16 @@ class VolumeStreams:
             peer.send(Frame(volumes_ready=ready))
             for volume, path in zip(volumes, sources.paths, strict=True):
                 _send_volume(peer, volume, path, sources)
+
+    def _export_steps(self, start: pb.VolumesStart, volumes: Sequence[PersistentVolume], peer: _BlockingPeer) -> None:
+        def send(volume: PersistentVolume, sources: export.Sources) -> None:
+            peer.send(Frame(volumes_ready=pb.VolumesReady(layered=[volume.name])), sources.check)
+            _send_volume(peer, volume, sources.paths[0], sources)
+
+        export.unused(volumes, self._notes)
+        known = _ask_for_stamps(peer, volumes)
+        stepper = steps.Stepper(volumes, self._cgroups_of, self._notes, start.max_freeze_seconds, self._room, known)
+        stepper.run(start.max_steps, send)
 
     def _overwrite_request(self, volume: PersistentVolume) -> Overwrite:
         """Collect the current facts for the gate. Raises ConfigError if another command has created the volume."""
@@ -235,6 +249,14 @@ class VolumeStreams:
             finally:
                 self._trash.collect_replaced()
         peer.send(Frame(volume_end=pb.VolumeEnd(layout=layout, replaced=restore.replaced)))
+
+
+def _ask_for_stamps(peer: _BlockingPeer, volumes: Sequence[PersistentVolume]) -> dict[str, set[bytes]]:
+    peer.send(Frame(volumes_ready=pb.VolumesReady(wants_stamps=True)))
+    known = {}
+    for volume in volumes:
+        known[volume.name] = _receive_stamps(peer)
+    return known
 
 
 def _receive_stamps(peer: _BlockingPeer) -> set[bytes]:
@@ -277,8 +299,9 @@ def _unpack(peer: _BlockingPeer, target: Target, *, block: bool) -> None:
     target.check_room()
     with target.allowance.enforced(), archives.unpacking(target.directory, block=block) as write:
         while (frame := peer.receive(target.check_room)).WhichOneof("frame") == "stdin":
-            digest.update(frame.stdin)
-            write(frame.stdin)
+            chunk = frame.stdin  # each access copies it
+            digest.update(chunk)
+            write(chunk)
             target.check_room()
         if frame.volume_end.sha256 != digest.hexdigest():
             raise ConfigError("the archive is incomplete or damaged, so the volume was not changed")

@@ -55,6 +55,7 @@ class VolumeCopy:
 
     Attributes:
         layer: None if the copy has all files, and no stamps.
+        chosen: set it before `take` to copy only the files with these stamps.
         plain_reason: why there is no layer, although one was wanted.
         is_torn: something changed files that were not frozen while they were copied.
     """
@@ -74,6 +75,7 @@ class VolumeCopy:
         self.has_file_system = self._has_image and not provisioned.is_block(volume)
         self._snapshot = snapshot
         self.layer: changes.Layer | None = None
+        self.chosen: Container[bytes] | None = None
         self.plain_reason = ""
         self.is_torn = False
         self._image = provisioned.image_of(volume)
@@ -120,6 +122,8 @@ class VolumeCopy:
             self._known, self.plain_reason = None, str(error)
             return b""
         self.layer = changes.layer_of(found, self._known)
+        if self.chosen is not None:
+            self.layer = self.layer.only(self.chosen)
         return b"" if self.has_file_system else found.fingerprint()
 
     def take(self, check: filecopy.Check) -> None:

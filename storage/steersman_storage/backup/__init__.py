@@ -1,6 +1,7 @@
 """The implementation of `steer backup`. restic runs on the user's machine, and all data reaches it through the API.
 
 restic.py       runs restic
+snapshotlist.py keeps its list of snapshots
 errors.py       the errors of backups and of restic
 locks.py        decides whether a lock is dead
 runs.py         records our restic processes, which shows that one has ended
@@ -26,11 +27,16 @@ savedcopies.py  which copies of which data the backups have
 listing.py      the rows and the data of `steer backup list`
 choice.py       decides which copy of a claim is restored
 create.py       makes a backup
+clusterstate.py reads the control plane's state and the objects
+volumesaving.py saves the volumes, with their steps and hooks
+finishing.py    stores the manifest, and checks that the new backup is whole
+monitoring.py   records a backup's results in the cluster
 ancestry.py     records in volumes from which copies they descend
 selection.py    decides which volumes are saved, and which of them together
 consistency.py  decides whether a volume's copy is consistent
 hooks.py        runs the pods' pre-backup and post-backup hooks
 images.py       saves and restores the cluster's own images
+clusters.py     decides whose backups may be pruned
 expiry.py       decides which backups are too old
 pruning.py      asks the gate about each of them
 holders.py      the claims, volumes and trash that need backups

@@ -329,22 +329,20 @@ def finish(
     progress: Progress,
     *,
     lacks_only_volumes: bool = False,
+    stored: Sequence[Document] | None = None,
 ) -> Part:
-    """Store `cluster.tar`, which makes the backup visible."""
+    """Store `cluster.tar`, which makes the backup visible. `stored` has the earlier backups' snapshots, if they are known."""
     archive = archive_of({MANIFEST: msgspec.json.encode(manifest), **files})
     size = sum(part.index_size or part.size for part in manifest.parts) + len(archive)
     tags = [f"time={manifest.time}", f"status={manifest.status}", f"volumes={len(manifest.volumes)}", f"size={size}"]
     tags += [f"{TOTAL_TAG}={sum(part.size for part in manifest.parts) + len(archive)}"]
-    stored = restic.unscoped.snapshots(TAG, layers.TAG)
+    if stored is None:
+        stored = restic.unscoped.snapshots(TAG)
     earlier = (_order(s) + 1 for s in stored if s["hostname"] == manifest.cluster and "status" in tags_of(s))
     tags += [f"order={max([int(parse_time(manifest.time).timestamp()), *earlier])}"]
     tags += [LACKS_ONLY_VOLUMES] if lacks_only_volumes else []
     live = [f"{LIVE_TAG}.{volume.name}={volume.liveness}" for volume in manifest.volumes if volume.liveness]
     tags += [f"{LIVE_TAG}={len(live)}", *live] if len(live) <= MAX_LIVE_TAGS else []
-    if {part.file for part in manifest.parts} - set(archives_of(stored, manifest.id)) or manifest.id in lacking_layers(
-        stored
-    ):
-        raise BackupError(f"backup {manifest.id} was pruned while it was being made: repeat the command")
     with writing(restic, manifest, CLUSTER_FILE, progress, *tags) as writer:
         writer.write(archive)
     return writer.part

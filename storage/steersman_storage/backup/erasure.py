@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 
 from steersman.document import Document
@@ -22,8 +22,13 @@ UNUSED: Final = re.compile(r"unused size after prune: ([\d.]+) (B|[KMGT]iB)")
 UNITS: Final = ("B", "KiB", "MiB", "GiB", "TiB")
 
 
-def erase(restic: Restic, restic_snapshots: Sequence[Document], requests: Sequence[Prune], now: dt.datetime) -> None:
-    """Delete backups, and free the space that no backup uses. Raises BackupError, and deletes nothing if one is refused."""
+def erase(
+    restic: Restic, restic_snapshots: Sequence[Document], requests: Sequence[Prune], now: dt.datetime
+) -> list[str]:
+    """Delete backups, and free the space that no backup uses. Returns their IDs.
+
+    `restic_snapshots` are those of the clusters that are pruned. Raises BackupError, and deletes nothing if one is refused.
+    """
     for request in requests:
         if refusal := gate.decide(request):
             raise BackupError(f"backup {request.backup} must be kept, because {refusal}. No backup was deleted")
@@ -31,17 +36,20 @@ def erase(restic: Restic, restic_snapshots: Sequence[Document], requests: Sequen
     doomed = [snapshot for snapshot in restic_snapshots if tags_of(snapshot).get("backup") in backup_ids]
     # Manifests first: if this is interrupted, no listed backup lacks its archives.
     manifests = [snapshot["id"] for snapshot in doomed if "status" in tags_of(snapshot)]
-    archives = [snapshot["id"] for snapshot in doomed if "status" not in tags_of(snapshot)]
     _forget(restic, manifests)
-    _forget(restic, archives)
+    deleted = restic.when_unlocked(lambda: _forget_archives(restic, backup_ids))
+    if undeleted := sorted((backup_ids - deleted) & {backup.id for backup in catalog.summaries(doomed)}):
+        raise BackupError(f"restic could not delete the backups {', '.join(undeleted)}: repeat the command")
+    cluster_names = {snapshot["hostname"] for snapshot in restic_snapshots}
     try:
-        restic.when_unlocked(lambda: _forget_layers(restic, layers.needed_by(doomed), now))
+        restic.when_unlocked(lambda: _forget_layers(restic, layers.needed_by(doomed), cluster_names, now))
         _forget(restic, [snapshot["id"] for snapshot in ledger.snapshots(restic)[:-1]])
         free_space(restic)  # also if nothing has expired: an interrupted backup or prune leaves unused data
     except BackupError as error:
-        if not backup_ids:
+        if not deleted:
             raise
-        raise type(error)(f"these backups were deleted: {', '.join(sorted(backup_ids))}. But {error}") from None
+        raise type(error)(f"these backups were deleted: {', '.join(sorted(deleted))}. But {error}") from None
+    return sorted(deleted)
 
 
 def _forget(restic: Restic, snapshot_ids: Sequence[str]) -> None:
@@ -49,10 +57,23 @@ def _forget(restic: Restic, snapshot_ids: Sequence[str]) -> None:
         restic.run("forget", *snapshot_ids[start : start + FORGET_BATCH])
 
 
-def _forget_layers(restic: Restic, released: set[str], now: dt.datetime) -> None:
+def _forget_archives(restic: Restic, backup_ids: set[str]) -> set[str]:
+    """Return the backups that are gone. One that has a manifest by now was only slow, and stays. So this never waits."""
+    if not backup_ids:
+        return set()
+    stored = restic.snapshots(catalog.TAG)
+    gone = backup_ids - {backup.id for backup in catalog.summaries(stored)}
+    archives = [snapshot["id"] for snapshot in stored if tags_of(snapshot).get("backup") in gone]
+    for start in range(0, len(archives), FORGET_BATCH):
+        restic.run_once("forget", *archives[start : start + FORGET_BATCH])
+    return gone
+
+
+def _forget_layers(restic: Restic, released: set[str], cluster_names: Collection[str], now: dt.datetime) -> None:
     """Any backup may need a layer, also one of another schedule, or the one that holds the lock. So this never waits."""
     stored = restic.unscoped.snapshots(catalog.TAG, layers.TAG)
-    unneeded = expiry.unneeded_layers(stored, released, now)
+    own = {each["id"] for each in stored if each["hostname"] in cluster_names or layers.id_of(each) in released}
+    unneeded = [snapshot_id for snapshot_id in expiry.unneeded_layers(stored, released, now) if snapshot_id in own]
     for start in range(0, len(unneeded), FORGET_BATCH):
         restic.run_once("forget", *unneeded[start : start + FORGET_BATCH])
 

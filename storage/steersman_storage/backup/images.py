@@ -85,7 +85,10 @@ def restore(
     targets = {str(image): target(image) for image in map(parse, (*first.manifest.image_names, *unsaved))}
     lacking = {name: new for name, new in targets.items() if new is not None and str(new) not in present}
     for source in chain([first], sources):
-        needed = {name: lacking.pop(name) for name in source.manifest.image_names if name in lacking}
+        needed = {}
+        for name in source.manifest.image_names:
+            if name in lacking:
+                needed[name] = lacking.pop(name)
         if needed and source is not backup:
             progress.warn(f"using the older backup {source.manifest.id} for the images {', '.join(needed)}")
         yield from _load(registry, source, needed, progress)

@@ -5,18 +5,24 @@ damaged copy needs, or that is older than `layers.MAX_AGE`. Whatever it does not
 
 A restore must also stay cheap. If it would read from more than 64 backups, or over three times the volume's size, the
 files of the backups that contribute least are read again.
+
+If the node has no space for a copy of all unknown files, it first sends some of them in steps. Each step becomes a layer,
+on which the copy builds as on that of an earlier backup.
 """
 
 from __future__ import annotations
 
 import asyncio
 import datetime as dt
-from collections import defaultdict
-from collections.abc import Sequence
+from collections import Counter, defaultdict
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from contextlib import aclosing
 from pathlib import PureWindowsPath
+from typing import Final
 
 import msgspec
 
+from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
 from steersman.document import Document
 from steersman_storage.backup import catalog, layers
@@ -24,16 +30,22 @@ from steersman_storage.backup.catalog import ID_TIME, LIVE_TAG, Manifest, Part, 
 from steersman_storage.backup.expiry import MAX_CLOCK_SKEW
 from steersman_storage.backup.layers import Layer
 from steersman_storage.backup.restic import Restic, ResticError
+from steersman_storage.volumes import transfer
+from steersman_storage.volumes.orphaned import VolumeError
 from steersman_storage.volumes.transfer import Export, Progress
+
+MAX_STEPS: Final = 48  # fewer than `layers.MAX_LAYERS`, which leaves some for the following backups
 
 
 class Parents:
-    """The copies that one backup can build on. It blocks, and raises BackupError."""
+    """The copies that one backup can build on. It blocks, and raises BackupError.
 
-    def __init__(self, restic: Restic, manifest: Manifest, now: dt.datetime) -> None:
+    `stored` has the snapshots of the repository's backups and layers.
+    """
+
+    def __init__(self, restic: Restic, stored: Sequence[Document], manifest: Manifest, now: dt.datetime) -> None:
         self._restic = restic
         self._indexes: dict[str, str] = {}  # by archive: the restic snapshot of its newest usable index
-        stored = restic.unscoped.snapshots(catalog.TAG, layers.TAG)
         by_backup = defaultdict[str, list[Document]](list)
         for snapshot in stored:
             by_backup[tags_of(snapshot).get("backup", "")].append(snapshot)
@@ -65,43 +77,105 @@ class Parents:
         return layers.worth_reusing([layer for layer in index if layer.id in self._reusable], layers.copy_size(index))
 
 
+def stamps_of(offered: Mapping[str, Sequence[Layer]]) -> dict[str, list[bytes]]:
+    """Return the stamps of each volume's layers."""
+    known = {}
+    for volume, own_layers in offered.items():
+        known[volume] = [file.stamp for layer in own_layers for file in layer.files]
+    return known
+
+
+class VolumeWriter:
+    """Stores the volumes of one backup. `stored` has the snapshots of the repository's layers.
+
+    Attributes:
+        needed_snapshots: those of the layers that the saved volumes need.
+    """
+
+    def __init__(self, restic: Restic, stored: Sequence[Document], manifest: Manifest, progress: Progress) -> None:
+        self._restic = restic
+        self._manifest = manifest
+        self._progress = progress
+        self._snapshots = {layers.id_of(snapshot): snapshot["id"] for snapshot in stored}  # by layer
+        self._added = Counter[str]()  # by volume: the bytes of its layers that were new to the repository
+        self.needed_snapshots: set[str] = set()
+
+    async def save_steps(
+        self,
+        client: AsyncClient,
+        node: str,
+        volumes: Sequence[Document],
+        offered: Mapping[str, Sequence[Layer]],
+        max_freeze_s: int,
+    ) -> dict[str, list[Layer]]:
+        """Store the steps that a node needs. Returns the layers that each volume can then build on. Raises BackupError."""
+        earlier = {volume: list(own_layers) for volume, own_layers in offered.items()}
+        steps: dict[str, list[Layer]] = {volume: [] for volume in offered}
+        while True:
+            known = stamps_of({volume: [*earlier[volume], *steps[volume]] for volume in offered})
+            max_steps = MAX_STEPS - sum(map(len, steps.values()))
+            exports = transfer.steps(client, node, volumes, known, max_freeze_s=max_freeze_s, max_steps=max_steps)
+            await self._receive_steps(exports, steps, max_steps)
+            kept = {volume: layers.beside(earlier[volume], len(steps[volume])) for volume in offered}
+            if kept == earlier:
+                return {volume: [*earlier[volume], *steps[volume]] for volume in offered}
+            earlier = kept  # the files of the other layers may need further steps
+
+    async def _receive_steps(
+        self, exports: AsyncGenerator[Export, None], steps: Mapping[str, list[Layer]], max_steps: int
+    ) -> None:
+        """A failure is only a warning, because a live copy is still possible."""
+        number = 0
+        try:
+            async with aclosing(exports):
+                async for export in exports:
+                    number += 1
+                    volume = next(iter(export.layered), "")
+                    if volume not in steps or number > max_steps:
+                        raise VolumeError("the node sent a step that it was not asked for")
+                    self._progress.begin(f"saving step {number} of {volume}, because one copy does not fit on its node")
+                    steps[volume].append(await self._save_layer(volume, export))
+        except VolumeError as error:
+            self._progress.warn(f"{', '.join(steps)} could not be copied in steps: {error}")
+
+    async def save(self, volume: str, export: Export, offered: Sequence[Layer], tags: Sequence[str]) -> Part:
+        """Store an export's next volume, whose node was told the stamps of `offered`. Raises BackupError, VolumeError.
+
+        The node decides whether that is a plain archive or a layer. The index comes last, so
+        a backup has it only if the layer is complete.
+        """
+        file = f"{volume}.tar"
+        if volume not in export.layered:
+            with catalog.writing(self._restic, self._manifest, file, self._progress, *tags) as writer:
+                await _copy(export, writer)
+            return msgspec.structs.replace(writer.part, added=writer.part.added + self._added[volume])
+        index = layers.index_of(offered, await self._save_layer(volume, export))
+        tags = (*tags, layers.needed_tag(index))
+        with catalog.writing(self._restic, self._manifest, file, self._progress, *tags) as writer:
+            await asyncio.to_thread(writer.write, layers.encode(index))
+        self._manifest.format = catalog.LAYERED_FORMAT
+        self.needed_snapshots.update(self._snapshots[layer.id] for layer in index)
+        part = writer.part
+        return msgspec.structs.replace(
+            part, size=layers.copy_size(index), index_size=part.size, added=part.added + self._added[volume]
+        )
+
+    async def _save_layer(self, volume: str, export: Export) -> Layer:
+        """Return the new layer, with all files that the node has listed."""
+        files = await export.next_files()
+        layer_id = f"{self._manifest.id}-{SystemEntropy().token(6)}"
+        file = layers.file_of(layer_id)
+        tags = (layers.TAG, f"{layers.ID_TAG}={layer_id}")
+        with self._restic.unscoped.upload(file, self._manifest.cluster, tags) as upload:
+            writer = catalog.PartWriter(upload, file, self._progress, self._restic.check_room)
+            await _copy(export, writer)
+        part = writer.part
+        self._snapshots[layer_id] = part.snapshot
+        self._added[volume] += part.added
+        return Layer(layer_id, part.size, part.sha256, files)
+
+
 async def _copy(export: Export, writer: catalog.PartWriter) -> None:
     async for chunk in export.next_archive():
         await asyncio.to_thread(writer.write_unhashed, chunk)
     writer.known_sha256 = export.sha256
-
-
-async def save(
-    restic: Restic,
-    manifest: Manifest,
-    volume: str,
-    export: Export,
-    offered: Sequence[Layer],
-    progress: Progress,
-    tags: Sequence[str],
-) -> Part:
-    """Store an export's next volume, whose node was told the stamps of `offered`. Raises BackupError, VolumeError.
-
-    The node decides whether that is a plain archive or a layer. The index comes last, so
-    a backup has it only if the layer is complete.
-    """
-    file = f"{volume}.tar"
-    if volume not in export.layered:
-        with catalog.writing(restic, manifest, file, progress, *tags) as writer:
-            await _copy(export, writer)
-        return writer.part
-    files = await export.next_files()
-    layer_id = f"{manifest.id}-{SystemEntropy().token(6)}"
-    layer_file = layers.file_of(layer_id)
-    with restic.unscoped.upload(layer_file, manifest.cluster, (layers.TAG, f"{layers.ID_TAG}={layer_id}")) as upload:
-        layer_writer = catalog.PartWriter(upload, layer_file, progress, restic.check_room)
-        await _copy(export, layer_writer)
-    stored = layer_writer.part
-    index = layers.index_of(offered, Layer(layer_id, stored.size, stored.sha256, files))
-    with catalog.writing(restic, manifest, file, progress, *tags, layers.needed_tag(index)) as writer:
-        await asyncio.to_thread(writer.write, layers.encode(index))
-    part = writer.part
-    manifest.format = catalog.LAYERED_FORMAT
-    return msgspec.structs.replace(
-        part, size=layers.copy_size(index), index_size=part.size, added=part.added + stored.added
-    )

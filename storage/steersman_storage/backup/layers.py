@@ -110,6 +110,13 @@ def worth_reusing(candidates: Sequence[Layer], size: int) -> list[Layer]:
     return [layer for layer in candidates if layer.id in chosen]
 
 
+def beside(earlier: Sequence[Layer], steps: int) -> list[Layer]:
+    """Choose the earlier layers that a copy can build on besides those of so many steps."""
+    largest = sorted(earlier, key=lambda layer: layer.used_bytes, reverse=True)[: max(0, MAX_LAYERS - 1 - steps)]
+    chosen = {layer.id for layer in largest}
+    return [layer for layer in earlier if layer.id in chosen]
+
+
 def index_of(offered: Sequence[Layer], own: Layer) -> list[Layer]:
     """Return a new copy's index. `own` is its new layer, but with all files that the node has listed."""
     present = {file.stamp for file in own.files}

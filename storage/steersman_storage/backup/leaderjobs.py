@@ -44,6 +44,7 @@ from steersman_storage.backup.create import Creator
 from steersman_storage.backup.noderecovery.job import StepReporter, recover
 from steersman_storage.backup.restic import BackupError, Restic
 from steersman_storage.backup.selection import label
+from steersman_storage.backup.volumesaving import Mode
 from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.volumes.orphaned import VolumeError
 from steersman_storage.volumes.transfer import Progress
@@ -270,7 +271,7 @@ async def _create(
                 schedule.max_freeze_seconds,
                 hook_budget_s=schedule.timeout_seconds / 4,
                 is_verified_next=True,
-                is_plain=not status.incremental,
+                mode=Mode.INCREMENTAL if status.incremental else Mode.PLAIN,
             )
             manifest, _ = await creator.run()
     return manifest, creator.restic

@@ -18,8 +18,8 @@ from steersman_common.backups.retention import Retention
 from steersman_common.backups.savedcopies import SavedCopy
 from steersman_common.gate.pruning import DELETED_PERIOD_S, DeletedAge, Facts, Prune
 from steersman_common.text.durations import human_duration
-from steersman_storage.backup import damagerecords, deletedage, erasure, expiry
-from steersman_storage.backup.catalog import COMPLETE, DAMAGED, DamagedError, Summary
+from steersman_storage.backup import clusters, damagerecords, deletedage, erasure, expiry
+from steersman_storage.backup.catalog import COMPLETE, DAMAGED, DamagedError, Summary, tags_of
 from steersman_storage.backup.holders import Storage, awaited_backups, salvaged_backups
 from steersman_storage.backup.restic import BackupError, LockedError, NoSpaceError, Restic
 from steersman_storage.backup.savedcopies import Entry, History
@@ -74,11 +74,11 @@ def _replacements(facts: Facts, doomed: Container[str]) -> Iterator[SavedCopy]:
 
 
 def _archives_to_check(
-    history: History, clusters: Iterable[Sequence[Entry]], requests: Mapping[str, Prune]
+    history: History, by_cluster: Iterable[Sequence[Entry]], requests: Mapping[str, Prune]
 ) -> dict[str, set[str]]:
     """By backup: the archives that take the place of those that the requests delete."""
     contents, archives = expiry.contents_of(history.snapshots), defaultdict[str, set[str]](set)
-    for entries in clusters:
+    for entries in by_cluster:
         for backup, files in _successors(_intact(entries), requests, contents):
             archives[backup.id] |= files
         doomed = [requests[entry.summary.id] for entry in entries if entry.summary.id in requests]
@@ -101,7 +101,7 @@ def _facts(entries: Sequence[Entry], saved: Storage, current: Storage | None) ->
 
 def _too_old(
     history: History,
-    clusters: Iterable[Sequence[Entry]],
+    by_cluster: Iterable[Sequence[Entry]],
     retention: Retention,
     now: dt.datetime,
     zone: dt.tzinfo | None,
@@ -112,7 +112,7 @@ def _too_old(
     keep = retention.newest
     periodic = expiry.kept_for_periods(history.snapshots, backups, retention, now, zone)
     doomed = set(expiry.expired(history.snapshots, backups, keep, now)) - periodic
-    for entries in clusters:
+    for entries in by_cluster:
         intact = _intact(entries)
         if not intact or (len(intact) <= keep and doomed.isdisjoint(entry.summary.id for entry in entries)):
             continue
@@ -129,6 +129,17 @@ def _too_old(
         yield backup_id, Facts(copies=(), holders=None, awaited={}, salvaged={})
 
 
+def _of_wanted_clusters(history: History, wanted: clusters.Wanted) -> History:
+    owners = clusters.by_backup(history.snapshots, [entry.summary for entry in history.entries])
+    present = set(owners.values())
+    chosen = clusters.choose(present, wanted)
+    if others := present - chosen:
+        history.restic.inform(clusters.left_alone(others))
+    snapshots = [snapshot for snapshot in history.snapshots if owners[tags_of(snapshot).get("backup", "")] in chosen]
+    entries = [entry for entry in history.entries if owners[entry.summary.id] in chosen]
+    return History(history.restic, snapshots, entries)
+
+
 def prune(
     restic: Restic,
     retention: Retention,
@@ -139,6 +150,7 @@ def prune(
     is_verified: bool = False,
     deleted_period_s: float = DELETED_PERIOD_S,
     zone: dt.tzinfo | None = None,
+    wanted: clusters.Wanted | None = None,
 ) -> list[str]:
     """Delete the expired backups and free their space. Returns their IDs. Raises BackupError.
 
@@ -147,19 +159,22 @@ def prune(
     Each cluster's newest complete backup is read first, and so is the newest remaining copy of every other archive that
     is deleted. With `is_verified`, `rotation` has just passed, and pruning only checks that all data exists.
     Days, weeks and months are in `zone`, or else in the time zone in which each backup was made.
+    Without `wanted`, all backups in restic's scope are pruned.
     """
     history = History.read(restic)
+    if wanted is not None:
+        history = _of_wanted_clusters(history, wanted)
     by_id = {snapshot["id"]: snapshot for snapshot in history.snapshots}
     manifests = {entry.summary.id: by_id[entry.summary.snapshot] for entry in history.entries}
-    clusters = defaultdict[tuple[str, str], list[Entry]](list)
+    by_cluster = defaultdict[tuple[str, str], list[Entry]](list)
     for entry in history.entries:
-        clusters[entry.summary.cluster, entry.summary.cluster_uid].append(entry)
+        by_cluster[entry.summary.cluster, entry.summary.cluster_uid].append(entry)
         if entry.summary.status == DAMAGED:
             restic.warn(f"backup {entry.summary.id} is damaged, and does not count towards the {retention} to keep")
     allowed: dict[str, Prune] = {}
     ages: dict[str, DeletedAge] = {}
     now_s = int(now.timestamp())
-    for backup_id, facts in _too_old(history, clusters.values(), retention, now, zone, current):
+    for backup_id, facts in _too_old(history, by_cluster.values(), retention, now, zone, current):
         request = Prune(backup_id, facts, deleted_age_s=0, deleted_period_s=deleted_period_s)
         if request.is_kept_only_for_period:
             ages[backup_id] = (deletedage.stored(manifests[backup_id]) or DeletedAge(0, now_s)).at(now_s)
@@ -169,7 +184,7 @@ def prune(
         else:
             allowed[backup_id] = request
     if not dry_run and allowed:
-        successors = {} if is_verified else _archives_to_check(history, clusters.values(), allowed)
+        successors = {} if is_verified else _archives_to_check(history, by_cluster.values(), allowed)
         _check_before_deleting(history, successors)
     for request in allowed.values():
         if request.loss:
@@ -177,9 +192,10 @@ def prune(
                 f"backup {request.backup} {'would be' if dry_run else 'is'} deleted with {request.loss}, because the "
                 f"period of {human_duration(deleted_period_s)} has ended"
             )
-    if not dry_run:
-        erasure.erase(restic, history.snapshots, list(allowed.values()), now)
-        for backup_id, snapshot in manifests.items():
-            if current is not None and backup_id not in allowed:
-                deletedage.store(restic, snapshot, ages.get(backup_id))
-    return sorted(allowed)
+    if dry_run:
+        return sorted(allowed)
+    deleted = erasure.erase(restic, history.snapshots, list(allowed.values()), now)
+    for backup_id, snapshot in manifests.items():
+        if current is not None and backup_id not in allowed:
+            deletedage.store(restic, snapshot, ages.get(backup_id))
+    return deleted

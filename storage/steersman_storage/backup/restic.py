@@ -29,7 +29,7 @@ from typing import IO, Any, Final, TypeVar
 
 from steersman._streamframes import enlarge_pipe
 from steersman_common.volumes.mountpoints import FSTAB, unmounted_in_fstab
-from steersman_storage.backup import damage, ownership, runs
+from steersman_storage.backup import damage, ownership, runs, snapshotlist
 from steersman_storage.backup.errors import BackupError, LockedError, LostDataError, NoSpaceError, ResticError
 from steersman_storage.backup.unlocking import RepositoryLocks
 
@@ -93,8 +93,11 @@ class Restic:
     scope: str = ""  # a tag that is added to new snapshots; snapshots without it are not listed, and so never pruned
     check_room: Callable[[int], None] = field(default=lambda _file_bytes: None)  # stops an upload (see `room`)
     spare_bytes: Callable[[], int] | None = None  # how much may be added to a repository on a node's disk
-    inform: Callable[[str], None] = field(default=lambda _message: None)  # gets how much space a prune has freed
+    inform: Callable[[str], None] = field(
+        default=lambda _message: None
+    )  # gets a prune's notes, such as the freed space
     records: Path = field(default_factory=runs.default_directory)  # must outlive this process (see `runs`)
+    _last_list: snapshotlist.LastList = field(default_factory=snapshotlist.LastList, compare=False, repr=False)
 
     def __post_init__(self) -> None:
         if shutil.which("restic") is None:
@@ -133,6 +136,16 @@ class Restic:
 
     def ensure_repository(self) -> bool:
         """Create the repository if it does not exist. Returns whether it was created."""
+        if self.create_if_missing():
+            return True
+        self.locked_snapshots()
+        return False
+
+    def create_if_missing(self) -> bool:
+        """Like `ensure_repository`, but without opening a repository that exists."""
+        with suppress(OSError):  # restic reports a directory that cannot be read
+            if self.directory is not None and (self.directory / "config").exists():
+                return False
         self._check_mounted()
         # Try `init` first. Opening the repository makes newer versions of restic retry for 15 minutes if an S3 bucket
         # does not exist.
@@ -143,7 +156,6 @@ class Restic:
                 self._check_exists(error)
             elif not ALREADY_EXISTS.search(str(error)):
                 raise
-            self.run("cat", "config")  # checks the password, and that the repository can be locked
             return False
         return True
 
@@ -160,9 +172,7 @@ class Restic:
     def _check_mounted(self) -> None:
         """Raise BackupError if a new repository would be below an empty mount point."""
         with suppress(OSError):  # restic reports a directory that cannot be read
-            if self.directory is None or (self.directory / "config").exists():
-                return
-            if point := unmounted_in_fstab(self.directory):
+            if self.directory is not None and (point := unmounted_in_fstab(self.directory)):
                 raise BackupError(
                     f"the disk of {self.display_name} is not mounted at {point}: mount it, or remove it from {FSTAB}"
                 )
@@ -231,8 +241,24 @@ class Restic:
 
     def snapshots(self, *tags: str) -> list[dict[str, Any]]:
         """The restic snapshots with any of these tags."""
-        filters = [f"--tag={tag},{self.scope}" if self.scope else f"--tag={tag}" for tag in tags]
-        return json.loads(self.run("snapshots", "--no-lock", "--json", *filters)) or []
+        stored = self._last_list.recall(self.directory)
+        if stored is None:
+            stored = self._list_snapshots("--no-lock")
+        return snapshotlist.with_tags(stored, [f"{tag},{self.scope}" if self.scope else tag for tag in tags])
+
+    def locked_snapshots(self, *tags: str) -> list[dict[str, Any]]:
+        """Like `snapshots`, but in any scope. This checks the password, and that the repository can be locked."""
+        return snapshotlist.with_tags(self._list_snapshots(), tags)
+
+    def _list_snapshots(self, *flags: str) -> list[dict[str, Any]]:
+        output = self.run("snapshots", *flags, "--json")
+        self._last_list.remember(self.directory, output)
+        return json.loads(output) or []
+
+    def snapshot_ids(self) -> set[str]:
+        """The IDs of all restic snapshots, in any scope."""
+        ids = snapshotlist.stored_ids(self.directory)
+        return set(self.run("list", "snapshots", "--no-lock").decode().split()) if ids is None else ids
 
     def sizes(self, tag: str) -> dict[str, int]:
         """The number of bytes in each restic snapshot with this tag, by the snapshot's ID."""
@@ -307,6 +333,9 @@ class Restic:
 
     def pack_matches_id(self, pack_id: str) -> bool:
         """Whether a pack file can be downloaded, and has its ID as checksum. restic itself only warns if it has not."""
+        if self.directory is not None:
+            with suppress(OSError), (self.directory / "data" / pack_id[:2] / pack_id).open("rb") as file:
+                return hashlib.file_digest(file, "sha256").hexdigest() == pack_id
         try:
             content = self.run("cat", "pack", "--no-lock", "--no-cache", pack_id)
         except ResticError:

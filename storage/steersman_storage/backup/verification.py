@@ -9,11 +9,13 @@ Only a verification that reads everything removes a record.
 from __future__ import annotations
 
 import tempfile
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
+from steersman.document import Document
 from steersman_common.backups import snapshots
 from steersman_common.process.scratch import scratch_directory
 from steersman_common.text.shell import shell_command
@@ -113,14 +115,22 @@ def _check_state(backup: Backup, result: Verification) -> None:
                 result.damaged.append(Omission(STATE, str(error)))
 
 
-def check_new_backup(restic: Restic, backup_id: str, progress: Progress, *, is_verified_next: bool = False) -> None:
+def check_new_backup(
+    restic: Restic,
+    backup_id: str,
+    progress: Progress,
+    *,
+    is_verified_next: bool = False,
+    stored: Sequence[Document] | None = None,
+) -> None:
     """Raise BackupError if a new backup is unreadable. It is read back only if the repository shows signs of damage.
 
     restic does not store data again that its index lists, so a new backup inherits the damage of older ones.
     With `is_verified_next`, an older damaged backup is no such sign, because it may be kept long after the repair.
     """
     progress.begin("checking the repository")
-    stored = restic.unscoped.snapshots(catalog.TAG, layers.TAG)
+    if stored is None:  # otherwise the caller has listed the earlier backups, and looks for this one's layers itself
+        stored = restic.unscoped.snapshots(catalog.TAG, layers.TAG)
     has_no_sign = is_verified_next or all(backup.status != DAMAGED for backup in catalog.summaries(stored))
     if has_no_sign and backup_id not in catalog.lacking_layers(stored):
         with suppress(BackupError):  # `verify` reports it

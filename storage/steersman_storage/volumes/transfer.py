@@ -71,6 +71,7 @@ class _Call:
         lineage: str = "",
         renames_orphan: bool = False,
         wants_layers: bool = False,
+        max_steps: int = 0,
     ) -> pb.VolumesReady:
         documents = [json.dumps(volume).encode() for volume in volumes]
         await self.send(
@@ -86,6 +87,7 @@ class _Call:
                     lineage=lineage,
                     renames_orphan=renames_orphan,
                     wants_layers=wants_layers,
+                    max_steps=max_steps,
                 )
             )
         )
@@ -169,8 +171,9 @@ class Export:
         """The archive of the next volume. Raises VolumeError instead of ending if it is incomplete."""
         digest = hashlib.sha256()
         while (frame := await self._call.receive("stdout", "volume_end")).WhichOneof("frame") == "stdout":
-            digest.update(frame.stdout)
-            yield frame.stdout
+            chunk = frame.stdout  # each access copies it
+            digest.update(chunk)
+            yield chunk
         if frame.volume_end.sha256 != digest.hexdigest():
             raise VolumeError("the volume's archive was damaged on its way")
         self.sha256 = frame.volume_end.sha256
@@ -207,6 +210,35 @@ async def exported(
             ready = (await call.receive("volumes_ready")).volumes_ready
         yield Export(call, ready, names)
         await call.receive("exit")  # the node has deleted its copies
+    finally:
+        call.stream.cancel()
+
+
+async def steps(
+    client: AsyncClient,
+    node: str,
+    volumes: Sequence[Document],
+    known: Mapping[str, Iterable[bytes]],
+    *,
+    max_freeze_s: int,
+    max_steps: int,
+) -> AsyncGenerator[Export, None]:
+    """Have a node send the files that it would have no space for in `exported`. Each step has one `layered` volume.
+
+    There is no step if the node refuses the call. Its agent is then too old, or `exported` fails for the same reason.
+
+    Raises VolumeError.
+    """
+    call = _Call(client, node)
+    try:
+        try:
+            await call.start(Start.EXPORT_STEPS, volumes, max_freeze_s, max_steps=max_steps)
+        except (ApiError, VolumeError):
+            return
+        for volume in volumes:
+            await call.send_stamps(known[volume["metadata"]["name"]])
+        while (frame := await call.receive("volumes_ready", "exit")).HasField("volumes_ready"):
+            yield Export(call, frame.volumes_ready, ())
     finally:
         call.stream.cancel()
 

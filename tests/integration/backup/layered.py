@@ -6,10 +6,13 @@ import asyncio
 import datetime as dt
 import hashlib
 import os
+import random
+import shutil
 import stat
 import subprocess
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import Mock
@@ -21,7 +24,7 @@ from node.volumes.transfer import changes
 from steersman.clock import rfc3339
 from steersman.errors import ApiError
 from steersman_common.backups.retention import Retention
-from steersman_storage.backup import catalog, incremental, layers, pruning, smallarchives
+from steersman_storage.backup import catalog, finishing, incremental, layers, pruning, smallarchives
 from steersman_storage.backup.restic import Restic
 from steersman_storage.volumes import transfer
 from tests.integration.backup.manifests import NOW, OBJECTS
@@ -29,6 +32,7 @@ from tests.integration.volumes.transfers import Frame, TransferHost
 from tests.support.patience import wait_until
 
 RECENT_S = 0.03  # instead of `changes.RECENT_S`. The test's file systems have times of at most 10 ms
+NAMES = ("a", "b", "c", "a b", "é", "\udcff\n", "n" * 120)
 
 
 class Call:
@@ -80,6 +84,46 @@ def describe(root: Path) -> dict[str, object]:
     return found
 
 
+def change(root: Path, rng: random.Random) -> None:
+    """Make one random change. A change that the file system refuses is none."""
+    paths = sorted(root.rglob("*"))
+    directories = [root, *(path for path in paths if stat.S_ISDIR(path.lstat().st_mode))]
+    files = [path for path in paths if stat.S_ISREG(path.lstat().st_mode)]
+    place, kind = rng.choice(directories) / rng.choice(NAMES), rng.randrange(14)
+    with suppress(OSError):
+        if kind < 2 or not files:
+            with place.open("xb") as file:
+                file.seek(rng.choice((0, 0, 1 << 20)))
+                file.write(rng.randbytes(rng.choice((0, 1, 512, 70_000))))
+        elif kind == 2:
+            status = (path := rng.choice(files)).stat()
+            with path.open("r+b") as file:
+                file.write(rng.randbytes(min(status.st_size, 100)))
+            os.utime(path, ns=(status.st_atime_ns, status.st_mtime_ns))
+        elif kind in (3, 4):
+            place.mkdir()
+        elif kind in (5, 6):
+            rng.choice(paths).rename(place)
+        elif kind == 7:
+            place.hardlink_to(rng.choice(files))
+        elif kind == 8:
+            place.symlink_to(rng.choice(("missing", "../missing", "/missing")))
+        elif kind == 9:
+            os.setxattr(rng.choice([*files, *directories]), "user.note", rng.randbytes(4))
+        elif kind == 10:
+            os.chown(path := rng.choice([*files, *directories]), rng.randrange(3), rng.randrange(3))
+            path.chmod(rng.choice((0o555, 0o700, 0o2770)))
+        elif kind == 11:
+            os.truncate(rng.choice(files), rng.choice((0, 100, 1 << 20)))
+        elif kind == 12:
+            with rng.choice(files).open("ab") as file:
+                file.write(rng.randbytes(10))
+        elif (path := rng.choice(paths)) in directories:
+            shutil.rmtree(path)
+        else:
+            path.unlink()
+
+
 class Volume:
     """`sent` counts the bytes that the node sent for the last backup, and `expected` describes each backup's files."""
 
@@ -92,6 +136,8 @@ class Volume:
         self.sent = 0
         self.expected: dict[str, dict[str, object]] = {}
         self.plain_reason = ""
+        self.uses_steps = False
+        self.progress = Mock()
 
     def shell(self, script: str) -> None:
         subprocess.run(["bash", "-ec", script], cwd=self.path, check=True)
@@ -111,21 +157,39 @@ class Volume:
             self.sent += len(frame.stdout)
             on_frame(frame)
 
-        call, tags = Call(self.host, count), ["claim=shop/data-1", "data=rows"]
-        client = Mock(transport=Mock(duplex=lambda *_: call))
-        offered = incremental.Parents(self.restic, manifest, self.now).layers_for(file)
-        known = {self.name: [each.stamp for layer in offered for each in layer.files]}
+        calls, tags = [], ["claim=shop/data-1", "data=rows"]
+
+        def duplex(*_: object) -> Call:
+            calls.append(Call(self.host, count))
+            return calls[-1]
+
+        client = Mock(transport=Mock(duplex=duplex))
+        stored = self.restic.unscoped.snapshots(catalog.TAG, layers.TAG)
+        offered = {self.name: incremental.Parents(self.restic, stored, manifest, self.now).layers_for(file)}
+        self.progress = Mock()
+        writer = incremental.VolumeWriter(self.restic, stored, manifest, self.progress)
         try:
+            if self.uses_steps:
+                offered = await writer.save_steps(client, "node-1", [self.document], offered, max_freeze_s=0)
+            known = incremental.stamps_of(offered)
             async with transfer.exported(client, "node-1", [self.document], known=known) as export:
                 self.plain_reason = export.live_reason or export.plain_reasons.get(self.name, "")
-                part = await incremental.save(self.restic, manifest, self.name, export, offered, Mock(), tags)
+                part = await writer.save(self.name, export, offered[self.name], tags)
         finally:
-            await asyncio.gather(call.serving, return_exceptions=True)
+            await asyncio.gather(*(call.serving for call in calls), return_exceptions=True)
         assert not list(self.host.notes.glob(f"{staging.NOTE_PREFIX}*")), "temporary copies are deleted"
         manifest.volumes = [catalog.SavedVolume(self.name, "shop/data-1", "node-1", part, live_reason)]
         volume = {"apiVersion": "v1", "kind": "PersistentVolume", **self.document}
         objects = msgspec.json.encode([*msgspec.json.decode(OBJECTS), volume])
-        catalog.finish(self.restic, manifest, {catalog.OBJECTS: objects}, Mock())
+        finishing.finish(
+            self.restic,
+            manifest,
+            {catalog.OBJECTS: objects},
+            Mock(),
+            stored=stored,
+            layer_snapshots=writer.needed_snapshots,
+            is_verified_next=True,
+        )
         return manifest.id
 
     async def back_up_and_record(self) -> str:

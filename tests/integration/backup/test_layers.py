@@ -5,8 +5,6 @@ from __future__ import annotations
 import datetime as dt
 import os
 import random
-import shutil
-import stat
 import subprocess
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -17,16 +15,15 @@ from unittest.mock import Mock
 import pytest
 
 from node.volumes.transfer import volumecopy
-from steersman_storage.backup import catalog, damagerecords, layers, verification
+from steersman_storage.backup import catalog, damagerecords, erasure, finishing, layers, verification
 from steersman_storage.backup.restic import BackupError, LockedError, Restic
-from tests.integration.backup.layered import Volume, describe
+from tests.integration.backup.layered import Volume, change, describe
 from tests.integration.volumes.transfers import Frame, TransferHost
 
 PHOTO_BYTES = 500_000
 FIRST_SEED = int(os.environ.get("STEERSMAN_FIRST_SEED", "0"))
 SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("STEERSMAN_LAYER_SEEDS", "1")))
 STEPS = 14
-NAMES = ("a", "b", "c", "a b", "é", "\udcff\n", "n" * 120)
 
 
 class KilledError(Exception):
@@ -94,6 +91,41 @@ async def test_a_backup_fails_if_its_layers_are_pruned_while_it_runs(volume: Vol
     base = next(iter(volume.stored_layers().values()))
     with pytest.raises(BackupError, match="was pruned while it was being made"):
         await volume.back_up(on_frame=lambda frame: frame.volumes_ready.layered and volume.restic.run("forget", base))
+
+
+@pytest.mark.slow
+async def test_a_backup_fails_if_a_prune_takes_it_for_abandoned_just_before_its_manifest(
+    volume: Volume, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    finish = catalog.finish
+
+    def prune_and_finish(*arguments: object, **options: object) -> catalog.Part:
+        volume.now += dt.timedelta(days=3)
+        assert len(volume.prune(2)) == 1
+        return finish(*arguments, **options)
+
+    monkeypatch.setattr(catalog, "finish", prune_and_finish)
+    with pytest.raises(BackupError, match="was pruned while it was being made"):
+        await volume.back_up()
+
+
+@pytest.mark.slow
+async def test_a_prune_spares_an_abandoned_backup_that_finishes_meanwhile(
+    volume: Volume, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with monkeypatch.context() as patches:
+        patches.setattr(finishing, "finish", paused := Mock())
+        slow = await volume.back_up_and_record()
+    erase = erasure.erase
+
+    def finish_and_erase(*arguments: object) -> list[str]:
+        finishing.finish(*paused.call_args.args, **paused.call_args.kwargs)
+        return erase(*arguments)
+
+    monkeypatch.setattr(erasure, "erase", finish_and_erase)
+    volume.now += dt.timedelta(days=3)
+    assert volume.prune(2) == []
+    await volume.assert_restores(slow)
 
 
 @pytest.mark.slow
@@ -194,46 +226,6 @@ async def test_no_backup_builds_on_a_live_copy(volume: Volume) -> None:
     await volume.back_up(live_reason="a hook failed")
     await volume.back_up()
     assert PHOTO_BYTES < volume.sent < 2 * PHOTO_BYTES
-
-
-def change(root: Path, rng: random.Random) -> None:
-    """Make one random change. A change that the file system refuses is none."""
-    paths = sorted(root.rglob("*"))
-    directories = [root, *(path for path in paths if stat.S_ISDIR(path.lstat().st_mode))]
-    files = [path for path in paths if stat.S_ISREG(path.lstat().st_mode)]
-    place, kind = rng.choice(directories) / rng.choice(NAMES), rng.randrange(14)
-    with suppress(OSError):
-        if kind < 2 or not files:
-            with place.open("xb") as file:
-                file.seek(rng.choice((0, 0, 1 << 20)))
-                file.write(rng.randbytes(rng.choice((0, 1, 512, 70_000))))
-        elif kind == 2:
-            status = (path := rng.choice(files)).stat()
-            with path.open("r+b") as file:
-                file.write(rng.randbytes(min(status.st_size, 100)))
-            os.utime(path, ns=(status.st_atime_ns, status.st_mtime_ns))
-        elif kind in (3, 4):
-            place.mkdir()
-        elif kind in (5, 6):
-            rng.choice(paths).rename(place)
-        elif kind == 7:
-            place.hardlink_to(rng.choice(files))
-        elif kind == 8:
-            place.symlink_to(rng.choice(("missing", "../missing", "/missing")))
-        elif kind == 9:
-            os.setxattr(rng.choice([*files, *directories]), "user.note", rng.randbytes(4))
-        elif kind == 10:
-            os.chown(path := rng.choice([*files, *directories]), rng.randrange(3), rng.randrange(3))
-            path.chmod(rng.choice((0o555, 0o700, 0o2770)))
-        elif kind == 11:
-            os.truncate(rng.choice(files), rng.choice((0, 100, 1 << 20)))
-        elif kind == 12:
-            with rng.choice(files).open("ab") as file:
-                file.write(rng.randbytes(10))
-        elif (path := rng.choice(paths)) in directories:
-            shutil.rmtree(path)
-        else:
-            path.unlink()
 
 
 def killing_after(frames: int):

@@ -63,7 +63,7 @@ def test_an_existing_repository_is_recognized_by_the_b2_backends_message(
     (tmp_path / "restic").write_text(f'#!/bin/sh\n[ "$2" != init ] || {{ echo "{message}" >&2; exit 1; }}\n')
     (tmp_path / "restic").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
-    assert not restic.ensure_repository()
+    assert not replace(restic, repository="b2:bucket").create_if_missing()
 
 
 def test_a_failed_upload_leaves_nothing(restic: Restic) -> None:

@@ -36,7 +36,7 @@ from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
 from steersman_common.gate.pruning import DELETED_PERIOD_S
 from steersman_common.text.shell import shell_command
-from steersman_storage.backup import catalog, ledger, listing, pruning, room, verification
+from steersman_storage.backup import catalog, clusters, ledger, listing, pruning, room, verification
 from steersman_storage.backup import restore as restoring
 from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.create import Creator
@@ -44,6 +44,7 @@ from steersman_storage.backup.holders import Storage
 from steersman_storage.backup.restic import Restic
 from steersman_storage.backup.savedcopies import History
 from steersman_storage.backup.selection import label
+from steersman_storage.backup.volumesaving import Mode
 from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.volumes.transfer import format_size
 
@@ -83,21 +84,27 @@ def _check_new_name(into: str, *, of_claim: bool) -> None:
         )
 
 
-def _current_storage(session: Session, progress: TransferProgress) -> dict[str, Storage] | None:
-    """The storage of the configured cluster under its UID, if there is such a cluster. None if it does not respond."""
+def _configured_cluster(
+    session: Session, progress: TransferProgress
+) -> tuple[clusters.Cluster | None, dict[str, Storage] | None]:
+    """Return the cluster if there is one that responds, and its storage under its UID. That is None if it is unknown."""
+    cluster = None
 
     async def read(client: AsyncClient) -> dict[str, Storage]:
+        nonlocal cluster
         async with asyncio.timeout(CLAIMS_TIMEOUT_S):
             uid = (await client.get("namespaces", "kube-system"))["metadata"]["uid"]
+            cluster = clusters.Cluster(session.registry_config().name, uid)
             return {uid: await Storage.of_cluster(client)}
 
     try:
-        return session.run(read)
+        storage = session.run(read)
     except ConfigError:
-        return {}
+        return None, {}
     except (ApiError, OSError):
         progress.warn("the cluster's claims, volumes or trash cannot be read, so the last copy of all data is kept")
-        return None
+        return cluster, None
+    return cluster, storage
 
 
 def _warn_of_gaps(manifest: catalog.Manifest) -> None:
@@ -155,7 +162,8 @@ backup.add_command(schedule)
 def create(session: Session, /, max_freeze: float, full: bool, output: str, **repository: Any) -> None:
     """Back up the whole cluster. The repository is created if it does not exist.
 
-    Nodes send only the files that have changed, and those that were last read more than 30 days ago.
+    Nodes send only the files that have changed, and those that were last read more than 30 days ago. A node
+    without the disk space for a copy of them sends them in steps.
 
     Exit code 1: the backup failed, or it lacks a volume or image that it should have.
 
@@ -167,10 +175,11 @@ def create(session: Session, /, max_freeze: float, full: bool, output: str, **re
     if session.explicit_namespace:
         raise click.UsageError("a backup always covers the whole cluster: leave out --namespace")
     cluster = session.registry_config()
+    mode = Mode.FULL if full else Mode.INCREMENTAL
     with open_repository(**repository) as (restic, progress), ClusterRegistry.of(cluster) as registry:
         manifest, added = session.run(
             lambda client: Creator(
-                client, registry, restic, cluster.name, progress, math.ceil(max_freeze), reads_everything=full
+                client, registry, restic, cluster.name, progress, math.ceil(max_freeze), mode=mode
             ).run()
         )
     _warn_of_gaps(manifest)
@@ -395,6 +404,13 @@ def restore(
     default=f"{DELETED_PERIOD_S // 3600}h",
     text="How much longer to keep an old backup that has the last copy of deleted or replaced data.",
 )
+@click.option(
+    clusters.FLAG,
+    "named_clusters",
+    multiple=True,
+    metavar="NAME[/UID]",
+    help="Prune this cluster's backups instead of those of the configured cluster; repeatable.",
+)
 @dry_run_flag("Only print the backups that would be deleted.")
 @repository_options
 @click.pass_obj
@@ -407,11 +423,15 @@ def prune(
     keep_weekly: int | None,
     keep_monthly: int | None,
     keep_deleted: float,
+    named_clusters: tuple[str, ...],
     dry_run: bool,
     output: str,
     **repository: Any,
 ) -> None:
     """Delete old backups and free their space. This needs no cluster.
+
+    Only the configured cluster's backups are deleted: those with its name and its UID. If no cluster responds, the
+    repository must have the backups of only one, or you must give --of-cluster.
 
     A backup stays if --keep, --keep-daily, --keep-weekly or --keep-monthly keeps it. As in restic, only days, weeks and
     months that have a backup count, in the time zone in which it was made.
@@ -419,6 +439,8 @@ def prune(
     The newest copy and the newest consistent copy of a claim's data are kept while a volume or the trash has that data,
     even on a dead node. After that, they are kept for --keep-deleted. So is a copy from which no later intact copy
     descends.
+
+    Exit code 1: pruning failed, or the repository has only backups of other clusters.
 
     \b
     Examples:
@@ -430,9 +452,15 @@ def prune(
     with open_repository(**repository) as (unguarded, progress):
         restic = replace(_guarded(session, unguarded), inform=notes.append)
         progress.begin(f"pruning {restic.display_name}")
-        current = _current_storage(session, progress)
+        own, current = _configured_cluster(session, progress)
         deleted = pruning.prune(
-            restic, retention, SystemClock().now(), dry_run=dry_run, current=current, deleted_period_s=keep_deleted
+            restic,
+            retention,
+            SystemClock().now(),
+            dry_run=dry_run,
+            current=current,
+            deleted_period_s=keep_deleted,
+            wanted=clusters.Wanted(own, named_clusters),
         )
     for note in notes:
         print_line(note, err=True)

@@ -81,9 +81,9 @@ DAMAGED = ("live=0", "status=Damaged", "damaged=pvc-1.tar")
 def test_which_layers_a_backup_builds_on(later_backups, expected):
     restic = Mock()
     stored_layers = map(layer_snapshot, (OLD, FIRST, SECOND, FUTURE))
-    restic.unscoped.snapshots.return_value = [*stored_layers, *backup(1, [FIRST], "live=0"), *later_backups]
+    stored = [*stored_layers, *backup(1, [FIRST], "live=0"), *later_backups]
     restic.download = lambda needed, _file: io.BytesIO(layers.encode([layer(name, 9, 9) for name in needed.split()]))
-    parents = incremental.Parents(restic, Mock(cluster_uid="own"), NOW)
+    parents = incremental.Parents(restic, stored, Mock(cluster_uid="own"), NOW)
     assert ids(parents.layers_for("pvc-1.tar")) == expected
 
 
