@@ -162,3 +162,15 @@ async def test_a_backup_that_is_killed_in_a_step_leaves_no_copy_on_the_node(
         await volume.back_up(on_frame=kill)
     assert set(host.parent.iterdir()) == before
     await volume.assert_restores(await volume.back_up_and_record())
+
+
+@pytest.mark.slow
+async def test_a_prune_frees_the_steps_of_deleted_files(
+    host: TransferHost, restic: Restic, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    volume = library(host, restic, monkeypatch)
+    first = await volume.back_up()
+    volume.shell("rm -r a z")
+    await volume.back_up()
+    assert volume.prune(1) == [first]
+    assert sum(pack.stat().st_size for pack in Path(restic.repository).glob("data/*/*")) < PHOTO_BYTES
