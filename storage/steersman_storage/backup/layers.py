@@ -33,6 +33,7 @@ TABLE: Final = "layers"
 SCRIPT: Final = rb"""#!/bin/bash
 # Restores this volume into a new directory. Run it as root, with restic's variables set: bash restore.sh DIRECTORY
 set -euo pipefail
+unset RESTIC_HOST  # restic 0.17 would look only at that host's snapshots
 index=$(dirname "$0")
 last=$(tail -n 1 "$index/layers" | cut -d ' ' -f 1)
 mkdir -p -- "${1:?name a new or empty directory}"
