@@ -57,6 +57,22 @@ def mount(source: str, target: str | Path, kind: str = "", flags: int = 0, data:
         raise _errno_error(f"mount {source} on {target}")
 
 
+def sync_file(path: Path) -> None:
+    """Flush one file. The Rust coreutils' `sync FILE` flushes the whole host, and hides errors. Raises OSError."""
+    with path.open("rb") as file:
+        os.fsync(file)
+
+
+def sync_file_system(directory: Path) -> None:
+    """Flush a directory's file system. Raises OSError if a write has failed."""
+    handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        if _libc.syncfs(handle) != 0:
+            raise _errno_error(f"sync {directory}")
+    finally:
+        os.close(handle)
+
+
 def replay_journal(device: str, kind: str) -> None:
     """Have the kernel load a device's file system read-only, which replays its journal. Raises OSError.
 

@@ -151,7 +151,7 @@ def grow(mount_point: Path) -> None:
 
 
 def sync(mount_point: Path) -> None:
-    run("sync", "--file-system", str(mount_point))
+    mounts.sync_file_system(mount_point)
 
 
 def read_history(top: Path) -> History:

@@ -21,7 +21,6 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from node.host import mounts as kernel
-from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, filecopy, freezing, loopdevices, provisioned, quota, shared, staging
 from node.volumes.interface import make_directory
@@ -132,7 +131,7 @@ def _clone_image(
         _grow(temporary, size, formatted=formatted)
         if is_reserved:
             allowance.reserve(temporary)
-        run("sync", str(temporary))
+        kernel.sync_file(temporary)
     temporary.rename(provisioned.image_of(volume))
 
 
@@ -159,7 +158,7 @@ def _clone_files(volume: PersistentVolume, original: Path, temporary: Path, note
         with allowance.enforced():
             with freezing.frozen([original] if source_image.exists() else [], notes):
                 filecopy.copy_directory(original, temporary, check_room)
-            run("sync", "--file-system", str(temporary))
+            kernel.sync_file_system(temporary)
     except OSError as error:
         if not any(os.strerror(code) in str(error) for code in (errno.ENOSPC, errno.EDQUOT)):
             raise
@@ -174,5 +173,5 @@ def _clone_files(volume: PersistentVolume, original: Path, temporary: Path, note
     temporary.rmdir()
     if provisioned.requires_reservation(volume):
         allowance.reserve(image)
-    run("sync", str(image))
+    kernel.sync_file(image)
     image.rename(provisioned.image_of(volume))
