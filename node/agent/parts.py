@@ -194,7 +194,7 @@ class Parts:
             [self.csi.plugin],
             config.kubelet_dir,
             self.room.keep_free,
-            self.reservations.trash_obstacle,
+            self.reservations.obstacle,
         )
         self.local_volumes = ProvisionedVolumes(
             assignments.volumes,
@@ -303,7 +303,7 @@ class Parts:
             self.sleep,
             self.room.keep_free,
             self.room.is_low,
-            self.reservations.trash_obstacle,
+            self.reservations.obstacle,
             self.failover_sender.problem,
         )
 

@@ -11,7 +11,7 @@ from node.volumes.hostpath import HostPathPlugin
 from node.volumes.local import LocalPlugin
 from node.volumes.nfs import NfsPlugin
 from node.volumes.plugin import VolumePlugin, VolumeUse
-from node.volumes.provisioned import KeepFree, TrashObstacle
+from node.volumes.provisioned import KeepFree, ReservationObstacle
 from steersman.types.core import Pod, Volume
 from steersman_common.kubelet.claims import source_of, volume_of
 from steersman_common.kubelet.sources import ConfigError
@@ -22,9 +22,15 @@ Plugins = Mapping[str, VolumePlugin]  # by source
 INLINE: Final = ("csi", "nfs")  # the sources that a pod may use without a claim; each is a field of `Volume`
 
 
-def sources(notes: Path, mounts: Path, keep_free: KeepFree, trash_obstacle: TrashObstacle) -> tuple[VolumePlugin, ...]:
+def sources(
+    notes: Path, mounts: Path, keep_free: KeepFree, reservation_obstacle: ReservationObstacle
+) -> tuple[VolumePlugin, ...]:
     """Return the plug-ins that need nothing but this host. For the directories see `LocalPlugin`."""
-    return LocalPlugin(notes, mounts / "local", keep_free, trash_obstacle), HostPathPlugin(), NfsPlugin(mounts / "nfs")
+    return (
+        LocalPlugin(notes, mounts / "local", keep_free, reservation_obstacle),
+        HostPathPlugin(),
+        NfsPlugin(mounts / "nfs"),
+    )
 
 
 def is_served(volume: Volume) -> bool:

@@ -54,7 +54,7 @@ def observe(
     volume: PersistentVolume,
     notes: Path,
     keep_free: provisioned.KeepFree = provisioned.keep_all,
-    trash_obstacle: provisioned.TrashObstacle = provisioned.no_trash,
+    reservation_obstacle: provisioned.ReservationObstacle = provisioned.no_obstacle,
 ) -> VolumeState | None:
     """The state of a volume on this host. None: there is nothing to report, as before its first use. Raises OSError."""
     path, image = provisioned.path_of(volume), provisioned.image_of(volume)
@@ -88,7 +88,7 @@ def observe(
             return VolumeState(
                 local.DIRECTORY, recorded(volume).capacity if message else requested, "", message, reason
             )
-        provisioned.reserve(volume, keep_free, trash_obstacle)
+        provisioned.reserve(volume, keep_free, reservation_obstacle)
         capacity = requested if provisioned.has_grown(volume) else _smaller_capacity(volume)
         state = VolumeState(local.IMAGE, capacity, "", message, reason)
         if failover.is_replicated(volume):
@@ -150,7 +150,7 @@ class VolumeMonitor:
         sleep: Sleep,
         keep_free: provisioned.KeepFree = provisioned.keep_all,
         is_low: Callable[[Path], bool] = lambda _directory: False,
-        trash_obstacle: provisioned.TrashObstacle = provisioned.no_trash,
+        reservation_obstacle: provisioned.ReservationObstacle = provisioned.no_obstacle,
         failover_problem: Callable[[PersistentVolume], str] = lambda _volume: "",
     ) -> None:
         self._failover_problem = failover_problem
@@ -163,7 +163,7 @@ class VolumeMonitor:
         self._sleep = sleep
         self._keep_free = keep_free
         self._is_low = is_low
-        self._trash_obstacle = trash_obstacle
+        self._reservation_obstacle = reservation_obstacle
         self._changed = asyncio.Event()
         self._settled: dict[str, str] = {}  # by uid: the resource version that showed the volume's state
         self._repair_errors: dict[str, str] = {}  # by uid
@@ -208,7 +208,7 @@ class VolumeMonitor:
             if local.node_of(volume) == self._node and shared.is_new(volume):
                 await self._in_thread(shared.create_if_mounted, volume, provisioned.path_of(volume))
             state: VolumeState | None = await self._in_thread(
-                observe, volume, self._notes, self._keep_free, self._trash_obstacle
+                observe, volume, self._notes, self._keep_free, self._reservation_obstacle
             )
             ancestry = None
             if state and state.problem != local.DATA_MISSING:  # a recovery needs the ancestry of the missing data
@@ -257,7 +257,7 @@ class VolumeMonitor:
         The file system can be checked only while it is unmounted. New containers wait for the check.
         """
         try:
-            await self._in_thread(provisioned.prepare, volume, self._notes, self._keep_free, self._trash_obstacle)
+            await self._in_thread(provisioned.prepare, volume, self._notes, self._keep_free, self._reservation_obstacle)
         except diskimage.InUseError:
             self._restart_users(volume)
         except (ConfigError, OSError) as error:

@@ -36,10 +36,10 @@ class LocalPlugin(VolumePlugin):
         notes: Path,
         mounts: Path,
         keep_free: provisioned.KeepFree = provisioned.keep_all,
-        trash_obstacle: provisioned.TrashObstacle = provisioned.no_trash,
+        reservation_obstacle: provisioned.ReservationObstacle = provisioned.no_obstacle,
     ) -> None:
         self._keep_free = keep_free
-        self._trash_obstacle = trash_obstacle
+        self._reservation_obstacle = reservation_obstacle
         self._notes = notes
         self._mounts = PodMounts(mounts)
         self._writers: dict[str, _Writers] = {}  # by volume
@@ -48,7 +48,7 @@ class LocalPlugin(VolumePlugin):
     def set_up(self, use: VolumeUse) -> Path:
         assert use.volume is not None
         if is_local(use.volume):
-            path = provisioned.prepare(use.volume, self._notes, self._keep_free, self._trash_obstacle)
+            path = provisioned.prepare(use.volume, self._notes, self._keep_free, self._reservation_obstacle)
             lineage.before_write(use.volume)
         else:
             path = Path(use.source["path"])

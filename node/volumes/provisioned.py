@@ -68,11 +68,11 @@ RESERVE_LEAVES: Final = 0.2  # the fraction of the disk that optional reservatio
 _volume_locks = KeyedLocks()
 
 KeepFree = Callable[[Path], int]  # the bytes that an optional reservation leaves free on a directory's disk
-TrashObstacle = Callable[[PersistentVolume], str]  # how the trash keeps a volume from reserving its image, or ""
+ReservationObstacle = Callable[[PersistentVolume], str]  # why a volume must not reserve its image now, or ""
 
 
-def no_trash(_volume: PersistentVolume) -> str:
-    """The `TrashObstacle` of a disk without trash."""
+def no_obstacle(_volume: PersistentVolume) -> str:
+    """The `ReservationObstacle` that lets a volume reserve the whole disk."""
     return ""
 
 
@@ -178,12 +178,15 @@ def check_disk(volume: PersistentVolume, notes: Path) -> None:
 
 
 def prepare(
-    volume: PersistentVolume, notes: Path, keep_free: KeepFree = keep_all, trash_obstacle: TrashObstacle = no_trash
+    volume: PersistentVolume,
+    notes: Path,
+    keep_free: KeepFree = keep_all,
+    reservation_obstacle: ReservationObstacle = no_obstacle,
 ) -> Path:
     """Create and mount a volume if necessary, and return its directory or device.
 
     Raises:
-        ConfigError: its data is not where it was, it waits for the trash, or it can't be provided on this host.
+        ConfigError: its data is not where it was, its reservation must wait, or it can't be provided on this host.
         OSError
     """
     with volume_lock(volume):
@@ -206,11 +209,11 @@ def prepare(
             _mount(volume, keep_free)
         _grow(volume, keep_free)
         if image.exists() and requires_reservation(volume) and not _has_outgrown_disk(volume):
-            if obstacle := trash_obstacle(volume):
+            if obstacle := reservation_obstacle(volume):
                 raise ConfigError(obstacle)
             diskimage.reserve(image)
         elif image.exists():
-            reserve(volume, keep_free, trash_obstacle)
+            reserve(volume, keep_free, reservation_obstacle)
         return path
 
 
@@ -253,7 +256,7 @@ def _is_reserved(volume: PersistentVolume) -> bool:
     return requires_reservation(volume) or size_of(volume) <= RESERVED_UP_TO
 
 
-def reserve(volume: PersistentVolume, keep_free: KeepFree, trash_obstacle: TrashObstacle) -> None:
+def reserve(volume: PersistentVolume, keep_free: KeepFree, reservation_obstacle: ReservationObstacle) -> None:
     """Try to preallocate an image that is annotated as reserved, or that is small and on a disk with plenty of room.
 
     This must be repeated, because resizing and fstrim make the image sparse again, and a reflink copy shares its blocks.
@@ -269,7 +272,7 @@ def reserve(volume: PersistentVolume, keep_free: KeepFree, trash_obstacle: Trash
             return disk.free - size >= max(0 if is_required else RESERVE_LEAVES * disk.total, keep_free(image.parent))
 
         missing_bytes = diskimage.unallocated(image)
-        if missing_bytes and (not trash_obstacle(volume) if is_required else fits(missing_bytes)):
+        if missing_bytes and (not reservation_obstacle(volume) if is_required else fits(missing_bytes)):
             diskimage.reserve(image)
         shared_extents = diskimage.shared_extents(image)
         shared_bytes = sum(extent.length for extent in shared_extents)

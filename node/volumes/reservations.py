@@ -1,7 +1,10 @@
-"""Keeps reserved volumes from costing the trash, which is never erased for them.
+"""Keeps reserved volumes from causing evictions, and from costing the trash, which is never erased for them.
 
-A reservation waits if only the trash is in its way. It also waits if it would fit, but would leave the disk about to be
-full (`room.Levels.margin`), because the trash would be erased then. A disk without trash can be reserved completely.
+An empty volume's reservation waits if it would take its disk below the floor (`room.Levels`). The floor does not apply
+to a volume with data, which may only be taking back the blocks that fstrim has freed.
+
+Any reservation waits if only the trash is in its way. It also waits if it would fit, but would leave the disk about to be
+full (`room.Levels.margin`), because the trash would be erased then.
 """
 
 from __future__ import annotations
@@ -19,33 +22,42 @@ from steersman_common.volumes.room import mebibytes
 from steersman_common.volumes.trash import IN_THE_WAY, NAMESPACE_UID, TrashedVolume
 
 # How many margins a new volume leaves free, so that the next writes of other pods cost no trash either. A volume with
-# data leaves one: it may only be taking back the blocks that fstrim has freed.
+# data leaves one.
 NEW_VOLUME_MARGINS: Final = 2
 NAMED_VOLUMES: Final = 3  # an event's message is limited to 1024 characters
 
 
 class Reservations:
-    """Checks reservations against the trash of this node's disks. Any thread may call its methods, which block."""
+    """Checks reservations against the floors and the trash of this node's disks. Any thread may call its methods, which block."""
 
     def __init__(self, room: Room) -> None:
         self._room = room
         self._sizes: dict[int, dict[str, int]] = {}  # by device and UID, because a claim may wait for days
 
-    def trash_obstacle(self, volume: PersistentVolume) -> str:
-        """Say how the trash keeps a volume from reserving its image now, or return "". Raises OSError."""
+    def obstacle(self, volume: PersistentVolume) -> str:
+        """Say why a volume must not reserve its image now, or return "". Raises OSError."""
         image = provisioned.image_of(volume)
         if not (needed := diskimage.unallocated(image)):
             return ""
-        margins = 1 if provisioned.has_content(volume) else NEW_VOLUME_MARGINS
+        levels, is_new = self._room.levels(image.parent), not provisioned.has_content(volume)
+        floor = levels.floor.size if is_new else 0
+        margins = NEW_VOLUME_MARGINS if is_new else 1
         free = shutil.disk_usage(image).free
-        lacking = needed + margins * self._room.levels(image.parent).margin.size - free
-        if lacking <= 0 or not (trash := self._room.trash_on(image.parent)):
+        lacking = needed + max(floor, margins * levels.margin.size) - free
+        if lacking <= 0:
             return ""
+        trash = self._room.trash_on(image.parent)
         sizes = self._measure(image.stat().st_dev, trash)
-        if needed > free + sum(sizes.values()):
-            return ""  # nobody should erase trash for a volume that cannot fit
-        advice = _advice(volume, trash, sizes, lacking)
-        return f"the volume must reserve {mebibytes(needed)} MiB, {IN_THE_WAY}. {advice}"
+        demand = f"the volume must reserve {mebibytes(needed)} MiB"
+        if trash and needed + floor <= free + sum(sizes.values()):  # nobody should erase trash in vain
+            return f"{demand}, {IN_THE_WAY}. {_advice(volume, trash, sizes, lacking)}"
+        if is_new and needed + floor > free:
+            return (
+                f"{demand}, but {mebibytes(floor)} MiB must stay free on the disk of {image.parent}, or the node would "
+                "evict pods. Free space on that disk, or create the claim again with a smaller size, or with a class "
+                "that does not have `size: reserved`"
+            )
+        return ""
 
     def _measure(self, device: int, trash: Sequence[TrashedVolume]) -> dict[str, int]:
         """Return the bytes that erasing each volume would free, by UID. Clones of an erased volume may now free more."""

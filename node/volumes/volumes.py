@@ -25,7 +25,7 @@ from node.volumes import claims, handmade, hostpath, kubeletpaths, mountpoints, 
 from node.volumes.atomicwriter import DATA, copy_out, write_payload
 from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits, make_directory
 from node.volumes.plugin import NodeIsFullError, NotReadyYetError, VolumePlugin, VolumeUsage
-from node.volumes.provisioned import KeepFree, TrashObstacle, keep_all, no_trash
+from node.volumes.provisioned import KeepFree, ReservationObstacle, keep_all, no_obstacle
 from node.volumes.served import MountedVolume, ServedVolumes
 from node.volumes.startpins import StartPins
 from node.volumes.subpath import bind_host_path, bind_mount, opened, unmount_host_path
@@ -57,14 +57,14 @@ class Volumes:
         plugins: Iterable[VolumePlugin] = (),
         kubelet_dir: Path | None = None,
         keep_free: KeepFree = keep_all,
-        trash_obstacle: TrashObstacle = no_trash,
+        reservation_obstacle: ReservationObstacle = no_obstacle,
     ) -> None:
         self._kubelet_paths = kubeletpaths.KubeletPaths(kubelet_dir)
         self._root = pods_root
         self._parts = pods_root.parent / CLAIM_PARTS
         self.start_pins = StartPins(pods_root.parent / START_PINS)
         self.notes = pods_root.parent / PROVISIONED_RECORDS
-        built_in = claims.sources(self.notes, pods_root.parent / POD_MOUNTS, keep_free, trash_obstacle)
+        built_in = claims.sources(self.notes, pods_root.parent / POD_MOUNTS, keep_free, reservation_obstacle)
         self._served = ServedVolumes((*built_in, *plugins), self._kubelet_paths)
         # A pod's lock is held while its files are written.
         self._pod_locks: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)

@@ -113,16 +113,16 @@ def reserved(host: Host, size: str, namespace: str = "shop") -> PersistentVolume
 
 
 def prepare(host: Host, volume: PersistentVolume) -> None:
-    provisioned.prepare(volume, host.notes, host.room.keep_free, Reservations(host.room).trash_obstacle)
+    provisioned.prepare(volume, host.notes, host.room.keep_free, Reservations(host.room).obstacle)
 
 
-@pytest.mark.parametrize("size", ["85Mi", "60Mi"], ids=["does not fit", "would leave the disk full"])
+@pytest.mark.parametrize("size", ["69Mi", "60Mi"], ids=["does not fit", "would leave the disk full"])
 async def test_a_reservation_waits_until_the_trash_is_gone(host: Host, size: str) -> None:
     trashed = host.trashed["pvc-1"] = host.deleted("pvc-1", namespace="shop", mebibytes=30)
     volume = host.volumes["new"] = reserved(host, size)
     with pytest.raises(ConfigError, match=r"pvc-1 \(.*30 MiB.*`steer volume delete pvc-1 -n shop`"):
         prepare(host, volume)
-    health.observe(volume, host.notes, host.room.keep_free, Reservations(host.room).trash_obstacle)
+    health.observe(volume, host.notes, host.room.keep_free, Reservations(host.room).obstacle)
     assert free(host.parent) > 69 * MIB
     host.trashed["pvc-1"] = replace(trashed, metadata=replace(trashed.metadata, deletion_timestamp="now"))
     await until(lambda: not host.trashed, "the record is gone")
@@ -139,14 +139,39 @@ async def test_a_reservation_that_fits_beside_the_trash_does_not_wait(host: Host
 async def test_a_reservation_does_not_name_the_trash_of_another_namespace(host: Host) -> None:
     host.trashed["pvc-1"] = host.deleted("pvc-1", namespace="bank", mebibytes=30)
     with pytest.raises(ConfigError, match="ask an administrator") as raised:
-        prepare(host, reserved(host, "85Mi"))
+        prepare(host, reserved(host, "69Mi"))
     assert not re.search("pvc-1|bank|30 MiB", str(raised.value))
 
 
 async def test_a_reservation_that_can_never_fit_does_not_advise_erasing_trash(host: Host) -> None:
     host.trashed["pvc-1"] = host.deleted("pvc-1", namespace="shop")
-    with pytest.raises(OSError, match=r"MiB more, but its disk has only \d+ MiB free$"):
+    with pytest.raises(ConfigError, match="must reserve 1024 MiB") as raised:
         prepare(host, reserved(host, "1Gi"))
+    assert "trash" not in str(raised.value).partition("would evict")[2]
+
+
+async def test_a_new_reservation_waits_until_it_fits_above_the_eviction_threshold(host: Host) -> None:
+    (host.parent / "filler").write_bytes(bytes(20 * MIB))
+    volume = reserved(host, "60Mi")
+    with pytest.raises(ConfigError, match="30 MiB must stay free"):
+        prepare(host, volume)
+    health.observe(volume, host.notes, host.room.keep_free, Reservations(host.room).obstacle)
+    assert free(host.parent) > 79 * MIB
+    (host.parent / "filler").unlink()
+    prepare(host, volume)
+    assert diskimage.unallocated(provisioned.image_of(volume)) == 0
+
+
+async def test_the_eviction_threshold_does_not_stop_a_reserved_volume_with_data(host: Host) -> None:
+    volume = reserved(host, "60Mi")
+    prepare(host, volume)
+    image = provisioned.image_of(volume)
+    with image.open("r+b") as file:
+        file.write(b"rows")
+    run("fallocate", "--punch-hole", "--offset", str(MIB), "--length", str(59 * MIB), str(image))
+    (host.parent / "filler").write_bytes(bytes(20 * MIB))
+    prepare(host, volume)
+    assert diskimage.unallocated(image) == 0
 
 
 async def test_the_next_agent_finishes_an_interrupted_erasure(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
