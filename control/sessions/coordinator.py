@@ -246,6 +246,8 @@ class Coordinator:
                     endpoint.send(node_pb2.GatewayMessage(cpu_thresholds=thresholds))
             case "local_volume":
                 self._writer.local_volumes.submit(node, message.local_volume)
+            case "unanswered_volume":
+                self._writer.local_volumes.submit_unanswered(node, message.unanswered_volume)
             case "trash_erasure":
                 self._writer.local_volumes.submit_erasure(node, message.trash_erasure)
             case "replaced_data":

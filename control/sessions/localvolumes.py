@@ -25,7 +25,7 @@ from steersman_common.volumes.trash import TrashedVolume
 
 log = logging.getLogger(__name__)
 
-Report = node_pb2.LocalVolume | node_pb2.TrashErasure | node_pb2.ReplacedData
+Report = node_pb2.LocalVolume | node_pb2.UnansweredVolume | node_pb2.TrashErasure | node_pb2.ReplacedData
 
 
 def annotations_of(report: node_pb2.LocalVolume) -> dict[str, str | None]:
@@ -66,6 +66,16 @@ class LocalVolumeReports:
             self._waiting[report.name] = report
             self._ready.set()
 
+    def submit_unanswered(self, node: str, report: node_pb2.UnansweredVolume) -> None:
+        """Queue a report from the node with a volume's failover copy. A lost node's volumes need no such report."""
+        volume = self._feeds.volumes.get("", report.name)
+        if volume is None or volume.failover_node != node:
+            return
+        own_node = self._feeds.nodes.get("", volume.node_name)
+        if own_node is not None and not own_node.lost:
+            self._waiting.setdefault(report.name, report)  # the volume's own node knows more
+            self._ready.set()
+
     def submit_erasure(self, node: str, report: node_pb2.TrashErasure) -> None:
         """Queue a report about one of the node's own trashed volumes."""
         if self._feeds.needed(TrashedVolume.KIND, report.name, node):
@@ -94,6 +104,9 @@ class LocalVolumeReports:
         precondition = {"resourceVersion": str(report.revision)}
         if isinstance(report, node_pb2.LocalVolume):
             metadata = {**precondition, "annotations": annotations_of(report)}
+            await self._client.patch("persistentvolumes", report.name, {"metadata": metadata})
+        elif isinstance(report, node_pb2.UnansweredVolume):
+            metadata = {**precondition, "annotations": {failover.PROBLEM: report.failover_problem}}
             await self._client.patch("persistentvolumes", report.name, {"metadata": metadata})
         elif report.erased:
             await self._client.patch(TrashedVolume, report.name, {"metadata": {**precondition, "finalizers": None}})

@@ -18,6 +18,7 @@ import msgspec
 from steersman.document import annotations_of
 from steersman.types import KubeObject, View
 from steersman_common.nodes.recovery import recover_command
+from steersman_common.text.shell import shell_command
 from steersman_common.volumes import local
 from steersman_common.volumes.lineage import Lineage
 
@@ -40,6 +41,7 @@ PROMOTE: Final = "steersman.io/promote"  # the epoch of the failover copy that t
 
 BEHIND: Final = "FailoverCopyBehind"  # the condition of a claim whose failover copy is missing or too old
 FIRST_COPY: Final = "FirstCopy"  # its reason while the first copy is being made, and nothing has failed
+STALLED: Final = "Stalled"  # the condition of a claim whose volume's node runs, but cannot write to the volume
 NO_ROOM: Final = "has no room for the failover copy"  # in a PROBLEM, after which another node is chosen
 PROMOTING: Final = (
     "the failover copy is becoming the volume. If that takes more than a minute, see the log of the node's agent"
@@ -73,6 +75,7 @@ class FailoverCopy(msgspec.Struct, frozen=True, rename="camel"):
         path: that of its volume.
         number: that of its snapshot.
         time: it has all writes that were acknowledged before this time, by the clock of its own node.
+        allocated: the bytes that it takes on its disk. Only listings have it, and not those of 0.8.0.
     """
 
     volume: str
@@ -81,6 +84,7 @@ class FailoverCopy(msgspec.Struct, frozen=True, rename="camel"):
     number: int
     time: str
     lineage: Lineage = msgspec.field(default_factory=Lineage)
+    allocated: int = 0
 
 
 def storage_class() -> dict[str, Any]:
@@ -161,6 +165,29 @@ def problem_of(volume: KubeObject) -> str:
 
 def unconfirmed_message(node: str, reason: str = "") -> str:
     return f"No failover copy on {node} is confirmed yet. {reason or 'The first one is being made'}"
+
+
+def outdated_message(node: str, time: str, reason: str) -> str:
+    return f"The failover copy on {node} is from {time}, more than a minute ago. {reason}"
+
+
+def stalled_message(volume: KubeObject) -> str:
+    """Return the PROBLEM that the copy's node reports when the volume's node takes requests, and finishes none."""
+    node = local.node_of(volume)
+    return (
+        f"Writes to the volume hang on {node}: that node runs, but has not finished a snapshot for over a minute, so its "
+        f"disk may be failing. If this lasts, switch the machine off, and then run `{recover_command(node)}`"
+    )
+
+
+def is_stalled(volume: KubeObject) -> bool:
+    return problem_of(volume) == stalled_message(volume)
+
+
+def lack_of_room(volume: KubeObject) -> str:
+    """Return the report that a node had no room for a first copy, or "". It stays while the next node tries."""
+    reason = volume.metadata.annotations.get(PROBLEM, "").partition(". ")[2]
+    return reason if NO_ROOM in reason else ""
 
 
 def is_first_copy(volume: KubeObject) -> bool:

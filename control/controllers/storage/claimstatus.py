@@ -17,7 +17,7 @@ from steersman_common.volumes.trash import RESTORED_FROM
 
 RESIZE_PENDING: Final = "FileSystemResizePending"
 # The conditions that also get an event.
-WARNINGS: Final = (local.RESIZE_ERROR, local.CLASS_MISMATCH, local.OTHER_COPY_FOUND, *local.PROBLEMS)
+WARNINGS: Final = (local.RESIZE_ERROR, local.CLASS_MISMATCH, local.OTHER_COPY_FOUND, failover.STALLED, *local.PROBLEMS)
 OWN_CONDITIONS: Final = (RESIZE_PENDING, local.DATA_UNCONFIRMED, failover.BEHIND, *WARNINGS)
 
 
@@ -38,6 +38,8 @@ def sync_status(
         messages[local.OTHER_COPY_FOUND] = other_copy
     if behind := failover.problem_of(volume):
         messages[failover.BEHIND] = behind
+    if failover.is_stalled(volume):
+        messages[failover.STALLED] = behind
     if mismatch := volumebuilder.mismatch(volume.to_dict(), storage_class.to_dict() if storage_class else None):
         messages[local.CLASS_MISMATCH] = mismatch
     if volume.metadata.annotations.get(local.PROBLEM_REASON) == local.RESIZE_FAILED:

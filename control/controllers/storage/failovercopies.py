@@ -91,7 +91,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001
         return NOTHING
     must_leave = any(failover.node_of(twin) == present and twin.name < volume.name for twin in view.twins)
     may_stay = not must_leave and any(node.name == present for node in view.nodes)
-    if may_stay and f"{present} {failover.NO_ROOM}" not in annotations.get(failover.PROBLEM, ""):
+    if may_stay and f". {present} {failover.NO_ROOM}" not in annotations.get(failover.PROBLEM, ""):
         return NOTHING
     allowed = _feasible(view, NODE_FILTERS)
     candidates = [
@@ -111,7 +111,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001
         ranks = {name: (name in occupied, name not in free, view.loads.get(name, 0), name) for name in candidates}
         chosen = min(candidates, key=ranks.__getitem__, default="")
     if chosen != annotations.get(failover.NODE, ""):
-        problem = failover.unconfirmed_message(chosen) if chosen else None
+        problem = failover.unconfirmed_message(chosen, failover.lack_of_room(volume)) if chosen else None
         patch = {"metadata": {"annotations": {failover.NODE: chosen or None, failover.PROBLEM: problem}}}
         plan.add(
             Patch.of(volume, patch, if_unchanged=True), f"{volume.name} gets a failover copy on {chosen or 'no node'}"

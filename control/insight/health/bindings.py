@@ -12,6 +12,7 @@ from steersman.types.meta import Condition
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
+from steersman_common.volumes.failover import STALLED
 from steersman_common.volumes.local import CLASS_MISMATCH, DATA_UNCONFIRMED, DISK_FULL, PROBLEMS, READ_ONLY
 from steersman_common.wellknown import NO_PROVISIONER
 
@@ -79,5 +80,5 @@ def _is_free_for(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool
 
 
 def write_failure(claim: PersistentVolumeClaim) -> Condition | None:
-    """Return the report that a volume has become read-only, or that its disk is full."""
-    return next((entry for entry in claim.status.conditions if entry.type in (DISK_FULL, READ_ONLY)), None)
+    """Return the report that a volume has become read-only, or that its disk is full or stalled."""
+    return next((entry for entry in claim.status.conditions if entry.type in (DISK_FULL, READ_ONLY, STALLED)), None)

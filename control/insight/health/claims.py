@@ -31,7 +31,7 @@ def of_claim(claim: PersistentVolumeClaim, cluster: Cluster) -> Health:
     if node := dead_node(claim, cluster):
         return wrong(Reason.NODE_NOT_READY, f"its volume is on node {node}, which is not ready", Ref.node(node))
     for condition in claim.status.conditions:
-        if condition.type == RESIZE_ERROR:
+        if condition.type in (failover.STALLED, RESIZE_ERROR):
             return wrong(Reason.FAILED, condition.message)
     if claim.status.grows_on_node:
         return waiting(Reason.PROGRESSING, "its file system has not grown yet")

@@ -1042,7 +1042,7 @@ groups:
         annotations:
           summary: "Claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} has no current failover copy"
           description: >-
-            The application still works, but the loss of its node would cost more than a minute of writes. `steer why` names
+            The loss of the volume's node would cost more than a minute of writes. `steer why` names
             the cause, and `steer volume list` shows the copy's age.
 
       - record: alert:value

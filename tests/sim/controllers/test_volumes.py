@@ -13,6 +13,7 @@ from control.sessions.localvolumes import LocalVolumeReports
 from steersman import ApiError
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
+from steersman_common.volumes import failover
 from steersman_common.volumes import listing as volumelisting
 from steersman_common.volumes.local import (
     ACTUAL_CAPACITY,
@@ -245,6 +246,35 @@ async def test_an_outdated_or_foreign_report_is_dropped(world: Any) -> None:
         await world.fixpoint()
         assert [entry.status for entry in await listed(world)] == [status]
     writing.cancel()
+
+
+@pytest.mark.parametrize(
+    ("reporter", "is_lost", "expected"), [("n2", False, True), ("n3", False, False), ("n2", True, False)]
+)
+async def test_the_node_with_the_failover_copy_can_report_a_stall(
+    world: Any, reporter: str, is_lost: bool, expected: bool
+) -> None:
+    await nodes(world, "n1")
+    await world.apply(storage_class(), claim(), pod_with_volume("a"))
+    await world.fixpoint()
+    await nodes(world, "n2")
+    name = (await world.client.get("pvc", "data"))["spec"]["volumeName"]
+    annotations = {failover.REPLICATED: "true", failover.NODE: "n2", "steersman.io/layout": "image"}
+    await world.client.patch("pv", name, {"metadata": {"annotations": annotations}})
+    await world.fixpoint()
+    volume, feeds = await world.client.get(VolumeDocument, name), Mock()
+    feeds.volumes.get.return_value = volume
+    feeds.nodes.get.return_value.lost = is_lost
+    reports = LocalVolumeReports(world.client, feeds, world.clock)
+    writing = asyncio.create_task(reports.run())
+    report = node_pb2.UnansweredVolume(
+        name=name, revision=volume.metadata.revision, failover_problem=failover.stalled_message(volume)
+    )
+    reports.submit_unanswered(reporter, report)
+    await world.fixpoint()
+    writing.cancel()
+    conditions = (await world.client.get("pvc", "data"))["status"].get("conditions", ())
+    assert any(condition["type"] == failover.STALLED for condition in conditions) == expected
 
 
 @pytest.mark.parametrize("provisioner", [PROVISIONER, "kubernetes.io/no-provisioner"])

@@ -10,12 +10,14 @@ from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Grade, as_clause, wrong
-from control.insight.why.fixes import Remedy, advise
+from control.insight.why.fixes import Advice, Remedy, advise
 from steersman import quantity
 from steersman.types import Pod
-from steersman.types.storage import PersistentVolumeClaim
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
+from steersman_common.nodes.recovery import recover_command
 from steersman_common.pods.references import claim_names
-from steersman_common.volumes.local import RESIZE_FAILED
+from steersman_common.volumes.failover import STALLED
+from steersman_common.volumes.local import RESIZE_FAILED, SELECTED_NODE, node_of
 
 FULL_PERCENT: Final = 95  # large writes fail before a file system reports 100%
 CHECK_DISK: Final = "check the disk of the volume's node (docs/operating/recover-volumes.md)"
@@ -59,8 +61,24 @@ def of_claims(view: View, namespace: str, names: Iterable[str]) -> Iterator[Expl
     """Yield an explanation for each named claim that is full, is not writable, or waits for its expansion."""
     for name in sorted(names):
         claim = view.get(PersistentVolumeClaim, namespace, name)
-        if claim is not None and (shortage := _not_writable(claim) or of_claim(view, claim)):
+        if claim is not None and (shortage := stall(view, claim) or _not_writable(claim) or of_claim(view, claim)):
             yield shortage
+
+
+def stall(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
+    """Explain a replicated volume whose writes hang."""
+    if not any(condition.type == STALLED for condition in claim.status.conditions):
+        return None
+    volume = view.get(PersistentVolume, "", claim.spec.volume_name)
+    node = node_of(volume) if volume is not None else claim.metadata.annotations.get(SELECTED_NODE, "NODE")
+    cause = Cause(
+        "volume-stalled",
+        "writes to {object} have hung for over a minute, so the disk of node {node} may be failing",
+        object=Ref.of(claim),
+        node=node,
+    )
+    text = "if this lasts, switch the machine off, and then continue from the failover copy"
+    return wrong("cannot write to its volume", cause, Advice(text, recover_command(node)))
 
 
 def _not_writable(claim: PersistentVolumeClaim) -> Explanation | None:

@@ -160,7 +160,9 @@ def examine(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         cause = Cause("volume-node-not-ready", "its volume is on node {node}, which is not Ready", node=node)
         outage = wrong("is unavailable", cause, remedy)
         yield replace(outage, origin=Ref.node(node), findings=_users(view, claim))
-    if behind := failover_condition(claim):
+    elif stall := capacity.stall(view, claim):
+        yield replace(stall, state="is not writable", findings=_users(view, claim))
+    if (behind := failover_condition(claim)) and not capacity.stall(view, claim):
         if behind.reason == failover.FIRST_COPY:
             yield note("has no failover copy yet", quoted("first-failover-copy", as_clause(behind.message)))
         else:

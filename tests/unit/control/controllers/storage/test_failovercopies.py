@@ -115,3 +115,20 @@ def test_the_copy_prefers_a_node_without_a_replica_that_the_pod_must_avoid():
 def test_a_copy_stays_on_a_node_that_is_cordoned_or_tainted_later(options):
     """https://github.com/longhorn/longhorn/issues/2475"""
     assert chosen([node("b", **options), node("c")], {failover.NODE: "b"}) == UNCHANGED
+
+
+def test_a_lack_of_room_is_still_reported_while_the_next_node_tries():
+    reason = f"big-b {failover.NO_ROOM}: its disk is full"
+    annotations = {
+        local.PROVISIONED_BY: local.PROVISIONER,
+        local.SELECTED_NODE: "a",
+        local.LAYOUT: "image",
+        failover.REPLICATED: "true",
+        failover.NODE: "big-b",
+        failover.PROBLEM: failover.unconfirmed_message("big-b", reason),
+    }
+    nodes = [node("b"), node("big-b")]
+    volume = PersistentVolume.from_dict({"metadata": {"name": "pvc", "annotations": annotations}})
+    annotations |= reconcile(View(volume, nodes), NOW).intents[0].patch["metadata"]["annotations"]
+    assert annotations[failover.PROBLEM] == failover.unconfirmed_message("b", reason)
+    assert chosen(nodes, annotations) == UNCHANGED

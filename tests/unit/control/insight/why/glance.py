@@ -8,7 +8,7 @@ ACTIONS = """
     add adopt allow ask bind build change check choose configure connect convert copy correct create decode define delete
     enable encode find free get give increase install keep label let link list listen load lower make mount move narrow point
     push put raise read recreate rejoin relax release remove rename repair repeat replace request restart restore resume reuse
-    revert run scale select set start stop store try uncordon use wait write
+    revert run scale select set start stop store switch try uncordon use wait write
 """
 ACTION = re.compile(rf"(?:^|[,:.] (?:so )?)(?:{'|'.join(ACTIONS.split())})\b", re.IGNORECASE)
 VAGUE = re.compile(r"(?<!a )\bfix (?:that|this|it)\b|message (?:says|is about|names)|change that setting")

@@ -99,3 +99,14 @@ def test_missing_data_leads_to_the_failover_copy_and_not_to_an_older_orphan(reas
     assert "node node-1 has its failover copy" in answer.cause
     assert b"steer node recover node-2" in answer.encode()
     assert (b"which loses nothing" in answer.encode()) == bool(reason)
+
+
+def test_a_stalled_volume_is_wrong_and_its_node_must_be_switched_off() -> None:
+    world, document = Scene(), claim("")
+    document["metadata"]["annotations"] = {local.SELECTED_NODE: "node-2"}
+    document["status"]["conditions"].append({"type": failover.STALLED, "status": "True", "message": "Writes hang"})
+    world.put(document)
+    answer = world.why("PersistentVolumeClaim", "data")
+    assert (answer.state, answer.code) == ("wrong", "volume-stalled")
+    assert "switch the machine off" in str(answer)
+    assert "steer node recover node-2" in str(answer)
