@@ -159,6 +159,7 @@ class Agent:
             "mount points": parts.record_mount_points,
             "volume snapshots": parts.failover_sender.run,
             "failover copies": parts.failover_receiver.run,
+            "orphan trimming": parts.orphan_trimmer.run,
             "volume trash": parts.trash.run,
             "volume cloning": parts.local_volumes.copy,
             "volume usage": parts.claim_usage.run,

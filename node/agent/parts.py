@@ -66,7 +66,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.state.tokens import ServiceAccountTokens
 from node.status.nodestatus import Observer, allocatable
 from node.status.updater import StatusUpdater
-from node.volumes import diskimage, handmade, seenmounts
+from node.volumes import diskimage, handmade, pathusers, seenmounts
 from node.volumes.csi.manager import CSIManager
 from node.volumes.failover.receiver import Receiver
 from node.volumes.failover.sender import Sender
@@ -79,6 +79,7 @@ from node.volumes.reservations import Reservations
 from node.volumes.room import Room
 from node.volumes.transfer.streams import VolumeStreams
 from node.volumes.trash import Trash
+from node.volumes.trimming import OrphanTrimmer
 from node.volumes.volumes import PROVISIONED_RECORDS, Volumes
 from steersman.clock import Clock
 from steersman_common.kubelet.events import EventRecorder
@@ -225,7 +226,9 @@ class Parts:
             self.status_changed,
             self.clock,
             self.sleep,
+            self.control.send,
         )
+        self.orphan_trimmer = OrphanTrimmer(notes, self._is_orphan, self.sleep)
         self.claim_usage = ClaimUsage(assignments, self.volumes, self.events, in_thread, self.clock, self.sleep)
 
     def _build_devices(self) -> None:
@@ -469,6 +472,12 @@ class Parts:
     def _has_volume_at(self, path: Path) -> bool:
         own = [volume for volume in list(self.assignments.volumes.values()) if node_of(volume) == self.config.name]
         return path in map(path_of, own) or str(path) in self.trash.paths()
+
+    def _is_orphan(self, path: Path) -> bool:
+        if not self.assignments.synced or self._has_volume_at(path):
+            return False
+        users = pathusers.of_users(list(self.assignments.volumes.values()), list(self.assignments.pods.values()))
+        return not any(Path(user.path).is_relative_to(path) for user in users)
 
     def _csi_drivers_changed(self) -> None:
         self.workers.surroundings_changed(Difference(volumes=True))

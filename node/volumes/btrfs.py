@@ -10,6 +10,13 @@ doubles the space of a database's files, and a snapshot keeps whatever was overw
 share their block groups, so that neither runs out while the other has room. Files are overwritten in place unless a
 snapshot has them, as on ext4, which keeps a database's commits fast.
 
+The image is sparse unless its volume is reserved. An image that is not fully allocated is mounted with `discard=sync`,
+which returns freed blocks to the disk at each commit. `discard=async` frees nothing in mixed block groups. All mounts
+of an image share the option of the first one, until `set_discard` changes it.
+
+Every image has sectors of 4 KiB, whatever the host's page size. An image with larger ones, which 0.8.0 made on some
+hosts, cannot receive a stream in which files share extents.
+
 Btrfs needs no check after a crash, and a mount that fails to replay its log changes nothing.
 All functions block, and raise OSError.
 """
@@ -36,7 +43,9 @@ from steersman_common.volumes.mountpoints import unescaped
 DATA: Final = "data"
 BACKUP: Final = "backup"
 HISTORY: Final = "history.json"
-OPTIONS: Final = "nodatacow,nodiscard"  # a discard would end the image's reservation
+SECTOR_BYTES: Final = 4096
+TOP_FLAGS: Final = mounts.MS_NOATIME | mounts.MS_NODEV | mounts.MS_NOSUID | mounts.MS_NOEXEC
+STREAM_END: Final = bytes.fromhex("00000000 1500 506cc99d")  # the last command of `btrfs send`: length, type, checksum
 MEBIBYTE: Final = 1 << 20
 IMAGE_FACTOR: Final = 3.25  # with a quarter for metadata
 OVERHEAD_BYTES: Final = 64 * MEBIBYTE
@@ -95,6 +104,10 @@ def file_system_size(image: Path) -> int:
     return int.from_bytes(_superblock(image)[112:120], "little")
 
 
+def sector_size(image: Path) -> int:
+    return int.from_bytes(_superblock(image)[144:148], "little")
+
+
 def has_log(image: Path) -> bool:
     """Whether files were synced after the last transaction, so that the next mount must replay a log."""
     return any(_superblock(image)[96:104])
@@ -106,7 +119,8 @@ def capacity(image: Path) -> int:
 
 
 def make(image: Path) -> None:
-    run("mkfs.btrfs", "--quiet", "--nodiscard", "--mixed", "--data=single", "--metadata=single", str(image))
+    sizes = (f"--sectorsize={SECTOR_BYTES}", f"--nodesize={SECTOR_BYTES}")  # mixed block groups need them equal
+    run("mkfs.btrfs", "--quiet", "--nodiscard", "--mixed", "--data=single", "--metadata=single", *sizes, str(image))
 
 
 def initialize(top: Path) -> None:
@@ -117,24 +131,42 @@ def initialize(top: Path) -> None:
     sync(top)
 
 
-def mount_data(device: str, mount_point: Path) -> None:
+def _options(*, discard: bool) -> str:
+    return "nodatacow,discard=sync" if discard else "nodatacow,nodiscard"
+
+
+def mount_data(device: str, mount_point: Path, *, discard: bool) -> None:
     """Without access times, because reading would count as a change."""
-    mounts.mount(device, mount_point, "btrfs", mounts.MS_NOATIME, f"{OPTIONS},subvol={DATA}")
+    mounts.mount(device, mount_point, "btrfs", mounts.MS_NOATIME, f"{_options(discard=discard)},subvol={DATA}")
 
 
-def mount_top(device: str, mount_point: Path) -> None:
+def mount_top(device: str, mount_point: Path, *, discard: bool) -> None:
     """Mount all subvolumes. A received stream can create a device file, but cannot open it."""
-    flags = mounts.MS_NOATIME | mounts.MS_NODEV | mounts.MS_NOSUID | mounts.MS_NOEXEC
-    mounts.mount(device, mount_point, "btrfs", flags, f"{OPTIONS},subvolid=5")
+    mounts.mount(device, mount_point, "btrfs", TOP_FLAGS, f"{_options(discard=discard)},subvolid=5")
 
 
-def mounts_of(device: str) -> dict[Path, bool]:
-    """Return each mount point of a device, and whether an error has made its file system read-only."""
+def set_discard(top: Path, *, discard: bool) -> None:
+    """Change the option for all mounts of a file system."""
+    mounts.mount("none", top, flags=mounts.MS_REMOUNT | TOP_FLAGS, data=_options(discard=discard))
+
+
+def trim(top: Path) -> None:
+    """Return all free blocks to the disk. This changes no file."""
+    run("fstrim", str(top))
+
+
+def check_error_counts(top: Path) -> None:
+    """Fail if the file system has ever counted an I/O error or a corruption."""
+    run("btrfs", "device", "stats", "--check", str(top))
+
+
+def mounts_of(device: str) -> dict[Path, list[str]]:
+    """Return each mount point of a device, with its file system's options. They include "ro" after an error."""
     found = {}
     for fields in mounts.table():
         kind, source, options = fields[fields.index("-") + 1 :][:3]
         if (kind, source) == ("btrfs", device):
-            found[Path(unescaped(fields[4]))] = "ro" in options.split(",")
+            found[Path(unescaped(fields[4]))] = options.split(",")
     return found
 
 
@@ -185,6 +217,12 @@ def delete(top: Path, names: set[str]) -> None:
     if names:
         run("btrfs", "subvolume", "delete", "--commit-after", *(str(top / name) for name in sorted(names)))
         run("btrfs", "filesystem", "sync", str(top))  # wakes the kernel's cleaner, which would sleep for 30 seconds
+
+
+def wait_for_deletions(top: Path) -> None:
+    """Wait until the space of deleted subvolumes is free. Unmounting would put that off until the next mount."""
+    if run("btrfs", "subvolume", "list", "-d", str(top)):  # waiting takes at least a second
+        run("btrfs", "subvolume", "sync", str(top))
 
 
 def has_nested_subvolume(top: Path) -> bool:

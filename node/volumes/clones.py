@@ -72,6 +72,8 @@ def _is_unlimited_like(volume: PersistentVolume, original: Path, sources: Sequen
     """Whether a clone stays in the class of a directory that predates size limits, and may exceed its capacity."""
     if staging.image_at(original).exists() or quota.project_of(original) or SIZE in volume.metadata.annotations:
         return False
+    if failover.is_replicated(volume):
+        return False
     own_class = volume.spec.get("storageClassName")
     is_beside = original.parent == provisioned.path_of(volume).parent
     return is_beside and all(source.spec.get("storageClassName") == own_class for source in sources)

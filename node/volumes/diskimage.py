@@ -145,7 +145,7 @@ def all_subvolumes(image: Path) -> Iterator[Path]:
     top = Path(tempfile.mkdtemp(prefix=f"{_mount_prefix(image.parent)}{_AGENT}-", dir=TEMPORARY_MOUNTS))
     try:
         with loopdevices.held_device(image) as device:
-            btrfs.mount_top(device, top)
+            btrfs.mount_top(device, top, discard=bool(unallocated(image)))
         yield top
     finally:
         _unmount(top)
@@ -234,6 +234,27 @@ def reserve(image: Path) -> None:
     run("fallocate", "--length", str(image.stat().st_size), str(image))
 
 
+def follow_reservation(image: Path, *, is_reserved: bool) -> None:
+    """Make a Btrfs image discard freed blocks unless it is reserved, and trim it if it was reserved. Raises OSError."""
+    mounted = btrfs.mounts_of(loopdevices.device_of(image)).values()
+    if is_reserved and not mounted:
+        return
+    discards = any("discard" in options for options in mounted) if mounted else bool(unallocated(image))
+    if discards != is_reserved:
+        return
+    with all_subvolumes(image) as top:
+        try:
+            if not is_reserved:
+                btrfs.trim(top)  # first, so that the next agent repeats it if this one is killed
+        finally:
+            btrfs.set_discard(top, discard=not is_reserved)
+
+
+def allocated(image: Path) -> int:
+    """How many bytes of disk space an image takes. Raises OSError."""
+    return image.stat().st_blocks * 512
+
+
 def unallocated(image: Path) -> int:
     """How many bytes of an image have no disk space yet. Raises OSError."""
     status = image.stat()
@@ -252,7 +273,7 @@ def shared_extents(image: Path) -> list[extents.Extent]:
 
 def unwritten(image: Path, mount_point: Path) -> int:
     """How many bytes of a mounted image's files are only in the cache, and have no disk space yet. Raises OSError."""
-    return max(0, shutil.disk_usage(mount_point).used - image.stat().st_blocks * 512)
+    return max(0, shutil.disk_usage(mount_point).used - allocated(image))
 
 
 def lacks_room(image: Path) -> bool:
@@ -283,7 +304,7 @@ def has_failed(image: Path) -> bool:
     if not (device := Path(loopdevices.device_of(image)).name):
         return False
     if is_btrfs(image):
-        return any(btrfs.mounts_of(f"/dev/{device}").values())
+        return any("ro" in options for options in btrfs.mounts_of(f"/dev/{device}").values())
     try:
         options = Path("/proc/fs/ext4", device, "options").read_text(encoding="utf-8").split()
         if not FAILED_OPTIONS.isdisjoint(options):
@@ -307,7 +328,7 @@ def mount(image: Path, mount_point: Path, size: int, *, discard: bool = True) ->
     if has_failed(image):
         _release_failed(image, mount_point)
     if is_btrfs(image):
-        _mount_btrfs(image, mount_point, size)
+        _mount_btrfs(image, mount_point, size, discard=discard)
         return
     if mount_point.is_mount():
         if _holds(os.statvfs(mount_point), size) or _may_grow_mounted():
@@ -330,12 +351,12 @@ def mount(image: Path, mount_point: Path, size: int, *, discard: bool = True) ->
     )
 
 
-def _mount_btrfs(image: Path, mount_point: Path, size: int) -> None:
+def _mount_btrfs(image: Path, mount_point: Path, size: int, *, discard: bool) -> None:
     if not mount_point.is_mount():
         _require_room_for_replay(image)
         mount_point.mkdir(exist_ok=True)
         with loopdevices.held_device(image) as device:
-            btrfs.mount_data(device, mount_point)
+            btrfs.mount_data(device, mount_point, discard=discard and bool(unallocated(image)))
     grow(image, size, mount_point)
 
 

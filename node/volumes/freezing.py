@@ -19,6 +19,12 @@ from steersman._files import write_atomically
 
 NOTE_PREFIX: Final = ".frozen-"
 CGROUP_ROOT: Final = Path("/sys/fs/cgroup")
+_frozen: list[Path] = []  # by this agent
+
+
+def is_frozen(target: Path) -> bool:
+    """Whether this agent has stopped the writes to a target on purpose."""
+    return target in _frozen
 
 
 def cgroup_target(cgroup: str) -> Path | None:
@@ -45,10 +51,13 @@ def frozen(targets: Sequence[Path], notes: Path, limit_s: int = 0) -> Iterator[N
     pipe = subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, text=True, start_new_session=True) as process:
         assert process.stdout is not None
+        _frozen.extend(targets)
         try:
             if process.stdout.readline():
                 yield
         finally:
+            for target in targets:
+                _frozen.remove(target)
             _, reason = process.communicate()
             if process.returncode < 0:
                 _thaw_noted(note)

@@ -253,19 +253,23 @@ def _drop_old_description(volume: PersistentVolume) -> None:
 
 
 def _is_reserved(volume: PersistentVolume) -> bool:
-    return requires_reservation(volume) or size_of(volume) <= RESERVED_UP_TO
+    is_small = size_of(volume) <= RESERVED_UP_TO and failover.REPLICATED not in volume.metadata.annotations
+    return requires_reservation(volume) or is_small
 
 
 def reserve(volume: PersistentVolume, keep_free: KeepFree, reservation_obstacle: ReservationObstacle) -> None:
     """Try to preallocate an image that is annotated as reserved, or that is small and on a disk with plenty of room.
 
     This must be repeated, because resizing and fstrim make the image sparse again, and a reflink copy shares its blocks.
+    A replicated volume is reserved only with the annotation, and is trimmed when its owner removes that.
     """
     image = image_of(volume)
     try:
+        is_required = requires_reservation(volume)
+        if failover.REPLICATED in volume.metadata.annotations and diskimage.is_btrfs(image):
+            diskimage.follow_reservation(image, is_reserved=is_required)
         if not _is_reserved(volume):
             return
-        is_required = requires_reservation(volume)
 
         def fits(size: int) -> bool:
             disk = shutil.disk_usage(image)

@@ -79,17 +79,21 @@ class Settings:
 
     @property
     def has_size_limit(self) -> bool:
-        return not self.is_shared and self.size_mode != local.WATCHED
+        return not self.is_shared and self.effective_size_mode != local.WATCHED
+
+    @property
+    def effective_size_mode(self) -> str:
+        """A replicated volume is always a disk image, so it cannot be merely watched."""
+        return UNSET if self.is_replicated and self.size_mode == local.WATCHED else self.size_mode
 
 
 def settings_of_class(storage_class: Mapping[str, Any]) -> Settings:
     parameters = storage_class.get("parameters") or {}
-    is_replicated = failover.is_replicated_class(storage_class)
     return Settings(
-        is_replicated=is_replicated,
+        is_replicated=failover.is_replicated_class(storage_class),
         parent=parameters.get("path", local.DEFAULT_PARENT),
         is_shared=parameters.get("shared") == "true",
-        size_mode=local.RESERVED if is_replicated else parameters.get("size", UNSET),
+        size_mode=parameters.get("size", UNSET),
         reclaim_policy=storage_class.get("reclaimPolicy") or "Delete",
         mount_options=tuple(storage_class.get("mountOptions") or ()),
         class_period=annotations_of(storage_class).get(PERIOD, UNSET),
@@ -197,7 +201,7 @@ def build_volume(name: str, request: Document, settings: Settings, node: Node, d
     annotations = {
         local.PROVISIONED_BY: local.PROVISIONER,
         local.SELECTED_NODE: node.name,
-        local.SIZE: settings.size_mode,
+        local.SIZE: settings.effective_size_mode,
         CLASS_PERIOD: settings.class_period,
         PERIOD: settings.own_period,
         failover.REPLICATED: "true" if settings.is_replicated else "",

@@ -18,7 +18,6 @@ import msgspec
 from steersman.document import annotations_of
 from steersman.types import KubeObject, View
 from steersman_common.nodes.recovery import recover_command
-from steersman_common.text.shell import shell_command
 from steersman_common.volumes import local
 from steersman_common.volumes.lineage import Lineage
 

@@ -7,5 +7,7 @@ protocol.py     the request and its responses
 snapshots.py    takes and deletes the snapshots of a volume on this node
 sender.py       serves them, keeps them from filling the volume, and says when a copy is behind
 copies.py       stores a failover copy on this node, and turns it into a volume or an orphan, or a volume into one
+streams.py      applies a stream to a copy's image, within the free space of its disk
+silence.py      decides what to report about a volume's node that does not answer
 receiver.py     keeps this node's copies up to date
 """

@@ -1,6 +1,6 @@
 """Stores the failover copies of other nodes' volumes, and changes their role. All functions block, and raise OSError.
 
-    PARENT/.pvc-….failover.img     a reserved Btrfs image with the received snapshot
+    PARENT/.pvc-….failover.img     a Btrfs image with the received snapshot; reserved if its volume is
     PARENT/.pvc-….failover.json    the `Record`, which names that snapshot
 
 The record is written when a snapshot is complete and synced, and the previous snapshot is deleted only afterwards. So
@@ -14,9 +14,6 @@ from __future__ import annotations
 import datetime as dt
 import errno
 import logging
-import os
-import subprocess
-import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -26,29 +23,20 @@ import msgspec
 from msgspec.structs import replace
 
 from node.host import mounts
-from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import btrfs, diskimage, disks, inventory, provisioned, replaced, staging
+from node.volumes.failover import streams
 from node.volumes.failover.protocol import Offer
-from node.volumes.filecopy import ending_with_agent
 from node.volumes.interface import make_directory
-from node.volumes.room import Room
+from node.volumes.room import Allowance, Room
 from steersman._files import sync_directory, write_atomically
 from steersman.clock import SystemEntropy, rfc3339
 from steersman_common.volumes import failover, local
-from steersman_common.volumes.archives import environment
 from steersman_common.volumes.failover import ORPHANED_COPY, SUFFIX, FailoverCopy
 from steersman_common.volumes.listing import lineage_in
+from steersman_common.volumes.room import NoRoomError
 
 log = logging.getLogger(__name__)
-
-
-class StreamError(OSError):
-    """A whole stream could not be applied."""
-
-
-class ImageFullError(OSError):
-    """A stream does not fit beside the copy's snapshot."""
 
 
 class Record(msgspec.Struct, frozen=True):
@@ -64,6 +52,11 @@ def _place(path: Path) -> Path:
 
 def _image(path: Path) -> Path:
     return staging.image_at(_place(path))
+
+
+def allocated(path: Path) -> int:
+    """Return the disk space that the failover copy for a volume's path takes."""
+    return diskimage.allocated(_image(path))
 
 
 def _record_file(path: Path) -> Path:
@@ -97,69 +90,94 @@ def paths(notes: Path) -> Iterator[Path]:
 def make_room(volume: PersistentVolume, notes: Path, room: Room, *, is_doubled: bool = False) -> None:
     """Create the image for a volume's copy, or expand it to the volume's capacity. Raises ConfigError, NoRoomError.
 
+    The image is reserved if the volume is. An existing copy that has no room to grow continues at its present size.
     An image that `is_doubled` holds two unrelated snapshots, even of a volume that has exceeded its capacity.
     """
     path, size = provisioned.path_of(volume), provisioned.size_of(volume) * (2 if is_doubled else 1)
-    image = _image(path)
+    image, is_reserved = _image(path), provisioned.requires_reservation(volume)
     with provisioned.lock_at(path):
-        if image.exists() and not diskimage.unallocated(image) and diskimage.holds(image, _place(path), size):
-            return
+        if image.exists():
+            with suppress(OSError):  # the copy does not depend on it
+                diskimage.follow_reservation(image, is_reserved=is_reserved)
+            if diskimage.holds(image, _place(path), size) and not (is_reserved and diskimage.unallocated(image)):
+                return
         disks.check(path.parent, notes)
         make_directory(path.parent, Path(path.anchor))
         inventory.remember_parent(path.parent, notes)
-        with room.writing([path.parent], namespace=provisioned.namespace_of(volume)) as allowance:
-            allowance.check(btrfs.image_size(size) - (image.stat().st_blocks * 512 if image.exists() else 0))
-            if not image.exists():
-                _record_file(path).unlink(missing_ok=True)
-                sync_directory(path.parent)
-                diskimage.create_btrfs(image, size, has_data=False)
-            diskimage.extend(image, size, formatted=True)
-            allowance.reserve(image)
-            with diskimage.all_subvolumes(image) as top:
-                diskimage.grow(image, size, top)
+        try:
+            with room.writing([path.parent], namespace=provisioned.namespace_of(volume)) as allowance:
+                _create_or_grow(path, size, allowance, is_reserved=is_reserved)
+        except NoRoomError:
+            if is_doubled or read(path) is None:
+                raise
 
 
-def receive(volume: PersistentVolume, offer: Offer, time: str, chunks: Iterable[bytes]) -> Record:
-    """Store a snapshot's stream. If this fails, the copy stays as it was."""
+def _create_or_grow(path: Path, size: int, allowance: Allowance, *, is_reserved: bool) -> None:
+    image = _image(path)
+    if is_reserved:
+        allowance.check(btrfs.image_size(size) - (diskimage.allocated(image) if image.exists() else 0))
+    if not image.exists():
+        _record_file(path).unlink(missing_ok=True)
+        sync_directory(path.parent)
+        diskimage.create_btrfs(image, size, has_data=False)
+    diskimage.extend(image, size, formatted=True)
+    if is_reserved:
+        allowance.reserve(image)
+    with diskimage.all_subvolumes(image) as top:
+        diskimage.grow(image, size, top)
+
+
+def receive(
+    volume: PersistentVolume, offer: Offer, time: str, chunks: Iterable[bytes], room: Room | None = None
+) -> Record:
+    """Store a snapshot's stream, above the floor of `room`. If this fails, the copy stays as it was."""
     path, name = provisioned.path_of(volume), str(offer.number)
     with provisioned.lock_at(path), diskimage.all_subvolumes(_image(path)) as top:
-        previous = read(path)
-        if previous and (offer.epoch != previous.copy.epoch or offer.number <= previous.copy.number):
-            raise OSError("the volume's node has sent a snapshot that does not follow the copy")
-        if leftovers := btrfs.subvolumes(top) - ({str(previous.copy.number)} if previous else set()):
-            btrfs.delete(top, leftovers)
-            run("btrfs", "subvolume", "sync", str(top))  # the stream may need their space
-        _run_receive(top, chunks)
-        if not btrfs.is_complete(top / name):
-            raise OSError("the stream did not hold the announced snapshot")
-        btrfs.sync(top)
-        copy = FailoverCopy(volume.name, str(path), offer.epoch, offer.number, time, offer.lineage)
-        _write(path, record := Record(copy, inventory.description_of(volume)))
-        btrfs.delete(top, btrfs.subvolumes(top) - {name})
+        previous = _predecessor(path, offer)
+        kept = {str(previous.copy.number)} if previous else set()
+        streams.keep_only(top, kept)  # the stream may need the space of leftovers
+        with streams.within_floor(volume, _image(path), chunks, room) as checked_chunks:
+            streams.apply(top, name, checked_chunks)
+        record = _record(volume, offer, time)
+        streams.keep_only(top, {name})
         return record
 
 
-def _run_receive(top: Path, chunks: Iterable[bytes]) -> None:
-    """`btrfs receive` trusts its stream, so it can see only the image."""
-    command = ending_with_agent("btrfs", "--quiet", "receive", "--chroot", "-e", str(top))
-    with tempfile.TemporaryFile() as messages:
-        process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=messages, stderr=messages, env=environment())
-        assert process.stdin is not None
-        try:
-            with suppress(BrokenPipeError):  # its exit code and its message say why
-                process.stdin.writelines(chunks)
-        finally:
-            with suppress(BrokenPipeError):
-                process.stdin.close()
-            process.wait()
-        if process.returncode:
-            messages.seek(0)
-            last_line = messages.read(1 << 16).decode(errors="replace").strip().rpartition("\n")[2]
-            message = f"btrfs receive failed: {last_line or f'exit code {process.returncode}'}"
-            if os.strerror(errno.ENOSPC) in last_line:
-                raise ImageFullError(message)
-            is_cut = "EOF" in last_line or "empty stream" in last_line or process.returncode < 0
-            raise OSError(message) if is_cut else StreamError(message)
+def has_other_sector_size(path: Path) -> bool:
+    """Whether a copy's image may be unable to apply its volume's streams (`btrfs`)."""
+    return btrfs.sector_size(_image(path)) != btrfs.SECTOR_BYTES
+
+
+def receive_into_new_image(
+    volume: PersistentVolume, offer: Offer, time: str, chunks: Iterable[bytes], room: Room, notes: Path
+) -> Record:
+    """Like `receive`, for a whole snapshot. The new image replaces the old one when the snapshot is complete."""
+    path, name = provisioned.path_of(volume), str(offer.number)
+    with provisioned.lock_at(path), staging.staged(path, "new-copy", notes) as place:
+        previous, image = _predecessor(path, offer), staging.image_at(place)
+        diskimage.create_btrfs(image, diskimage.capacity(_image(path)), has_data=False)
+        with diskimage.all_subvolumes(image) as top:
+            with streams.within_floor(volume, image, chunks, room) as checked_chunks:
+                streams.apply(top, name, checked_chunks)
+            if previous:  # the old record must name a whole moment in this image too, until it is replaced
+                btrfs.snapshot(top / name, top / str(previous.copy.number))
+        image.rename(_image(path))
+        sync_directory(path.parent)
+        return _record(volume, offer, time)
+
+
+def _predecessor(path: Path, offer: Offer) -> Record | None:
+    previous = read(path)
+    if previous and (offer.epoch != previous.copy.epoch or offer.number <= previous.copy.number):
+        raise OSError("the volume's node has sent a snapshot that does not follow the copy")
+    return previous
+
+
+def _record(volume: PersistentVolume, offer: Offer, time: str) -> Record:
+    path = provisioned.path_of(volume)
+    copy = FailoverCopy(volume.name, str(path), offer.epoch, offer.number, time, offer.lineage)
+    _write(path, record := Record(copy, inventory.description_of(volume)))
+    return record
 
 
 def confirm(volume: PersistentVolume, offer: Offer, time: str) -> Record:
@@ -232,6 +250,8 @@ def keep_as_orphan(path: Path) -> None:
 
 def _make_volume(path: Path, record: Record, epoch: str, destination: Path, description: dict[str, Any]) -> None:
     name = str(record.copy.number)
+    if diskimage.lacks_room(_image(path)):
+        raise OSError(errno.ENOSPC, f"the disk of {path.parent} is full. Free space there, and it continues by itself")
     with diskimage.all_subvolumes(_image(path)) as top:
         btrfs.delete(top, btrfs.subvolumes(top) - {name})
         btrfs.snapshot(top / name, top / btrfs.DATA, read_only=False)

@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import http.client
 import logging
+import math
 import socket
 import ssl
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Final
@@ -18,10 +19,12 @@ import msgspec
 from node.host.isolation import Sleep, in_thread
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, provisioned
-from node.volumes.failover import copies, protocol
+from node.volumes.failover import copies, protocol, streams
 from node.volumes.failover.protocol import Offer, Question
+from node.volumes.failover.silence import Silence
 from node.volumes.room import Room
 from steersman.clock import Clock, parse_time, rfc3339
+from steersman.v1 import node_pb2
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.failover import FailoverCopy, FailoverSource
@@ -34,7 +37,10 @@ CONNECT_S, READ_S = 5.0, 60.0
 RETRY_S: Final = 5.0
 MOVING_PERIOD_S: Final = 0.5  # a move waits for the next round
 TICK_S: Final = 10.0
+REPORT_S: Final = 2.0
 MAX_FAILURES: Final = 3  # in a row, before a whole snapshot is asked for, or a deleted volume's copy is kept
+# A stream that did not fit would fill the disk again. The next one waits so many times as long as that one has taken.
+PAUSE_FACTOR, MAX_PAUSE_S = 10, 600.0
 UNASSIGNED_TICKS: Final = 6  # a volume that moves has no PersistentVolume for a moment
 
 
@@ -45,6 +51,7 @@ class _Rounds:
         self.source = source
         self.latest: FailoverCopy | None = None  # may have a later time than the record
         self.woken = asyncio.Event()
+        self.silence = Silence(receiver.clock.monotonic())
         self._receiver = receiver
         self._problem = ""
         self._copied_at: float | None = None  # monotonic
@@ -52,6 +59,7 @@ class _Rounds:
         self._is_stopped = False
         self._bad_streams = 0
         self._is_doubled = False
+        self._paused_until = -math.inf
 
     def stop(self) -> None:
         self._is_stopped = True
@@ -63,13 +71,17 @@ class _Rounds:
         """Bring the copy up to date, and return the seconds from the start of this round to that of the next."""
         volume = PersistentVolume.from_dict(self.source.spec.volume)
         if failover.PROMOTE in volume.metadata.annotations:
+            self.silence.answered(self._receiver.clock.monotonic())  # nothing is asked meanwhile
             return MOVING_PERIOD_S
+        if self._receiver.clock.monotonic() < self._paused_until:
+            self._report(volume)
+            return RETRY_S
         try:
             has_news = self._fetch(volume)
         except (ConfigError, OSError, http.client.HTTPException, msgspec.MsgspecError) as error:
             problem = f"{self._receiver.node}: {diskimage.stable_message(error)}"
-            self._bad_streams += isinstance(error, copies.StreamError)
-            self._is_doubled = isinstance(error, copies.ImageFullError)
+            self._bad_streams += isinstance(error, streams.StreamError)
+            self._is_doubled = isinstance(error, streams.ImageFullError)
             if isinstance(error, NoRoomError) and self.latest is None:
                 problem = f"{self._receiver.node} {failover.NO_ROOM}: {error}"
             if problem != self._problem and not self._is_stopped:
@@ -78,11 +90,14 @@ class _Rounds:
         else:
             self._problem, self._bad_streams, self._is_doubled = "", 0, False
         if has_news:
-            with suppress(OSError, http.client.HTTPException), self._request(volume, only_reports=True):
-                pass
+            self._report(volume)
         if local.MOVING_TO in volume.metadata.annotations:
             return MOVING_PERIOD_S
         return RETRY_S if self._problem or self.latest is None else failover.PERIOD_S
+
+    def _report(self, volume: PersistentVolume) -> None:
+        with suppress(OSError, http.client.HTTPException), self._request(volume, only_reports=True):
+            pass
 
     def discard(self) -> None:
         """Delete the copy of a deleted volume, if its node answers that it still has the data. It may just have died."""
@@ -121,9 +136,25 @@ class _Rounds:
             if response.status == protocol.NOTHING:
                 record = copies.confirm(volume, offer, time)
             else:
-                record = copies.receive(volume, offer, time, iter(lambda: response.read1(CHUNK), b""))
+                record = self._receive(volume, offer, time, self._chunks(response))
             self.latest, self._copied_at = record.copy, asked_at
             return response.status == protocol.STREAM
+
+    def _chunks(self, response: http.client.HTTPResponse) -> Iterator[bytes]:
+        while chunk := response.read1(CHUNK):
+            self.silence.answered(self._receiver.clock.monotonic())
+            yield chunk
+
+    def _receive(self, volume: PersistentVolume, offer: Offer, time: str, chunks: Iterable[bytes]) -> copies.Record:
+        receiver, started_at = self._receiver, self._receiver.clock.monotonic()
+        try:
+            if self._bad_streams >= MAX_FAILURES and copies.has_other_sector_size(provisioned.path_of(volume)):
+                return copies.receive_into_new_image(volume, offer, time, chunks, receiver.room, receiver.notes)
+            return copies.receive(volume, offer, time, chunks, receiver.room)
+        except NoRoomError:
+            now = receiver.clock.monotonic()
+            self._paused_until = now + min(MAX_PAUSE_S, PAUSE_FACTOR * (now - started_at))
+            raise
 
     @contextmanager
     def _locked(self, path: Path) -> Iterator[None]:
@@ -162,12 +193,22 @@ class _Rounds:
             self.source.spec.address, timeout=CONNECT_S, context=self._receiver.tls()
         )
         with closing(connection):
-            connection.connect()
+            try:
+                connection.connect()
+            except OSError:
+                self.silence.unreachable()
+                raise
+            self.silence.connected()
             self._socket = connection.sock
             connection.sock.settimeout(READ_S)
             connection.request("GET", f"/{failover.PATH}?{urlencode(msgspec.structs.asdict(question))}")
-            with connection.getresponse() as response:
-                yield response
+            try:
+                with connection.getresponse() as response:
+                    self.silence.answered(self._receiver.clock.monotonic())
+                    yield response
+            except TimeoutError:
+                self.silence.timed_out()
+                raise
 
 
 class Receiver:
@@ -177,6 +218,7 @@ class Receiver:
         is_in_use: whether a volume of this node, or one in its trash, has a path.
         is_synced: whether `sources` is complete.
         changed: is called when `names` has changed.
+        send: sends a message to the control plane, if there is a session.
 
     Attributes:
         tls: returns a context with the node's certificate. The agent sets it.
@@ -193,7 +235,9 @@ class Receiver:
         changed: Callable[[], None],
         clock: Clock,
         sleep: Sleep,
+        send: Callable[[node_pb2.AgentMessage], object] = lambda _message: None,
     ) -> None:
+        self._send = send
         self.node = node
         self.notes = notes
         self.room = room
@@ -222,7 +266,8 @@ class Receiver:
         for path in copies.paths(self.notes):
             with suppress(OSError):  # its rounds report that
                 if record := copies.read(path):
-                    found.append(latest.get((record.copy.epoch, record.copy.number), record.copy))
+                    copy = latest.get((record.copy.epoch, record.copy.number), record.copy)
+                    found.append(msgspec.structs.replace(copy, allocated=copies.allocated(path)))
         return found
 
     def wake(self) -> None:
@@ -266,10 +311,26 @@ class Receiver:
         while self._rounds.get(rounds.source.uid) is rounds:
             rounds.woken.clear()
             started_at = self.clock.monotonic()
-            period_s = await in_thread(rounds.round)
+            period_s = await self._round(rounds)
             with suppress(TimeoutError):
                 async with asyncio.timeout(started_at + period_s - self.clock.monotonic()):
                     await rounds.woken.wait()
+
+    async def _round(self, rounds: _Rounds) -> float:
+        """Run a round, which may hang, and report the silence of the volume's node meanwhile."""
+        work = asyncio.ensure_future(in_thread(rounds.round))
+        try:
+            while not work.done():
+                await asyncio.wait([work], timeout=REPORT_S)
+                volume = PersistentVolume.from_dict(rounds.source.spec.volume)
+                if problem := rounds.silence.news(volume, rounds.latest, self.clock.monotonic()):
+                    report = node_pb2.UnansweredVolume(
+                        name=volume.name, revision=volume.metadata.revision, failover_problem=problem
+                    )
+                    self._send(node_pb2.AgentMessage(unanswered_volume=report))
+            return work.result()
+        finally:
+            work.cancel()
 
     async def _discard(self, source: FailoverSource) -> None:
         """A copy that is not deleted becomes an orphan, so that the volume's deletion need not wait."""

@@ -162,6 +162,8 @@ class Sender:
         link, now = self._link(volume), self._clock.monotonic()
         if not link.node or (link.copied_at is not None and now - link.copied_at <= failover.MAX_AGE_S):
             return ""
+        if link.lock.locked() and failover.is_stalled(volume):
+            return failover.stalled_message(volume)  # the request that hangs has not ended
         is_silent = link.sending is None and now - (link.asked_at or link.since) > failover.MAX_AGE_S
         if link.asked_at is None and not is_silent:
             return volume.metadata.annotations.get(failover.PROBLEM, "")  # this agent or the copy is new
@@ -176,8 +178,8 @@ class Sender:
             reason = link.own_problem or ". ".join(filter(None, (link.send_problem, reported)))
         if link.question is not None and link.copied_at is not None:
             reason = reason or "The changes take longer than that to send"
-            return f"The failover copy on {link.node} is from {link.question.time}, more than a minute ago. {reason}"
-        return failover.unconfirmed_message(link.node, reason)
+            return failover.outdated_message(link.node, link.question.time, reason)
+        return failover.unconfirmed_message(link.node, reason or failover.lack_of_room(volume))
 
     async def run(self) -> None:
         """Watch the volumes' free space, and publish the ages of their copies, until cancelled."""

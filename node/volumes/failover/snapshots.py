@@ -6,17 +6,19 @@ If that snapshot is gone, the next stream has everything.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, diskimage, provisioned
+from node.volumes import btrfs, diskimage, freezing, provisioned
 from node.volumes.failover.protocol import Offer, Question
 from node.volumes.lineage import Stage
 from steersman_common.volumes.lineage import Lineage
 from steersman_common.volumes.listing import lineage_in
 
+FROZEN_CHECK_S: Final = 1.0
 TOO_FULL: Final = (
     "the volume has no room for a snapshot, because it has more data than its capacity, or too much has changed at once. "
     "Delete files, or expand the claim"
@@ -55,9 +57,22 @@ def delete_all(volume: PersistentVolume) -> None:
         btrfs.delete(top, btrfs.subvolumes(top) - {btrfs.DATA})
 
 
+@contextmanager
+def _locked_unless_frozen(volume: PersistentVolume) -> Iterator[None]:
+    """A clone may freeze the volume for minutes. A request that waited so long would count as a stalled disk."""
+    lock = provisioned.volume_lock(volume)
+    while not lock.acquire(timeout=FROZEN_CHECK_S):
+        if freezing.is_frozen(provisioned.path_of(volume)):
+            raise OSError("the volume is frozen while it is being cloned")
+    try:
+        yield
+    finally:
+        lock.release()
+
+
 def next_round(volume: PersistentVolume, question: Question, stage: Callable[[], Stage]) -> Round | None:
     """Delete the superseded snapshots, and take a new one unless the question `only_reports`. Raises DivergedError."""
-    with provisioned.volume_lock(volume), diskimage.all_subvolumes(_image_of(volume)) as top:
+    with _locked_unless_frozen(volume), diskimage.all_subvolumes(_image_of(volume)) as top:
         history, confirmed = btrfs.read_history(top), str(question.number)
         if question.number and (question.epoch != history.epoch or question.number > history.number):
             raise DivergedError

@@ -29,7 +29,7 @@ from steersman.types.storage import PersistentVolume
 from steersman.v1.streams_pb2 import VolumeEnd
 from steersman_common.notfound import or_none
 from steersman_common.volumes import builder as volumebuilder
-from steersman_common.volumes import classes, local, trash
+from steersman_common.volumes import classes, failover, local, trash
 from steersman_common.volumes.data import (
     DATA_ID,
     RESTORING,
@@ -519,7 +519,7 @@ def had_no_limit(saved: Document, archive_bytes: int, target: Document) -> bool:
     annotations = annotations_of(saved)
     if annotations.get(local.LAYOUT) == local.IMAGE or annotations_of(target).get(local.LAYOUT) == local.IMAGE:
         return False
-    if annotations_of(target).get(local.SIZE) == local.RESERVED:
+    if annotations_of(target).get(local.SIZE) == local.RESERVED or failover.REPLICATED in annotations_of(target):
         return False
     capacity = quantity.units(str(target["spec"]["capacity"]["storage"]))
     is_directory = saved["spec"]["volumeMode"] == "Filesystem" and local.SIZE not in annotations

@@ -12,7 +12,7 @@ import pytest
 
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import btrfs, diskimage, inventory, provisioned, replaced
-from node.volumes.failover import copies, snapshots
+from node.volumes.failover import copies, snapshots, streams
 from node.volumes.failover.protocol import Offer, Question
 from node.volumes.lineage import Stage
 from steersman_common.volumes import failover, local
@@ -30,13 +30,16 @@ class Killed(BaseException):
 class Side:
     """One node. Its volumes are in a directory of its own, so it sees the same volume under another path."""
 
-    def __init__(self, directory: Path, name: str) -> None:
+    def __init__(self, directory: Path, name: str, *, is_reserved: bool = False) -> None:
+        self.is_reserved = is_reserved
         self.name, self.notes, self.path = name, directory / name / "notes", directory / name / "volumes" / NAME
 
     def volume(
         self, uid: str = "first", size: str = "16Mi", annotations: dict[str, str] | None = None
     ) -> PersistentVolume:
-        own = {local.PROVISIONED_BY: local.PROVISIONER, local.SIZE: local.RESERVED, failover.REPLICATED: "true"}
+        own = {local.PROVISIONED_BY: local.PROVISIONER, failover.REPLICATED: "true"}
+        if self.is_reserved:
+            own[local.SIZE] = local.RESERVED
         metadata = {"name": NAME, "uid": uid, "annotations": own | (annotations or {})}
         spec = {
             "local": {"path": str(self.path)},
@@ -50,11 +53,19 @@ class Side:
         inventory.describe(self.volume(uid, size), self.notes)
         return path
 
+    @property
+    def image(self) -> Path:
+        return self.path.with_suffix(".img")
+
+    @property
+    def copy_image(self) -> Path:
+        return self.path.with_name(f".{NAME}.failover.img")
+
     def copied_rows(self) -> bytes | None:
         """Return the file `rows` of the snapshot that the record names."""
         if (record := copies.read(self.path)) is None:
             return None
-        with diskimage.all_subvolumes(self.path.with_name(f".{NAME}.failover.img")) as top:
+        with diskimage.all_subvolumes(self.copy_image) as top:
             return (top / str(record.copy.number) / "rows").read_bytes()
 
     def orphans(self) -> list[bytes]:
@@ -94,7 +105,7 @@ def run_round(source: Side, keeper: Side, size: str = "16Mi") -> int:
     copies.make_room(keeper.volume(size=size), keeper.notes, room_without_trash())
     offer, stream = next_stream(source, keeper)
     if stream:
-        copies.receive(keeper.volume(size=size), offer, TIME, [stream])
+        copies.receive(keeper.volume(size=size), offer, TIME, [stream], room_without_trash())
     return len(stream)
 
 
@@ -112,7 +123,14 @@ def killed_at(step: int, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[bool]
 
         return call
 
-    steps = [(btrfs, "run"), (copies, "_run_receive"), (Path, "rename"), (Path, "unlink"), (diskimage, "reserve")]
+    steps = [
+        (btrfs, "run"),
+        (btrfs, "sync"),
+        (streams, "_run_receive"),
+        (Path, "rename"),
+        (Path, "unlink"),
+        (diskimage, "reserve"),
+    ]
     with monkeypatch.context() as patches, suppress(Killed):
         for owner, name in (*steps, *((module, "write_atomically") for module in (btrfs, copies, replaced))):
             patches.setattr(owner, name, dying(getattr(owner, name)))

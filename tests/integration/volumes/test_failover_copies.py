@@ -16,7 +16,7 @@ import pytest
 
 from node.host.commands import run
 from node.volumes import btrfs, diskimage, health, lineage, provisioned
-from node.volumes.failover import copies, snapshots
+from node.volumes.failover import copies, snapshots, streams
 from node.volumes.failover.protocol import Question
 from node.volumes.lineage import Stage
 from node.volumes.transfer import export
@@ -66,7 +66,6 @@ def test_a_round_sends_only_changes_and_an_idle_volume_nothing(pair: tuple[Side,
             page[0] = value
             assert 0 < run_round(source, keeper) < len(ROWS) / 2
             assert keeper.copied_rows() == bytes([value]) + ROWS[1:]
-    assert not diskimage.unallocated(keeper.path.with_name(f".{NAME}.failover.img"))
 
 
 def test_a_stream_that_is_cut_anywhere_changes_nothing(pair: tuple[Side, Side]) -> None:
@@ -76,11 +75,12 @@ def test_a_stream_that_is_cut_anywhere_changes_nothing(pair: tuple[Side, Side]) 
     cuts = [0, STREAM_HEADER]
     while cuts[-1] < len(stream):
         cuts.append(cuts[-1] + 10 + struct.unpack_from("<I", stream, cuts[-1])[0])
-    for cut in (*cuts[:-1], len(stream) - 1):
-        with pytest.raises(OSError, match=r"btrfs receive failed|did not hold"):
+    for cut in (*cuts[:-1], cuts[-3] + 12, len(stream) - 1):
+        with pytest.raises(OSError, match="was cut") as raised:
             copies.receive(keeper.volume(), offer, TIME, [stream[:cut]])
+        assert not isinstance(raised.value, streams.StreamError), "the next stream would be a whole snapshot"
         assert keeper.copied_rows() == ROWS
-    copies.receive(keeper.volume(), offer, TIME, [stream])
+    copies.receive(keeper.volume(), offer, TIME, [stream[:-4], stream[-4:]])
     assert keeper.copied_rows() == rows
     with pytest.raises(OSError, match="does not follow"):
         copies.receive(keeper.volume(), offer, TIME, [stream])
@@ -264,7 +264,7 @@ def test_a_whole_snapshot_that_does_not_fit_beside_the_old_one_gets_a_larger_ima
     run_round(source, keeper)
     snapshots.delete_all(source.volume())
     rows = append(source, b"more")
-    with pytest.raises(copies.ImageFullError):
+    with pytest.raises(streams.ImageFullError):
         run_round(source, keeper)
     copies.make_room(keeper.volume(), keeper.notes, room_without_trash(), is_doubled=True)
     run_round(source, keeper)

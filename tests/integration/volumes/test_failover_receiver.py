@@ -6,20 +6,22 @@ import asyncio
 import http.client
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, HTTPServer
-from threading import Thread
+from itertools import count
+from threading import Event, Thread
 from urllib.parse import parse_qsl, urlsplit
 
 import msgspec
 import pytest
 
 from node.host.commands import run
-from node.volumes import diskimage
-from node.volumes.failover import protocol, receiver
+from node.volumes import btrfs, diskimage
+from node.volumes.failover import copies, protocol, receiver
 from node.volumes.failover.protocol import Question
 from steersman.clock import ManualClock
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.failover import FailoverSource, SourceSpec
 from tests.integration.volumes.conftest import Disk
-from tests.integration.volumes.failoverhosts import NAME, Side, needs_btrfs, next_stream, run_round
+from tests.integration.volumes.failoverhosts import NAME, TIME, Side, killed_at, needs_btrfs, next_stream, run_round
 from tests.integration.volumes.transfers import room_without_trash
 
 pytestmark = needs_btrfs
@@ -33,6 +35,8 @@ class VolumeNode(HTTPServer):
         self.source, self.keeper = Side(disk.folder, "a"), Side(disk.folder, "b")
         self.status = protocol.NOTHING
         self.problems: list[str] = []
+        self.is_writable = Event()
+        self.is_writable.set()
         (self.source.mount() / "rows").write_bytes(b"first")
         run_round(self.source, self.keeper)
 
@@ -55,6 +59,7 @@ class VolumeNode(HTTPServer):
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         node = self.server
+        node.is_writable.wait()
         question = msgspec.convert(dict(parse_qsl(urlsplit(self.path).query)), Question, strict=False)
         if question.only_reports:
             node.problems.append(question.problem)
@@ -111,3 +116,52 @@ def test_a_deleted_volumes_copy_stays_if_its_node_has_died(node: VolumeNode) -> 
     with pytest.raises(ConnectionRefusedError):
         node.rounds().discard()
     assert node.keeper.copied_rows() == b"first"
+
+
+def test_a_copy_with_another_sector_size_is_replaced_when_its_streams_fail(node: VolumeNode, monkeypatch) -> None:
+    """A host with 4 KiB pages cannot mount such an image, so this one only claims to have larger sectors."""
+    old_inode = node.keeper.copy_image.stat().st_ino
+    monkeypatch.setattr(btrfs, "sector_size", lambda image: 16384 if image.stat().st_ino == old_inode else 4096)
+    with diskimage.all_subvolumes(node.keeper.copy_image) as top:
+        run("btrfs", "property", "set", "-f", str(top / "1"), "ro", "false")
+    rounds = node.rounds()
+    (node.source.path / "rows").write_bytes(b"second")
+    for _ in range(receiver.MAX_FAILURES + 1):
+        assert (node.keeper.copy_image.stat().st_ino, node.keeper.copied_rows()) == (old_inode, b"first")
+        rounds.round()
+    assert node.keeper.copy_image.stat().st_ino != old_inode
+    assert node.keeper.copied_rows() == b"second"
+    (node.source.path / "rows").write_bytes(b"third")
+    rounds.round()
+    assert (node.keeper.copied_rows(), node.problems[-1]) == (b"third", "")
+
+
+@pytest.mark.slow
+def test_a_node_is_killed_at_each_step_of_replacing_an_image(node: VolumeNode, monkeypatch) -> None:
+    source, keeper = node.source, node.keeper
+    for step in count():
+        before, after = keeper.copied_rows(), f"step {step}".encode()
+        (source.path / "rows").write_bytes(after)
+        offer, stream = next_stream(source, keeper, wants_all=True)
+        with killed_at(step, monkeypatch) as was_killed:
+            copies.receive_into_new_image(keeper.volume(), offer, TIME, [stream], room_without_trash(), keeper.notes)
+        assert keeper.copied_rows() in (before, after)
+        if not was_killed:
+            break
+    assert keeper.copied_rows() == after
+
+
+def test_a_new_image_has_sectors_of_4_kib(node: VolumeNode) -> None:
+    assert (btrfs.sector_size(node.source.image), btrfs.sector_size(node.keeper.copy_image)) == (4096, 4096)
+
+
+def test_a_node_that_takes_requests_and_finishes_none_is_reported_as_stalled(node: VolumeNode, monkeypatch) -> None:
+    annotations = {local.SELECTED_NODE: "a", local.LAYOUT: local.IMAGE, failover.NODE: "b"}
+    volume, rounds = node.keeper.volume(annotations=annotations), node.rounds()
+    node.is_writable.clear()
+    with monkeypatch.context() as patches:
+        patches.setattr(receiver, "READ_S", 0.05)
+        rounds.round()
+    problem = rounds.silence.news(volume, rounds.latest, 0)
+    node.is_writable.set()
+    assert problem == failover.stalled_message(volume)

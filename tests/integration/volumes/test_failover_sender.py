@@ -12,7 +12,7 @@ import msgspec
 import pytest
 
 from node.host.commands import run
-from node.volumes import btrfs, diskimage, provisioned
+from node.volumes import btrfs, diskimage, freezing, provisioned
 from node.volumes.failover import copies, protocol, sender
 from node.volumes.failover.sender import Sender
 from node.volumes.lineage import Stage
@@ -125,3 +125,18 @@ async def test_a_stalled_stream_gives_its_space_to_the_application(disk: Disk) -
         await cancel_all(watching)
         await chunks.aclose()
     assert "no room for a snapshot" in node.problem
+
+
+async def test_a_volume_that_is_frozen_for_a_clone_answers_so_that_it_does_not_count_as_stalled(disk: Disk) -> None:
+    node = Node(disk)
+    with provisioned.volume_lock(node.volume), freezing.frozen([node.side.path], node.side.notes):
+        assert (await node.ask()).status == 503
+    assert "being cloned" in node.problem
+
+
+async def test_another_nodes_lack_of_room_is_reported_until_this_node_has_a_copy(disk: Disk) -> None:
+    node = Node(disk)
+    problem = failover.unconfirmed_message("b", f"c {failover.NO_ROOM}: its disk is full")
+    node.volume.metadata.annotations[failover.PROBLEM] = problem
+    await node.ask(only_reports=True)
+    assert node.problem == problem

@@ -114,3 +114,9 @@ def test_volumes_that_are_not_really_shared_are_explained() -> None:
     assert not builder.mismatch(provisioned("shared", **{local.LAYOUT: local.DIRECTORY}), CLASSES["shared"])
     assert "only n1 can mount" in builder.mismatch(provisioned("shared", **{local.LAYOUT: local.IMAGE}), None)
     assert "on the disk of n1" in builder.mismatch(provisioned("local"), CLASSES["shared"])
+
+
+@pytest.mark.parametrize(("size", "expected"), [(None, None), (local.WATCHED, None), (local.RESERVED, local.RESERVED)])
+def test_a_replicated_volume_is_sparse_unless_its_class_reserves(size: str | None, expected: str | None) -> None:
+    definition = storage_class("replicated", {"replicated": "true"} | ({"size": size} if size else {}))
+    assert built(claim("replicated"), definition)["metadata"]["annotations"].get(local.SIZE) == expected
