@@ -9,7 +9,7 @@ from typing import Final
 from control.autoscale.prometheus import names as metric_names
 from control.autoscale.proposals import custom_metric_names
 from control.promql.annotations import queries_in
-from installer.upgradecheck import podfields, workloads
+from installer.upgradecheck import podfields, storage, workloads
 from installer.upgradecheck.report import Finding, Report
 from installer.upgradecheck.state import Cluster, label, pages
 from node.volumes.volumes import VOLUME_GID
@@ -252,6 +252,10 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
         _replicated_volumes,
         "clone each claim into a claim of the class local, and delete the replicated claims and their trash",
     ),
+    "sparse-copies": (
+        storage.copies_without_room,
+        "free space on these nodes. Otherwise the volumes keep working, but their failover copies get no more updates",
+    ),
     "replicated-classes": (_replicated_classes, "delete these classes after the rollback"),
     "incremental-backups": (
         _incremental_backups,
@@ -275,6 +279,7 @@ WARNINGS: Final = frozenset(
         "stopped-targets",
         "nodes-behind-nat",
         "replicated-classes",
+        "sparse-copies",
         "backup-retention",
         "incremental-backups",
     )
@@ -299,6 +304,7 @@ SINCE: Final = {
     "backup-retention": "0.8.0",
     "replicated-volumes": failover.SINCE,
     "replicated-classes": failover.SINCE,
+    "sparse-copies": "0.9.0",
     "incremental-backups": backups.INCREMENTAL_SINCE,
 }
 

@@ -472,7 +472,12 @@ _SOAK = (
     Suite(
         "releases",
         "Upgrades from each release with both installers, their checks, and old backups",
-        (_UPGRADES, f"{_UPGRADES} --ansible", "tests/e2e/backups/test_released_data.py"),
+        (
+            _UPGRADES,
+            f"{_UPGRADES} --ansible",
+            "tests/e2e/backups/test_released_data.py",
+            "tests/e2e/volumes/test_released_replicas.py",
+        ),
         {"RELEASED": "1"},
         needs=("root", "history"),
         lock="releases",

@@ -16,6 +16,7 @@ from installer.upgradecheck import downgrade
 from steersman.errors import unavailable
 from steersman.types import Namespace, Node, ObjectMeta
 from steersman.types.autoscaling import HorizontalPodAutoscaler
+from steersman.types.storage import PersistentVolume
 from steersman.version import VERSION
 from steersman_cli.machine import sshcommand
 from steersman_common import newdefaults
@@ -26,6 +27,7 @@ from steersman_common.network.podencryption import CONDITION, PublicKeys
 from steersman_common.newdefaults import API_OVER_IPV6
 from steersman_common.pods import exits
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import HELD
 from tests.support.clusters import bootstrapped
 from tests.unit.installer.checks import checks
@@ -271,3 +273,30 @@ async def test_a_stopped_target_and_a_node_behind_nat_are_warnings():
 )
 def test_a_development_build_may_have_or_lack_the_features_of_its_release(current, target, is_lost):
     assert ("replicated-volumes" in downgrade.lost_features(current, target)) == is_lost
+
+
+@pytest.mark.parametrize(
+    ("spare_mib", "allocated_mib", "expected"),
+    [(7000, 0, []), (6000, 0, ["pv/a", "pv/b"]), (6000, 500, []), (-100, 3392, [])],
+    ids=["both fit", "only one fits", "their data counts", "reserved already"],
+)
+async def test_a_rollback_names_the_copies_that_version_0_8_0_cannot_reserve(
+    monkeypatch, spare_mib, allocated_mib, expected
+):
+    async def read(_client, _node, path, *_arguments):
+        copy = {"path": "", "epoch": "", "number": 1, "time": "", "allocated": allocated_mib << 20}
+        disks = {"volumes": [], "failoverCopies": [copy | {"volume": name} for name in "ab"]}
+        return 200, json.dumps(disks if path == "volumes" else {"device": 1, "bytes": spare_mib << 20})
+
+    monkeypatch.setattr("steersman_storage.nodepages.read", read)
+    annotations = {local.PROVISIONED_BY: local.PROVISIONER, failover.REPLICATED: "true", failover.NODE: "n"}
+    spec = {"capacity": {"storage": "1Gi"}, "local": {"path": "/volumes/a"}}
+    client = AsyncMock()
+    client.list.return_value = [
+        PersistentVolume.from_dict({"metadata": {"name": name, "annotations": annotations}, "spec": spec})
+        for name in "ab"
+    ]
+    assert "sparse-copies" in downgrade.lost_features(VERSION, "0.8.0")
+    report = await downgrade.examine(client, ["sparse-copies"], [])
+    assert [text.split()[4] for finding in report.findings for text in finding.objects] == expected
+    assert not report.errors

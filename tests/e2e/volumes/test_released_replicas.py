@@ -1,0 +1,122 @@
+"""Replicated volumes and their failover copies keep working through an upgrade from 0.8.0, and a rollback to it.
+
+That release is installed from Git's history, so this runs only with STEERSMAN_RELEASED=1.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from node.volumes import diskimage
+from steersman_common.volumes import failover, local
+from steersman_common.wellknown import HOSTNAME
+from tests.e2e import raised as labs
+from tests.e2e.datahistories import btrfsimages
+from tests.e2e.labs import raised
+from tests.e2e.raised import BUSYBOX, Lab, eventually
+from tests.support.releases import RELEASES, released_steer
+
+pytestmark = pytest.mark.skipif(not os.environ.get("STEERSMAN_RELEASED"), reason="set STEERSMAN_RELEASED=1")
+
+NAMESPACE = "default"
+OTHER_NODE = {"node-1": "node-2", "node-2": "node-1"}
+CLAIMS = {"old": "node-1", "new-1": "node-1", "new-2": "node-2"}
+
+
+def create(lab: Lab, name: str) -> None:
+    """Create a replicated claim, and a pod of the same name that mounts it at /data."""
+    spec = {"accessModes": ["ReadWriteOnce"], "storageClassName": failover.CLASS}
+    spec["resources"] = {"requests": {"storage": "16Mi"}}
+    lab.apply({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec})
+    mounts = [{"name": "data", "mountPath": "/data"}]
+    spec = {
+        "nodeSelector": {HOSTNAME: CLAIMS[name]},
+        "containers": [{"name": "c", "image": BUSYBOX, "command": ["sleep", "9999"], "volumeMounts": mounts}],
+        "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": name}}],
+    }
+    lab.apply({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})
+
+
+def volume_of(lab: Lab, name: str) -> str:
+    return lab.client.get("pvc", name, NAMESPACE)["spec"]["volumeName"]
+
+
+def images_of(lab: Lab, name: str) -> tuple[Path, Path]:
+    """Return the images of a claim's volume and of its copy."""
+    volume, hosts = volume_of(lab, name), lab.topology.directory / "hosts"
+    return (
+        hosts / CLAIMS[name] / f"state/volumes/{volume}.img",
+        hosts / OTHER_NODE[CLAIMS[name]] / f"state/volumes/.{volume}.failover.img",
+    )
+
+
+def copied_rows(lab: Lab, name: str) -> str:
+    image = images_of(lab, name)[1]
+    with suppress(OSError), tempfile.TemporaryDirectory() as directory:
+        number = json.loads(image.with_suffix(".json").read_bytes())["copy"]["number"]
+        btrfsimages.extract(image, ["rows"], Path(directory), str(number))
+        return Path(directory, "rows").read_text()
+    return ""
+
+
+def append_and_await_copies(lab: Lab, rows: dict[str, str], row: str) -> None:
+    """Check that each volume has its `rows`, and that its copy gets one more."""
+    for name in list(rows):
+        eventually(lambda name=name: lab.run("exec", name, "--", "true").returncode == 0, f"{name} runs", every=1)
+        rows[name] += f"{row}\n"
+        assert lab.in_pod(NAMESPACE, name, f"echo {row} >>/data/rows; sync /data/rows; cat /data/rows") == rows[name]
+    for name, text in rows.items():
+        eventually(
+            lambda name=name, text=text: copied_rows(lab, name) == text, f"the copy of {name} has {row}", every=1
+        )
+
+
+def reservations(lab: Lab, name: str) -> list[bool]:
+    return [not diskimage.unallocated(image) for image in images_of(lab, name)]
+
+
+def versions(lab: Lab) -> set[str]:
+    return {node["status"]["nodeInfo"]["kubeletVersion"] for node in lab.client.list("nodes")}
+
+
+def test_volumes_open_and_copies_flow_beside_version_0_8_0(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    old = released_steer(RELEASES["0.8.0"])
+    monkeypatch.setattr(labs, "STEER", old)
+    monkeypatch.setattr(labs, "ROOT", old.parents[2])
+    with raised("rr", 1, 2, tmp_path, "--offline") as lab:
+        monkeypatch.undo()
+
+        def old_lab(*arguments: str) -> None:
+            command = [old, "lab", *arguments, "--name", lab.topology.name]
+            subprocess.run(command, env=lab.environment, cwd=tmp_path, check=True)
+
+        rows = {"old": ""}
+        create(lab, "old")
+        append_and_await_copies(lab, rows, "released")
+
+        old_lab("stop")
+        lab.command("start")
+        for name in ("new-1", "new-2"):
+            create(lab, name)
+            rows[name] = ""
+        append_and_await_copies(lab, rows, "upgraded")
+        assert (reservations(lab, "old"), reservations(lab, "new-1")) == ([True, True], [False, False])
+        lab.steer("annotate", "pv", volume_of(lab, "old"), f"{local.SIZE}-")
+        eventually(lambda: reservations(lab, "old") == [False, False], "both nodes give up the reservation")
+
+        lab.command("kill", "node-2")
+        old_lab("start", "node-2")
+        eventually(lambda: len(versions(lab)) == 2, "node-2 runs the released agent")
+        append_and_await_copies(lab, rows, "mixed")
+
+        lab.command("stop")
+        old_lab("start")
+        eventually(lambda: len(versions(lab)) == 1, "both nodes run the released agent")
+        append_and_await_copies(lab, rows, "rolled-back")
