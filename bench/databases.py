@@ -1,6 +1,7 @@
 """Compares SQLite and PostgreSQL on a `local` volume with the same databases in a plain directory on the same disk.
 
-It also compares PostgreSQL on a `replicated` volume with PostgreSQL on a `local` one (`replicated`).
+It also compares PostgreSQL on a `replicated` volume with PostgreSQL on a `local` one, and on a sparse replicated volume
+with a reserved one (`replicated`).
 
 Flushes are counted for the whole disk, so nothing else may write to it. PostgreSQL comes from Debian's package
 `postgresql`, and is left out where that is not installed.
@@ -35,6 +36,7 @@ WAL_BYTES: Final = 1000 * 4096  # by default, a WAL grows to this size, and is t
 CLIENTS, TRANSACTIONS = 4, 500  # pgbench's clients, and the transactions of each
 SQLITE_GOAL, POSTGRES_GOAL = 0.7, 0.9
 REPLICATED_CLIENTS, REPLICATED_GOAL = 8, 0.7
+SPARSE_GOAL: Final = 0.8
 PGBENCH: Final = max(Path("/usr/lib/postgresql").glob("*/bin/pgbench"), default=None)
 
 
@@ -130,26 +132,47 @@ def measure(database: Database, directory: Path) -> tuple[float, float]:
     return commits / seconds, (flushes(directory) - before) / commits
 
 
-def compare_classes(clients: int, after_minutes: int = 0) -> Figure:
-    """Each turn on the replicated volume has one round of its failover copy, which competes for the same disk.
+def turn_with_round(database: Database, directory: Path, update_copy: Callable[[], None]) -> float:
+    """Return the commits per second during one round of the failover copy, which competes for the same disk."""
+    with ThreadPoolExecutor() as pool:
+        updating = pool.submit(update_copy)
+        rate = measure(database, directory)[0]
+        updating.result()
+    return rate
 
-    For `after_minutes`, only the replicated volume gets turns, and they are not counted.
-    """
+
+def compare_reservations() -> Figure:
+    """Compare the default replicated volume with one that has `size: reserved`."""
+    limit = f"--time={failover.PERIOD_S:.0f}"
+    with (
+        replicated.volume_with_copy("1Gi") as (sparse, update_sparse),
+        replicated.volume_with_copy("1Gi", is_reserved=True) as (reserved, update_reserved),
+        postgres(sparse, REPLICATED_CLIENTS, limit) as first,
+        postgres(reserved, REPLICATED_CLIENTS, limit) as second,
+    ):
+        update_sparse()
+        update_reserved()
+        os.sync()
+        rates = [
+            (turn_with_round(first, sparse, update_sparse), turn_with_round(second, reserved, update_reserved))
+            for _ in range(ROUNDS)
+        ]
+    value, baseline = (median(column) for column in zip(*rates, strict=True))
+    what = f"sparse replicated volume: pgbench, {REPLICATED_CLIENTS} at a time"
+    is_met = value >= SPARSE_GOAL * baseline
+    return Figure(what, value, "commits/s", "a reserved one", baseline, f"≥ {SPARSE_GOAL:g} ×", is_met)
+
+
+def compare_classes(clients: int, after_minutes: int = 0) -> Figure:
+    """For `after_minutes`, only the replicated volume gets turns, and they are not counted."""
     limit = f"--time={failover.PERIOD_S:.0f}"
     with (
         replicated.volume_with_copy("1Gi") as (volume, update_copy),
         volume_and_directory("1Gi") as (default, _),
         postgres(volume, clients, limit) as first,
         postgres(default, clients, limit) as second,
-        ThreadPoolExecutor() as pool,
     ):
-
-        def replicated_turn() -> float:
-            updating = pool.submit(update_copy)
-            rate = measure(first, volume)[0]
-            updating.result()
-            return rate
-
+        replicated_turn = partial(turn_with_round, first, volume, update_copy)
         update_copy()
         os.sync()
         for minute in range(1, after_minutes + 1):
@@ -187,6 +210,6 @@ def run() -> list[Figure]:
         print(f"bench: replicated volumes are left out: {reason}", file=sys.stderr)
         return figures
     if PGBENCH:
-        figures += [compare_classes(REPLICATED_CLIENTS), compare_classes(1)]
+        figures += [compare_classes(REPLICATED_CLIENTS), compare_classes(1), compare_reservations()]
     figures += replicated.round_costs()
     return figures

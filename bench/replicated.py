@@ -31,9 +31,10 @@ MAX_GROWTH: Final = 1.5  # counts as none, because rounds vary by that much
 
 
 @contextmanager
-def volume_with_copy(size: str) -> Iterator[tuple[Path, Callable[[], None]]]:
+def volume_with_copy(size: str, *, is_reserved: bool = False) -> Iterator[tuple[Path, Callable[[], None]]]:
     """Provide a volume's directory, and a function that runs one round of its failover copy."""
-    with new_volume(size, {failover.REPLICATED: "true", local.SIZE: local.RESERVED}) as volume:
+    annotations = {failover.REPLICATED: "true"} | ({local.SIZE: local.RESERVED} if is_reserved else {})
+    with new_volume(size, annotations) as volume:
         path, document = provisioned.path_of(volume), volume.to_dict()
         spec = document["spec"] | {"local": {"path": f"{path.parent}/other-node/{path.name}"}}
         remote = PersistentVolume.from_dict(document | {"spec": spec})
