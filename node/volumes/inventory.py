@@ -53,6 +53,8 @@ def describe(volume: PersistentVolume, notes: Path) -> None:
         recorded = provisioned.read_description(path)
         if "lineage" in recorded and LOSS_ACCEPTED not in volume.metadata.annotations:
             description["lineage"] = recorded["lineage"]
+        if provisioned.awaits_first_reservation(volume):
+            description["size"] = ""
         if recorded != description:
             write_atomically(provisioned.description_of(path), msgspec.json.encode(description))
         if not shared.is_shared(volume):

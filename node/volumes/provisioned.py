@@ -124,6 +124,14 @@ def requires_reservation(volume: PersistentVolume) -> bool:
     return volume.metadata.annotations.get(SIZE) == RESERVED
 
 
+def awaits_first_reservation(volume: PersistentVolume) -> bool:
+    """Whether an image was sparse before its volume asked for a reservation, and has not got one yet. Raises OSError."""
+    image = image_of(volume)
+    if not (requires_reservation(volume) and image.exists() and diskimage.unallocated(image)):
+        return False
+    return read_description(path_of(volume)).get("size") == ""
+
+
 def layout_annotations(volume: PersistentVolume) -> dict[str, str]:
     """Return the annotations that give a temporary volume the same layout, without reserving its space."""
     wanted = {SIZE: WATCHED, failover.REPLICATED: "true"}
@@ -208,7 +216,7 @@ def prepare(
         elif image.exists():
             _mount(volume, keep_free)
         _grow(volume, keep_free)
-        if image.exists() and requires_reservation(volume) and not _has_outgrown_disk(volume):
+        if image.exists() and requires_reservation(volume) and not _may_run_unreserved(volume):
             if obstacle := reservation_obstacle(volume):
                 raise ConfigError(obstacle)
             diskimage.reserve(image)
@@ -225,6 +233,10 @@ def _mount(volume: PersistentVolume, keep_free: KeepFree) -> None:
             diskimage.mount(image, path, size_of(volume), discard=discard)
             return
     diskimage.mount(image, path, 0, discard=discard)
+
+
+def _may_run_unreserved(volume: PersistentVolume) -> bool:
+    return _has_outgrown_disk(volume) or (awaits_first_reservation(volume) and has_content(volume))
 
 
 def _has_outgrown_disk(volume: PersistentVolume) -> bool:
@@ -381,6 +393,13 @@ def _growth_obstacle(volume: PersistentVolume, keep_free: KeepFree) -> str:
     return growth.image_obstacle(image, size, formatted=not is_block(volume), keep_free=floor)
 
 
+def _runs_without_room_to_reserve(volume: PersistentVolume, keep_free: KeepFree) -> bool:
+    image = image_of(volume)
+    if not (awaits_first_reservation(volume) and has_content(volume)):
+        return False
+    return shutil.disk_usage(image).free - diskimage.unallocated(image) < keep_free(image.parent)
+
+
 def resize_problem(volume: PersistentVolume, keep_free: KeepFree) -> str:
     """Explain why a volume with data did not get the capacity that it asks for, or return "". Raises OSError."""
     image, capacity = image_of(volume), volume.spec["capacity"]["storage"]
@@ -391,6 +410,11 @@ def resize_problem(volume: PersistentVolume, keep_free: KeepFree) -> str:
         return (
             f"The volume was expanded to {capacity}, which is more than its disk has, so its space is not reserved. "
             "Move it to a larger disk, or copy its data to a smaller claim"
+        )
+    elif _runs_without_room_to_reserve(volume, keep_free):
+        return (
+            "The volume's space is not reserved, because its node would then evict pods. It keeps working. Free "
+            f"space on the disk of {image.parent}, or remove the annotation {SIZE} from the volume"
         )
     if not reason:
         return ""

@@ -1,7 +1,8 @@
 """Keeps reserved volumes from causing evictions, and from costing the trash, which is never erased for them.
 
-An empty volume's reservation waits if it would take its disk below the floor (`room.Levels`). The floor does not apply
-to a volume with data, which may only be taking back the blocks that fstrim has freed.
+A new reservation waits if it would take its disk below the floor (`room.Levels`). An empty volume's pod waits with it,
+and a sparse volume with data keeps working. The floor does not stop a volume with data that was reserved before, which
+may only be taking back the blocks that fstrim has freed.
 
 Any reservation waits if only the trash is in its way. It also waits if it would fit, but would leave the disk about to be
 full (`room.Levels.margin`), because the trash would be erased then.
@@ -39,7 +40,8 @@ class Reservations:
         image = provisioned.image_of(volume)
         if not (needed := diskimage.unallocated(image)):
             return ""
-        levels, is_new = self._room.levels(image.parent), not provisioned.has_content(volume)
+        levels = self._room.levels(image.parent)
+        is_new = not provisioned.has_content(volume) or provisioned.awaits_first_reservation(volume)
         floor = levels.floor.size if is_new else 0
         margins = NEW_VOLUME_MARGINS if is_new else 1
         free = shutil.disk_usage(image).free

@@ -1,8 +1,9 @@
 """Returns the unused space of replicated orphans to the disk, because every failover leaves one, which may be reserved.
 
-An orphan is trimmed once, and never erased. Trimming changes no file, so the lineage stays as it is. It
-does destroy the old trees from which a damaged file system could be rescued, so such an orphan is left alone. So is every
-orphan that is not replicated, whose file system may need a repair before it is mounted.
+An orphan is trimmed once, and never erased. Trimming changes no file, so the lineage stays as it is.
+
+An orphan with errors is left alone, because trimming destroys the old trees from which its files could be rescued. So is
+every orphan that is not replicated, whose file system may need a repair before it is mounted.
 """
 
 from __future__ import annotations

@@ -257,6 +257,8 @@ def _make_volume(path: Path, record: Record, epoch: str, destination: Path, desc
         btrfs.snapshot(top / name, top / btrfs.DATA, read_only=False)
         btrfs.write_history(top, btrfs.History(epoch, record.copy.number))
         btrfs.sync(top)
+    if diskimage.unallocated(_image(path)):
+        description = description | {"size": ""}  # so that the volume does not wait for a reservation
     content = msgspec.json.encode(description | {"lineage": record.copy.lineage})
     write_atomically(provisioned.description_of(destination), content, durable=True)
     destination.mkdir(exist_ok=True)

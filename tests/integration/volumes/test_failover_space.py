@@ -13,6 +13,7 @@ from node.host import mounts
 from node.host.commands import run
 from node.volumes import btrfs, diskimage, health, inventory, lineage, provisioned
 from node.volumes.failover import copies, snapshots
+from node.volumes.reservations import Reservations
 from node.volumes.room import Room
 from node.volumes.trimming import OrphanTrimmer
 from steersman.clock import ManualClock
@@ -119,6 +120,26 @@ def test_a_reserved_copy_without_room_to_grow_continues(disk: Disk) -> None:
     (source.path / "rows").write_bytes(b"newer")
     run_round(source, keeper, "1Gi")
     assert keeper.copied_rows() == b"newer"
+
+
+@pytest.mark.parametrize("is_promoted", [False, True])
+def test_a_sparse_volume_with_data_is_reserved_only_above_the_threshold(disk: Disk, is_promoted: bool) -> None:
+    parent = small_disk_of(disk, "b" if is_promoted else "a", 200)
+    source, keeper = pair(disk)
+    source.is_reserved = keeper.is_reserved = True
+    side = keeper if is_promoted else source
+    if is_promoted:
+        keeper.promote("first", copies.read(keeper.path).copy.epoch)
+    room = Room(lambda _: (40 * MIB, 0), {}, ManualClock())
+    arguments = (side.volume(), side.notes, room.keep_free, Reservations(room).obstacle)
+    (parent / "filler").write_bytes(bytes(60 * MIB))
+    assert (provisioned.prepare(*arguments) / "rows").read_bytes() == b"rows"
+    for _ in range(2):
+        assert "not reserved" in health.observe(*arguments).message
+    assert diskimage.allocated(side.image) < EMPTY_BYTES
+    (parent / "filler").unlink()
+    assert not health.observe(*arguments).message
+    assert not diskimage.unallocated(side.image)
 
 
 def test_a_promotion_waits_for_room(disk: Disk) -> None:
