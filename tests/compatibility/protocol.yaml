@@ -138,6 +138,7 @@ steersman.v1.AgentMessage.replaced_data: 20 steersman.v1.ReplacedData
 steersman.v1.AgentMessage.samples: 4 steersman.v1.ResourceSamples
 steersman.v1.AgentMessage.status: 3 steersman.v1.StatusReport
 steersman.v1.AgentMessage.trash_erasure: 11 steersman.v1.TrashErasure
+steersman.v1.AgentMessage.unanswered_volume: 30 steersman.v1.UnansweredVolume
 steersman.v1.AnnounceRequest.grpc_address: 2 string
 steersman.v1.AnnounceRequest.name: 1 string
 steersman.v1.AnnounceRequest.rest_address: 3 string
@@ -897,6 +898,9 @@ steersman.v1.TrashErasure.revision: 2 int64
 steersman.v1.Type.api_version: 1 string
 steersman.v1.Type.kind: 2 string
 steersman.v1.Type.resource: 3 string
+steersman.v1.UnansweredVolume.failover_problem: 3 string
+steersman.v1.UnansweredVolume.name: 1 string
+steersman.v1.UnansweredVolume.revision: 2 int64
 steersman.v1.UndoRequest.change: 1 steersman.v1.ChangeName
 steersman.v1.UndoRequest.confirm: 3 string
 steersman.v1.UndoRequest.dry_run: 2 bool

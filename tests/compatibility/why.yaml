@@ -355,6 +355,7 @@ code volume-not-writable: produced
 code volume-permission: produced
 code volume-released: produced
 code volume-retained: produced
+code volume-stalled: produced
 code volume-terminating: produced
 code volume-waits-for-trash: produced
 code volume-zone-mismatch: produced
