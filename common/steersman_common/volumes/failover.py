@@ -174,7 +174,7 @@ def stalled_message(volume: KubeObject) -> str:
     """Return the PROBLEM that the copy's node reports when the volume's node takes requests, and finishes none."""
     node = local.node_of(volume)
     return (
-        f"Writes to the volume hang on {node}: that node runs, but has not finished a snapshot for over a minute, so its "
+        f"Writes to the volume hang on {node}: that node runs, but has not finished a snapshot for a minute, so its "
         f"disk may be failing. If this lasts, switch the machine off, and then run `{recover_command(node)}`"
     )
 

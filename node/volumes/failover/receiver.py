@@ -26,6 +26,7 @@ from node.volumes.room import Room
 from steersman.clock import Clock, parse_time, rfc3339
 from steersman.v1 import node_pb2
 from steersman_common.kubelet.sources import ConfigError
+from steersman_common.transport.httpserver import RESPONSE_TIMEOUT_S
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.failover import FailoverCopy, FailoverSource
 from steersman_common.volumes.room import NoRoomError
@@ -33,7 +34,8 @@ from steersman_common.volumes.room import NoRoomError
 log = logging.getLogger(__name__)
 
 CHUNK: Final = 1 << 20
-CONNECT_S, READ_S = 5.0, 60.0
+CONNECT_S: Final = 5.0
+READ_S: Final = RESPONSE_TIMEOUT_S - 5  # before the other node gives up, which would look like its restart
 RETRY_S: Final = 5.0
 MOVING_PERIOD_S: Final = 0.5  # a move waits for the next round
 TICK_S: Final = 10.0
@@ -198,7 +200,7 @@ class _Rounds:
             except OSError:
                 self.silence.unreachable()
                 raise
-            self.silence.connected()
+            self.silence.connected(self._receiver.clock.monotonic())
             self._socket = connection.sock
             connection.sock.settimeout(READ_S)
             connection.request("GET", f"/{failover.PATH}?{urlencode(msgspec.structs.asdict(question))}")

@@ -162,6 +162,6 @@ def test_a_node_that_takes_requests_and_finishes_none_is_reported_as_stalled(nod
     with monkeypatch.context() as patches:
         patches.setattr(receiver, "READ_S", 0.05)
         rounds.round()
-    problem = rounds.silence.news(volume, rounds.latest, 0)
+    problem = rounds.silence.news(volume, rounds.latest, ManualClock().monotonic() + 10)
     node.is_writable.set()
     assert problem == failover.stalled_message(volume)

@@ -35,7 +35,8 @@ def test_the_reason_from_the_volumes_node_is_not_replaced_by_the_age() -> None:
 def test_a_node_that_accepts_a_connection_after_a_timeout_is_stalled_until_it_answers() -> None:
     silence = Silence(0)
     silence.timed_out()
-    silence.connected()
+    silence.connected(70)
+    assert not silence.news(volume("any other reason"), COPY, 72), "a link may just have healed"
     problem = silence.news(volume("any other reason"), COPY, 80)
     assert failover.is_stalled(volume(problem))
     assert not silence.news(volume(problem), COPY, 82)
@@ -48,5 +49,5 @@ def test_a_link_that_breaks_during_a_request_is_no_stall() -> None:
     silence.timed_out()
     assert not failover.is_stalled(volume(silence.news(volume(), COPY, 80)))
     silence.unreachable()
-    silence.connected()
+    silence.connected(81)
     assert not failover.is_stalled(volume(silence.news(volume(), COPY, 90)))

@@ -73,7 +73,7 @@ def stall(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
     node = node_of(volume) if volume is not None else claim.metadata.annotations.get(SELECTED_NODE, "NODE")
     cause = Cause(
         "volume-stalled",
-        "writes to {object} have hung for over a minute, so the disk of node {node} may be failing",
+        "writes to {object} have hung for a minute, so the disk of node {node} may be failing",
         object=Ref.of(claim),
         node=node,
     )
