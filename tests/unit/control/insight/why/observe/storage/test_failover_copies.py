@@ -8,7 +8,7 @@ from control.transport.questions import ListVolumes
 from steersman.document import Document
 from steersman_common.volumes import failover, local
 from steersman_common.wellknown import HOSTNAME
-from tests.unit.control.insight.why.world import Scene, node, texts
+from tests.unit.control.insight.why.world import Scene, node, pod, texts
 
 
 def claim(reason: str) -> Document:
@@ -101,12 +101,15 @@ def test_missing_data_leads_to_the_failover_copy_and_not_to_an_older_orphan(reas
     assert (b"which loses nothing" in answer.encode()) == bool(reason)
 
 
-def test_a_stalled_volume_is_wrong_and_its_node_must_be_switched_off() -> None:
+@pytest.mark.parametrize("kind", ["PersistentVolumeClaim", "Pod"])
+def test_a_stalled_volume_is_wrong_and_its_node_must_be_switched_off(kind: str) -> None:
     world, document = Scene(), claim("")
     document["metadata"]["annotations"] = {local.SELECTED_NODE: "node-2"}
     document["status"]["conditions"].append({"type": failover.STALLED, "status": "True", "message": "Writes hang"})
     world.put(document)
-    answer = world.why("PersistentVolumeClaim", "data")
+    volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
+    world.put(pod("data", volumes=volumes, ready=True))
+    answer = world.why(kind, "data")
     assert (answer.state, answer.code) == ("wrong", "volume-stalled")
-    assert "switch the machine off" in str(answer)
+    assert "switch the machine off" in answer.fix
     assert "steer node recover node-2" in str(answer)
