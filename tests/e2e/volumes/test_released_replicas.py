@@ -36,8 +36,12 @@ def create(lab: Lab, name: str) -> None:
     spec["resources"] = {"requests": {"storage": "16Mi"}}
     lab.apply({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec})
     mounts = [{"name": "data", "mountPath": "/data"}]
+    host = {"key": HOSTNAME, "operator": "In", "values": [CLAIMS[name]]}
+    preferred = [
+        {"weight": 100, "preference": {"matchExpressions": [host]}}
+    ]  # the copy needs a node that the pod allows
     spec = {
-        "nodeSelector": {HOSTNAME: CLAIMS[name]},
+        "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}},
         "containers": [{"name": "c", "image": BUSYBOX, "command": ["sleep", "9999"], "volumeMounts": mounts}],
         "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": name}}],
     }
