@@ -137,7 +137,7 @@ class VolumeRestorer:
             async with self._stage(saved, volume, node, is_own_copy=is_own_copy, moves=moves) as commit:
                 result = await commit()
         if not (self.salvaged and self.salvaged.salvage.losses):
-            await salvagedclaims.unmark(self.client, volume, self.backup, saved)
+            await salvagedclaims.follow_copy(self.client, volume, self.backup, saved, self.progress.warn)
         if result.replaced and not await self._has_no_trash(volume):
             await self._report_replaced(volume, result.replaced)
         return result.layout

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
 
@@ -95,16 +95,26 @@ async def examined(
         yield SalvagedCopy(salvage, saved, backup.manifest.id, holds_claim)
 
 
-async def unmark(client: AsyncClient, volume: Document, backup: Backup, saved: SavedVolume) -> None:
-    """Remove the traces of a salvage from a claim that has got a whole copy. Raises ApiError."""
+async def follow_copy(
+    client: AsyncClient, volume: Document, backup: Backup, saved: SavedVolume, warn: Callable[[str], None]
+) -> None:
+    """Mark a claim like the copy that it has got, which lacks files if it is of a salvaged claim. Raises ApiError."""
     claim = await datacheck.claim_of(client, volume)
-    if claim is None or SALVAGED_FROM not in annotations_of(claim):
+    originals = of_kind(backup.objects, "PersistentVolumeClaim")
+    original = next((each for each in originals if claim_key(each) == saved.claim), None)
+    damaged_id = annotations_of(original).get(SALVAGED_FROM) if original else None
+    if damaged_id:
+        warn(
+            f"the copy of claim {saved.claim} in backup {backup.manifest.id} lacks files, because that claim had been "
+            f"salvaged from the damaged backup {damaged_id}. An older backup may have them"
+        )
+    if claim is None or annotations_of(claim).get(SALVAGED_FROM) == damaged_id:
         return
-    for original in of_kind(backup.objects, "PersistentVolumeClaim"):
-        if claim_key(original) == saved.claim and SALVAGED_FROM in annotations_of(original):
-            return  # that copy lacks the files too
-    annotations: dict[str, str | None] = {SALVAGED_FROM: None}
-    if is_held_for_lost_files(claim):
+    annotations: dict[str, str | None] = {SALVAGED_FROM: damaged_id}
+    if original and damaged_id:
+        if is_held_for_lost_files(original) and claim_key(claim) == saved.claim:
+            annotations[HELD] = LACKS_FILES
+    elif is_held_for_lost_files(claim):
         annotations[HELD] = None
     await _annotate(client, claim, annotations)
 
