@@ -26,7 +26,7 @@ from steersman_common.notfound import or_none
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import local
 from steersman_common.volumes.copies import can_switch, competing_copies, relation_of, rescue_advice, switch_command
-from steersman_common.volumes.data import HELD, belongs_to, is_provisioned
+from steersman_common.volumes.data import HELD, SALVAGED_FROM, belongs_to, is_provisioned
 from steersman_common.volumes.lineage import Relation
 from steersman_common.volumes.listing import MISSING, ORPHANED, Listing, Volume
 from steersman_storage.volumes import companions, datacheck, rehoming, replacement, usage
@@ -202,6 +202,12 @@ def _warnings(listing: Listing, group: Sequence[Member], node: Node) -> Iterator
         if member.copy:
             if relation_of(member.copy, volume) == Relation.OLDER:
                 yield f"the copy of claim {volume.claim} on {node.name} is older than the one that it replaces"
+            if backup_id := annotations_of(member.claim).get(SALVAGED_FROM):
+                yield (
+                    f"the claim {volume.claim} was salvaged from the damaged backup {backup_id}, and is not held after "
+                    f"this switch. If its copy on {node.name} is from that salvage, it lacks files. Otherwise remove "
+                    f"the claim's annotation {SALVAGED_FROM}"
+                )
         elif volume.node not in ("", node.name):
             yield (
                 f"the claim {volume.claim} has no copy on {node.name}, and stays on {volume.node}. A pod that also "
