@@ -89,13 +89,15 @@ def _archives_to_check(
     return archives
 
 
-def _facts(entries: Sequence[Entry], saved: Storage, current: Storage | None) -> Facts:
-    """Describe a cluster from its newest backup and its current state, which is None if it is unknown."""
+def _facts(entries: Sequence[Entry], saved: Storage, current: Mapping[str, Storage] | None) -> Facts:
+    """Describe a cluster from its newest backup, and from the current state by UID, which is None if it is unknown."""
     copies = [copy for entry in entries for copy in entry.copies]
     if current is None:
         return Facts(copies, None, awaited_backups(saved.claims), salvaged_backups(saved.claims))
-    holders = list(dict.fromkeys((*saved.holders, *current.holders)))
-    claims = [*saved.claims, *current.claims]
+    own = current.get(entries[-1].summary.cluster_uid, Storage())
+    holders = list(dict.fromkeys((*saved.holders, *own.holders)))
+    # A new cluster's claims are restored and salvaged from the backups of the old one.
+    claims = [*saved.claims, *(claim for storage in current.values() for claim in storage.claims)]
     return Facts(copies, holders, awaited_backups(claims), salvaged_backups(claims))
 
 
@@ -119,8 +121,7 @@ def _too_old(
         saved = Storage.of_backup(history.open(intact[-1].id))
         volumes = [each["metadata"]["name"] for each in saved.volumes]
         doomed |= set(expiry.superseded(history.snapshots, intact, keep, volumes)) - periodic
-        now_stored = None if current is None else current.get(intact[-1].cluster_uid, Storage())
-        facts = _facts(history.with_lineages(entries), saved, now_stored)
+        facts = _facts(history.with_lineages(entries), saved, current)
         for entry in entries:
             if entry.summary.id in doomed:
                 doomed.remove(entry.summary.id)

@@ -9,8 +9,10 @@ from unittest.mock import Mock
 import pytest
 
 from steersman_common.backups.retention import Retention
+from steersman_common.volumes.data import RESTORING, SALVAGED_FROM
 from steersman_storage.backup import catalog, layers, pruning
 from steersman_storage.backup.clusters import Cluster, Wanted
+from steersman_storage.backup.holders import Storage
 from steersman_storage.backup.restic import Restic
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
 
@@ -44,6 +46,18 @@ def test_a_prune_deletes_no_snapshot_of_another_cluster(restic: Restic) -> None:
     assert pruning.prune(restic, Retention(1), later, dry_run=False, current={}, wanted=Wanted(OWN)) == old
     assert foreign < restic.snapshot_ids()
     assert "--of-cluster: prod/second, staging/first" in restic.inform.call_args_list[0].args[0]
+
+
+@pytest.mark.slow
+def test_a_claim_keeps_the_backup_that_it_needs_also_of_another_cluster(restic: Restic) -> None:
+    *needed, unneeded, _ = (save(restic, OWN, number) for number in range(4))
+    pending = {"spec": {"volumeName": "pv"}, "status": {"phase": "Pending"}}
+    claims = [
+        {"metadata": {"namespace": "shop", "name": f"data-{key[-4:]}", "annotations": {key: backup_id}}} | pending
+        for key, backup_id in zip((SALVAGED_FROM, RESTORING), needed, strict=True)
+    ]
+    current, wanted = {"second": Storage(claims)}, Wanted(Cluster("prod", "second"), [str(OWN)])
+    assert pruning.prune(restic, Retention(1), NOW, dry_run=True, current=current, wanted=wanted) == [unneeded]
 
 
 def test_a_directorys_snapshots_are_listed_again_only_after_a_change(
