@@ -39,7 +39,7 @@ from steersman_common.pods import compose, exits
 from steersman_common.pods.agentfeatures import FEATURES, Feature, features_of
 from steersman_common.pods.containeroptions import RECENT_SINCE, valid_options_of
 from steersman_common.volumes import failover, trash
-from steersman_common.volumes.data import HELD
+from steersman_common.volumes.data import HELD, SALVAGED_FROM
 
 Find = Callable[[AsyncClient, Namespace], AsyncIterator[str]]  # describes the objects that depend on a feature
 Describe = Callable[[Pod], Iterator[str]]  # says what would happen to a pod, as the rest of a sentence
@@ -124,6 +124,12 @@ async def _held_claims(client: AsyncClient, _settings: Namespace) -> AsyncIterat
     for claim in await client.list(PersistentVolumeClaim):
         if reason := claim.metadata.annotations.get(HELD):
             yield f"{label('pvc', claim)} would be given to new pods, although it is held: {reason}"
+
+
+async def _salvaged_claims(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+    for claim in await client.list(PersistentVolumeClaim):
+        if backup_id := claim.metadata.annotations.get(SALVAGED_FROM):
+            yield f"{label('pvc', claim)} lacks files of the damaged backup {backup_id}, which could then be pruned"
 
 
 async def _volume_groups(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
@@ -229,6 +235,13 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
         "after the rollback, run `steer compose up` of that version, which replaces the pods and withdraws `x-ports`",
     ),
     "held-claims": (_held_claims, "run `steer why` for each claim, and follow its advice"),
+    "salvaged-claims": (
+        _salvaged_claims,
+        (
+            "if a repair could still bring those files back, copy the repository first. Check these claims before pods "
+            "use them after a restore, because the older version does not hold them again"
+        ),
+    ),
     "volume-groups": (_volume_groups, "add the group to the pods' supplementalGroups, and remove the annotation"),
     "exited-services": (_exited_services, "if a service must not run again, run `steer compose stop SERVICE`"),
     "envoy-sandbox": (
@@ -280,6 +293,7 @@ WARNINGS: Final = frozenset(
         "nodes-behind-nat",
         "replicated-classes",
         "sparse-copies",
+        "salvaged-claims",
         "backup-retention",
         "incremental-backups",
     )
@@ -305,6 +319,7 @@ SINCE: Final = {
     "replicated-volumes": failover.SINCE,
     "replicated-classes": failover.SINCE,
     "sparse-copies": "0.9.0",
+    "salvaged-claims": "0.9.0",
     "incremental-backups": backups.INCREMENTAL_SINCE,
 }
 

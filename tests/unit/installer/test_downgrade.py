@@ -28,7 +28,7 @@ from steersman_common.newdefaults import API_OVER_IPV6
 from steersman_common.pods import exits
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
 from steersman_common.volumes import failover, local
-from steersman_common.volumes.data import HELD
+from steersman_common.volumes.data import HELD, SALVAGED_FROM
 from tests.support.clusters import bootstrapped
 from tests.unit.installer.checks import checks
 
@@ -200,6 +200,16 @@ async def test_a_held_claim_stops_a_rollback():
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
     assert list(await errors_of_rollback(claim)) == ["held-claims"]
+
+
+async def test_a_salvaged_claim_warns_that_version_0_8_0_may_prune_its_backup():
+    client = await bootstrapped({})
+    metadata = {"name": "data", "namespace": "default", "annotations": {SALVAGED_FROM: "20270101-abcd"}}
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    await client.create({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec})
+    report = await downgrade.examine(client, downgrade.lost_features(VERSION, "0.8.0"), [])
+    assert [(finding.check, finding.status) for finding in report.findings] == [("salvaged-claims", "warning")]
+    assert "20270101-abcd" in report.findings[0].objects[0]
 
 
 async def test_an_exited_compose_service_is_only_a_warning():
