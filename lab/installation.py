@@ -21,10 +21,12 @@ import click
 import steersman
 import steersman_common
 import steersman_servers
+import steersman_storage
 
 CONTROL: Final = steersman_servers.HOME / "control"
 SDK: Final = Path(steersman.__file__).parent
 COMMON: Final = Path(steersman_common.__file__).parent
+STORAGE: Final = Path(steersman_storage.__file__).parent
 LIBRARY: Final = Path(click.__file__)  # stands for all installed dependencies
 MEMBER_MODULES: Final = "steersman_servers, control.main, control.member.member, control.simulation.process"
 
@@ -55,7 +57,7 @@ def private_file() -> Path | None:
 @cache
 def _sources() -> list[Path]:
     """Return the Steersman source files that a member may import."""
-    return [path for package in (CONTROL, COMMON, SDK) for path in package.rglob("[!.]*.py")]
+    return [path for package in (CONTROL, STORAGE, COMMON, SDK) for path in package.rglob("[!.]*.py")]
 
 
 @cache

@@ -31,3 +31,8 @@ def test_members_stay_root_only_for_paths_that_they_could_not_use(monkeypatch: p
     assert "/home/me/policy.yaml" in restrictions.obstacle(["--audit-policy-file", "/home/me/policy.yaml"])
     monkeypatch.setattr(installation, "private_file", lambda: Path("/opt/venv"))
     assert "other users cannot read /opt/venv" in restrictions.obstacle([])
+
+
+def test_all_of_a_members_own_packages_are_checked_for_private_files() -> None:
+    packages = {"control", "steersman", "steersman_common", "steersman_storage"}
+    assert packages <= {path.parent.name for path in installation._sources()}
