@@ -55,6 +55,12 @@ def save(registry: ClusterRegistry, restic: Restic, manifest: Manifest, progress
         manifest.images, manifest.image_names = writer.part, [str(replace(name, digest="")) for name in names]
 
 
+def _saved_name(text: str) -> Reference:
+    """Return the name that an image has in a backup, if it was saved."""
+    name = parse(text)
+    return replace(name, tag=digest_tag(name.digest), digest="") if name.digest else name
+
+
 def _has(registry: ClusterRegistry, name: Reference) -> bool:
     with ignoring("NotFound"):
         return bool(registry.manifest(name))
@@ -82,7 +88,7 @@ def restore(
             f"backup {backup.manifest.id} failed to save them: restore an older backup, or push them again"
         )
     unsaved = [entry.what.removeprefix("image ") for entry in first.manifest.failed if entry.what.startswith("image ")]
-    targets = {str(image): target(image) for image in map(parse, (*first.manifest.image_names, *unsaved))}
+    targets = {str(image): target(image) for image in map(_saved_name, (*first.manifest.image_names, *unsaved))}
     lacking = {name: new for name, new in targets.items() if new is not None and str(new) not in present}
     for source in chain([first], sources):
         needed = {}
@@ -92,6 +98,7 @@ def restore(
         if needed and source is not backup:
             progress.warn(f"using the older backup {source.manifest.id} for the images {', '.join(needed)}")
         yield from _load(registry, source, needed, progress)
+        lacking = {name: new for name, new in lacking.items() if not _is_spare(registry, new)}
         if not lacking:
             return
     raise BackupError(
