@@ -78,6 +78,25 @@ def test_a_directory_is_listed_and_fetched_as_it_was(volume: Volume, tmp_path: P
 
 
 @pytest.mark.slow
+async def test_a_copy_in_steps_is_listed_and_fetched_as_it_was(
+    host: TransferHost, restic: Restic, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    volume = Volume(host, restic, watched=True)
+    volume.uses_steps = True
+    volume.shell("mkdir a z; for n in $(seq 12); do head -c 100000 /dev/urandom >a/$n; done; ln a/1 z/same")
+    volume.settle()
+    spare = host.room.spare(host.parent)._replace(size=500_000)
+    monkeypatch.setattr(host.room, "spare", lambda _: spare)
+    await volume.back_up()
+    assert len(volume.stored_layers()) > 2
+    listed = json.loads(steer(restic, "files", "-o", "json").stdout)["files"]
+    assert sorted(file["path"] for file in listed) == sorted(set(describe(volume.path)) - {"."})
+    for directory in ("a", "z"):
+        assert steer(restic, "fetch", "--path", directory, "--to", tmp_path / "out").exit_code == 0
+        assert contents(tmp_path / "out" / directory) == contents(volume.path / directory)
+
+
+@pytest.mark.slow
 def test_a_listing_escapes_control_characters(volume: Volume) -> None:
     lines = steer(volume.restic, "files", "--path", "mail").stdout.splitlines()
     assert "mail/sent/" in lines

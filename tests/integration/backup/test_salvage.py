@@ -236,6 +236,32 @@ async def test_a_lost_list_of_pieces_costs_only_its_layer(host: TransferHost, re
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("victim", [0, 1, -1], ids=["first step", "second step", "last step"])
+async def test_damage_in_a_step_costs_only_the_files_that_it_touches(
+    host: TransferHost, restic: Restic, victim: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    volume = Volume(host, restic, watched=True, size="1Gi")
+    volume.uses_steps = True
+    add_files(volume.path, random.Random(victim), 80)
+    volume.settle()
+    spare = host.room.spare(host.parent)._replace(size=6_000_000)
+    with monkeypatch.context() as patches:
+        patches.setattr(host.room, "spare", lambda _: spare)
+        await volume.back_up_and_record()
+    repository, streams = Repository(restic.repository), streams_of(volume)
+    assert len(streams) > 2
+    piece = pieces_of(volume, streams[victim])[0]
+    survivors = set()
+    for stream in streams:
+        destroyed = [piece] if stream == streams[victim] else []
+        survivors |= outside_damage(repository.run("dump", stream.snapshot, f"/{stream.file}"), stream, destroyed)
+    damage(piece)
+    restored, losses = await salvaged(volume)
+    has_doubts = any("tar file in the volume" in loss.reason for loss in losses)
+    assert restored <= survivors if has_doubts else restored == survivors
+
+
+@pytest.mark.slow
 async def test_without_its_index_a_copy_takes_nothing_from_older_layers(host: TransferHost, restic: Restic) -> None:
     volume = await with_photos(host, restic, 2)
     index = catalog.open_backup(restic, "latest").snapshots[f"{volume.name}.tar"]
