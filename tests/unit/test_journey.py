@@ -102,6 +102,12 @@ def test_stopped_members_delay_a_start_that_is_due():
     assert is_excused(failure("notes", 300), stop, outage)
 
 
+def test_a_silence_does_not_delay_a_replacement_on_another_node():
+    disruptions = disruption(Kind.DRAINED, seconds=200), disruption(Kind.SILENT, began=101, seconds=150)
+    assert not is_excused(failure("front", 200), *disruptions, replaced={"front": 102})
+    assert is_excused(failure("ledger", 280), *disruptions)
+
+
 def test_a_site_may_fail_while_it_wakes_up_and_longer_without_prometheus():
     quiet = disruption(Kind.ASLEEP, "site")
     assert is_excused(failure("site", 200), quiet)
@@ -163,6 +169,12 @@ def test_only_a_stated_loss_excuses_a_missing_row_which_is_reported_once(losses,
 )
 def test_a_lasting_outage_sends_one_true_message(seconds, notices, harms):
     assert kinds(journey(disruption(Kind.DOWN, seconds=seconds), notices=notices)) == harms
+
+
+@pytest.mark.parametrize(("started", "harms"), [(160, []), (215, ["message without a problem"])])
+def test_no_alert_starts_about_a_node_that_is_ready_again(started, harms):
+    dead = Disruption(100, Kind.DOWN, "a", ended=120, repaired=122)
+    assert kinds(journey(dead, notices=[notice(started + 1, started=started)], slowness=[(150, 4)])) == harms
 
 
 def test_no_message_is_due_while_another_step_keeps_prometheus_from_working():

@@ -124,7 +124,14 @@ def _delays(record: Record, other: Disruption, app: Application, cause: Disrupti
         has_lost_visits = other.kind in (Kind.DOWN, Kind.SILENT) and any(each.entry == other.subject for each in visits)
         if has_lost_visits or other in record.of_monitoring(other.began, other.ended):
             return True
-    return other.kind is Kind.SILENT and other.subject in record.nodes_of(app.name, other.began, other.ended)
+    if other.kind is not Kind.SILENT:
+        return False
+    homes = [
+        home
+        for home in record.homes(app.name)
+        if home.node == other.subject and home.overlaps(other.began, other.ended)
+    ]
+    return any(app.has_volume or home.began > cause.began for home in homes)  # only a pod that must start there waits
 
 
 def _lost_its_entry(record: Record, request: Request) -> bool:

@@ -27,6 +27,7 @@ MESSAGE_WITHIN_S: Final = {
     Kind.BAD_RELEASE: 420 + DELIVERY_S,
 }
 RECENT_S: Final = 90  # a rate over one minute, a scrape and an evaluation
+SCRAPE_S: Final = 45  # two scrapes and an evaluation
 HEARTBEAT_S: Final = 300
 # These alerts are about the cluster's recent past, so any disruption of a host within this time explains them.
 HISTORY_S: Final = {
@@ -68,7 +69,7 @@ def unresolved(record: Record, time: float) -> list[Notice]:
         notice
         for notice in firing(record, time)
         if notice.alert not in HISTORY_S
-        and not any(record.of_monitoring(notice.started - RECENT_S, time, server) for server in (MONITORING, STANDBY))
+        and not any(record.of_monitoring(notice.started, time, server) for server in (MONITORING, STANDBY))
     ]
 
 
@@ -142,6 +143,8 @@ def _has_problem(record: Record, notice: Notice) -> bool:
         return _has_failed(record, notice.namespace, notice.started - RECENT_S, notice.started)
     since = notice.started - RECENT_S - slack(record, notice.started)
     for disruption in record.disruptions:
+        if notice.alert == "KubeNodeNotReady" and notice.started > disruption.repaired + SCRAPE_S:
+            continue
         if disruption.kind in MESSAGE_WITHIN_S and disruption.overlaps(since, notice.started):
             is_a_stopped_member = disruption.kind is Kind.NO_MEMBERS and notice.object.startswith("member/")
             if is_a_stopped_member or _is_about(notice, disruption):

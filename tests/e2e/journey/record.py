@@ -63,10 +63,11 @@ class Period:
 
 @dataclass(slots=True, eq=False)
 class Disruption(Period):
-    """Something that a step did to a host, an application or a namespace."""
+    """Something that a step did to a host, an application or a namespace. At `repaired`, its node was Ready again."""
 
     kind: Kind
     subject: str = ""
+    repaired: float = inf
 
     def __str__(self) -> str:
         return f"{self.subject} {self.kind}".strip()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from typing import Final
@@ -34,7 +35,10 @@ def expect_back(owner: Owner, *nodes: str, within_s: float = BOOT_S) -> None:
             fetch(owner.cluster.topology.host(name).address, 80, "/", host=host_of(WEB.name), timeout_s=3)
         return True
 
-    owner.expect(f"{', '.join(nodes)} back", are_back, within_s)
+    if owner.expect(f"{', '.join(nodes)} back", are_back, within_s):
+        for disruption in owner.record.of_hosts():
+            if disruption.subject in nodes and disruption.ended < time.time():
+                disruption.repaired = min(disruption.repaired, time.time())
 
 
 @contextmanager
