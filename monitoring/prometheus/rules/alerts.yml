@@ -19,6 +19,8 @@
 # scraped series with last_over_time(…[1m]). Series that are really gone also stay for that minute.
 # After a longer silence, the last line of a rule holds the alerts that were firing. unknown.yml decides when. If a text
 # shows $value, the condition is recorded as alert:value, so that a held alert keeps its number.
+# After a restart, Prometheus shows the series that have ended meanwhile for five more minutes. So an alert reads what its
+# own group has just recorded with last_over_time(…[1s]), and a node's health counts only if it is from the last scrape.
 # Rules name the job of metrics that applications may export too, such as a second kube-state-metrics.
 groups:
   - name: control-plane
@@ -111,7 +113,7 @@ groups:
         expr: instance:member_disk_used:ratio > 0.85
       - alert: SteersmanMemberDiskFillingUp
         expr: |
-          alert:value{alertname="SteersmanMemberDiskFillingUp"}
+          last_over_time(alert:value{alertname="SteersmanMemberDiskFillingUp"}[1s])
           or ignoring (alertname, object) alert:held{alertname="SteersmanMemberDiskFillingUp"}
         for: 1m
         labels: {<<: *member, severity: warning}
@@ -127,7 +129,7 @@ groups:
           and on (instance) last_over_time(steersman_raft_save_seconds_bucket{le="+Inf"}[1m])
       - alert: SteersmanSlowDisk
         expr: |
-          alert:value{alertname="SteersmanSlowDisk"}
+          last_over_time(alert:value{alertname="SteersmanSlowDisk"}[1s])
           or ignoring (alertname, object) alert:held{alertname="SteersmanSlowDisk"}
         for: 5m
         labels: {<<: *member, severity: warning}
@@ -144,7 +146,7 @@ groups:
         expr: max(increase(steersman_raft_leader_changes_total[15m])) > 3 + scalar(cluster:members_started:count15m)
       - alert: SteersmanLeaderChanges
         expr: |
-          alert:value{alertname="SteersmanLeaderChanges"}
+          last_over_time(alert:value{alertname="SteersmanLeaderChanges"}[1s])
           or ignoring (alertname, object) alert:held{alertname="SteersmanLeaderChanges"}
         labels: {<<: *cluster, severity: warning}
         annotations:
@@ -159,7 +161,7 @@ groups:
           scalar(max(last_over_time(steersman_raft_commit_index[1m]))) - last_over_time(steersman_raft_applied_index[1m]) > 5000
       - alert: SteersmanMemberBehind
         expr: |
-          alert:value{alertname="SteersmanMemberBehind"}
+          last_over_time(alert:value{alertname="SteersmanMemberBehind"}[1s])
           or ignoring (alertname, object) alert:held{alertname="SteersmanMemberBehind"}
         for: 5m
         labels: {<<: *member, severity: warning}
@@ -185,7 +187,7 @@ groups:
         expr: max(last_over_time(steersman_store_live_bytes[1m]) / last_over_time(steersman_store_quota_bytes[1m])) > 0.8
       - alert: SteersmanStoreNearQuota
         expr: |
-          alert:value{alertname="SteersmanStoreNearQuota"}
+          last_over_time(alert:value{alertname="SteersmanStoreNearQuota"}[1s])
           or ignoring (alertname, object) alert:held{alertname="SteersmanStoreNearQuota"}
         for: 5m
         labels: {<<: *cluster, severity: warning}
@@ -216,7 +218,7 @@ groups:
           unless max(last_over_time(steersman_backup_schedule_deadline_timestamp_seconds[1m])) != 0
       - alert: SteersmanBackupTooOld
         expr: |
-          alert:value{alertname="SteersmanBackupTooOld"}
+          last_over_time(alert:value{alertname="SteersmanBackupTooOld"}[1s])
           or ignoring (alertname, object) alert:held{alertname="SteersmanBackupTooOld"}
         labels: &backups
           severity: warning
@@ -236,7 +238,7 @@ groups:
           unless max(last_over_time(steersman_backup_schedule_failing[1m])) == 1
       - alert: SteersmanScheduledBackupOverdue
         expr: |
-          alert:value{alertname="SteersmanScheduledBackupOverdue"}
+          last_over_time(alert:value{alertname="SteersmanScheduledBackupOverdue"}[1s])
           or ignoring (alertname, object) alert:held{alertname="SteersmanScheduledBackupOverdue"}
         for: 15m
         labels: *backups
@@ -296,7 +298,7 @@ groups:
           or last_over_time(kubelet_certificate_manager_client_expiration_seconds{job="kubelet"}[1m]) - time() < 2 * 86400
       - alert: SteersmanCertificateExpiring
         expr: |
-          alert:value{alertname="SteersmanCertificateExpiring"}
+          last_over_time(alert:value{alertname="SteersmanCertificateExpiring"}[1s])
           or ignoring (alertname, object) alert:held{alertname="SteersmanCertificateExpiring"}
         labels:
           severity: warning
@@ -320,7 +322,7 @@ groups:
           )
       - alert: SteersmanIngressCertificateExpiring
         expr: |
-          alert:value{alertname="SteersmanIngressCertificateExpiring"}
+          last_over_time(alert:value{alertname="SteersmanIngressCertificateExpiring"}[1s])
           or ignoring (alertname, object) alert:held{alertname="SteersmanIngressCertificateExpiring"}
         labels:
           severity: warning
@@ -338,7 +340,7 @@ groups:
         expr: min(last_over_time(steersman_certificate_expiration_seconds{certificate="ca"}[1m])) - time() < 180 * 86400
       - alert: SteersmanAuthorityExpiring
         expr: |
-          alert:value{alertname="SteersmanAuthorityExpiring"}
+          last_over_time(alert:value{alertname="SteersmanAuthorityExpiring"}[1s])
           or ignoring (alertname, object) alert:held{alertname="SteersmanAuthorityExpiring"}
         labels:
           severity: warning
@@ -379,7 +381,7 @@ groups:
           unless on () ALERTS{alertname="SteersmanNoLeader", alertstate="firing"}
       - alert: KubeAPIErrors
         expr: |
-          alert:value{alertname="KubeAPIErrors"}
+          last_over_time(alert:value{alertname="KubeAPIErrors"}[1s])
           or ignoring (alertname, object) alert:held{alertname="KubeAPIErrors"}
         for: 5m
         labels: {<<: *cluster, severity: warning}
@@ -423,7 +425,7 @@ groups:
         expr: last_over_time(steersman_clock_jump_seconds[1m]) != 0
       - alert: SteersmanClockJumped
         expr: |
-          alert:value{alertname="SteersmanClockJumped"}
+          last_over_time(alert:value{alertname="SteersmanClockJumped"}[1s])
           or ignoring (alertname, object) alert:held{alertname="SteersmanClockJumped"}
         for: 1m
         labels: {<<: *member, severity: warning}
@@ -460,7 +462,9 @@ groups:
             label_replace(
               label_replace(
                 label_join(
-                  steersman_object_health{job="kube-state-metrics", group="", kind="Node", reason="NodeNotReady"},
+                  steersman_object_health{job="kube-state-metrics", group="", kind="Node", reason="NodeNotReady"}
+                  unless timestamp(steersman_object_health{job="kube-state-metrics", group="", kind="Node"})
+                    < on (job) group_left () min by (job) (timestamp(up{job="kube-state-metrics"})),
                   "node", "", "name"
                 ),
                 "condition", "Ready", "", ""
@@ -482,7 +486,7 @@ groups:
 
       - alert: KubeNodeNotReady
         expr: |
-          node_condition:kube_node_status_condition:fault{condition="Ready"}
+          last_over_time(node_condition:kube_node_status_condition:fault{condition="Ready"}[1s])
           or ignoring (alertname, object) alert:held{alertname="KubeNodeNotReady"}
         for: 45s
         labels:
@@ -502,7 +506,7 @@ groups:
         expr: node_path:disk_used:ratio > 0.85
       - alert: SteersmanNodeDiskFillingUp
         expr: |
-          alert:value{alertname="SteersmanNodeDiskFillingUp"}
+          last_over_time(alert:value{alertname="SteersmanNodeDiskFillingUp"}[1s])
           or ignoring (alertname, object) alert:held{alertname="SteersmanNodeDiskFillingUp"}
         for: 1m
         labels: &node
@@ -522,7 +526,7 @@ groups:
         expr: max by (node, path) (last_over_time(steersman_trash_disk_used_ratio[1m])) > 0.85
       - alert: SteersmanTrashAtRisk
         expr: |
-          alert:value{alertname="SteersmanTrashAtRisk"}
+          last_over_time(alert:value{alertname="SteersmanTrashAtRisk"}[1s])
           or ignoring (alertname, object) alert:held{alertname="SteersmanTrashAtRisk"}
         for: 1m
         labels: {<<: *node, command: "steer volume list --node {{ $labels.node }}"}
@@ -575,7 +579,7 @@ groups:
         expr: node:memory_utilization:ratio > 0.9
       - alert: NodeMemoryHigh
         expr: |
-          alert:value{alertname="NodeMemoryHigh"}
+          last_over_time(alert:value{alertname="NodeMemoryHigh"}[1s])
           or ignoring (alertname, object) alert:held{alertname="NodeMemoryHigh"}
         for: 10m
         labels: *node
@@ -764,7 +768,7 @@ groups:
           )
       - alert: SteersmanRouteFailing
         expr: |
-          alert:value{alertname="SteersmanRouteFailing"}
+          last_over_time(alert:value{alertname="SteersmanRouteFailing"}[1s])
           or ignoring (alertname, object) alert:held{alertname="SteersmanRouteFailing"}
         for: 2m
         labels:
@@ -1052,7 +1056,7 @@ groups:
           / ignoring (type) (last_over_time(kube_resourcequota{job="kube-state-metrics", type="hard"}[1m]) > 0) > 0.9
       - alert: KubeQuotaAlmostFull
         expr: |
-          alert:value{alertname="KubeQuotaAlmostFull"}
+          last_over_time(alert:value{alertname="KubeQuotaAlmostFull"}[1s])
           or ignoring (alertname, object) alert:held{alertname="KubeQuotaAlmostFull"}
         for: 15m
         labels:
@@ -1078,7 +1082,7 @@ groups:
           and on (namespace, pod, container) last_over_time(container_cpu_cfs_periods_total{job="kubelet"}[1m])
       - alert: CPUThrottlingHigh
         expr: |
-          alert:value{alertname="CPUThrottlingHigh"}
+          last_over_time(alert:value{alertname="CPUThrottlingHigh"}[1s])
           or ignoring (alertname, object) alert:held{alertname="CPUThrottlingHigh"}
         for: 15m
         labels: {<<: *pod, severity: info}
@@ -1215,7 +1219,7 @@ groups:
         expr: max(last_over_time(steersman_object_health_dropped_series{job="kube-state-metrics"}[1m])) > 0
       - alert: SteersmanHealthTruncated
         expr: |
-          alert:value{alertname="SteersmanHealthTruncated"}
+          last_over_time(alert:value{alertname="SteersmanHealthTruncated"}[1s])
           or ignoring (alertname, object) alert:held{alertname="SteersmanHealthTruncated"}
         for: 5m
         labels:
