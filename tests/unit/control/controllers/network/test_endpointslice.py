@@ -67,6 +67,19 @@ def test_a_pod_that_was_ready_when_its_node_fell_silent_still_serves(backend: An
         assert (written["ready"], written["serving"]) == (False, serving)
 
 
+@pytest.mark.parametrize(("has_replacement", "expected"), [(True, ["p0002"]), (False, ["p0001"])])
+def test_a_deleted_pod_on_a_silent_node_is_published_only_until_another_is_ready(
+    backend, now, has_replacement, expected
+):
+    conditions = [{"type": "Ready", "status": "False", "reason": "NodeNotReady"}]
+    deleted = {"deletionTimestamp": "2026-01-01T11:59:00Z"}
+    pods = [backend(1, meta=deleted, status={"conditions": conditions, "podIP": "10.0.0.1"})]
+    if has_replacement:
+        pods.append(backend(2))
+    (create,) = only(reconcile(View(service(publishNotReadyAddresses=True), tuple(pods), ()), now), Create)
+    assert [endpoint["targetRef"]["name"] for endpoint in create.document["endpoints"]] == expected
+
+
 def test_finished_pods_and_pods_without_address_are_no_endpoints(backend: Any, pod: Any, now: Any) -> None:
     view = View(service(), (backend(1, phase="Succeeded"), pod("young")), ())
     (create,) = only(reconcile(view, now), Create)
