@@ -96,7 +96,7 @@ def test_a_copy_is_deleted_only_if_the_deleted_volume_still_has_its_data(metadat
 
 
 def test_the_copy_avoids_a_node_with_an_old_copy_also_after_a_lack_of_room():
-    no_room = {failover.NODE: "b", failover.PROBLEM: f"b {failover.NO_ROOM}"}
+    no_room = {failover.NODE: "b", failover.PROBLEM: failover.unconfirmed_message("b", f"b {failover.NO_ROOM}")}
     assert chosen([node("b"), node("b2"), node("c")], no_room, twin_on="z") == "c"
     assert chosen([node("b"), node("b2"), node("c")], no_room, trashed_on=["b2"]) == "c"
     assert chosen([node("b"), node("c")], trashed_on=["b"]) == "c"
