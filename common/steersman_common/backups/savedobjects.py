@@ -14,6 +14,7 @@ from steersman.types import Job
 from steersman_common import scaledtozero
 from steersman_common.images import manifests
 from steersman_common.images.reference import ImageNameError, parse
+from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.volumes import local
 from steersman_common.volumes.data import HELD, is_held_for_lost_files
 from steersman_common.wellknown import (
@@ -296,6 +297,11 @@ def image_names(documents: Sequence[Document]) -> set[str]:
             names.add(str(parse(f"{image.repository}:{manifests.stored_tag(image)}")))
             if image.digest:
                 names.add(f"{image.repository}:{manifests.digest_tag(image.digest)}")
+    for text in field_values(
+        [each for each in documents if COMPOSE_PROJECT in each["metadata"].get("labels", {})], "image"
+    ):
+        with suppress(ImageNameError):  # Compose adds a digest to a name, whose tag may be the implicit `latest`
+            names.add(str(parse(text.partition("@")[0])))
     return names
 
 

@@ -76,3 +76,12 @@ def test_a_service_whose_addresses_are_taken_gets_new_ones_and_a_headless_one_st
     }
     assert objects.without_addresses(saved("Service", "s", spec=spec))["spec"] == {"ports": [{"port": 80}]}
     assert objects.without_addresses(saved("Service", "s", spec={"clusterIP": "None"}))["spec"]["clusterIP"] == "None"
+
+
+def test_a_compose_service_that_names_a_digest_also_needs_its_implicit_tag():
+    digest = "0" * 64
+    pod = {"metadata": {}, "spec": {"containers": [{"image": f"shop@sha256:{digest}"}]}}
+    by_digest = f"docker.io/library/shop:sha256-{digest}"
+    assert objects.image_names([pod]) == {by_digest}
+    pod["metadata"]["labels"] = {"compose.steersman.io/project": "shop"}
+    assert objects.image_names([pod]) == {by_digest, "docker.io/library/shop:latest"}
