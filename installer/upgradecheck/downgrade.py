@@ -232,7 +232,7 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
     "nested-files": (partial(_pods, podfields.nested_files), "combine the volumes in one projected volume"),
     "image-digests": (
         partial(_pods, _image_digests),
-        "after the rollback, run `steer compose up` of that version, which replaces the pods and withdraws `x-ports`",
+        "afterwards, run that version's `steer compose up`. It replaces the pods, and the hosts of `x-ports` then return 503",
     ),
     "held-claims": (_held_claims, "run `steer why` for each claim, and follow its advice"),
     "salvaged-claims": (

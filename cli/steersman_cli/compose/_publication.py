@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from typing import Final
 
 from steersman.client import AsyncClient
@@ -40,6 +40,14 @@ async def urls(remover: Remover) -> list[tuple[str, str]]:
 
 def url_of(ingress: Document) -> str:
     return f"https://{_hosts.host_of(ingress)}"
+
+
+async def apply(client: AsyncClient, documents: Iterable[Document], namespace: str, say: Callable[[str], None]) -> None:
+    """Apply a project's objects, and say which hosts become public. Raises ApiError."""
+    for document in documents:
+        results = await client.apply([document], namespace=namespace, check=True)
+        if document["kind"] == "Ingress" and results[0].outcome == "CREATED":
+            say(f"{url_of(document)} is now public: everyone who reaches the cluster can use it")
 
 
 async def check(

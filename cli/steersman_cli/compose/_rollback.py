@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import copy
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
@@ -19,7 +19,7 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman_cli import revisions
-from steersman_cli.compose import _ownership, _states
+from steersman_cli.compose import _ownership, _publication, _states
 from steersman_cli.compose._removal import Remover
 from steersman_cli.compose._states import POLL_S, Service
 from steersman_cli.compose._waiting import HEALTHY, StartError, Waiter
@@ -35,6 +35,8 @@ from steersman_storage.errors import OperationError
 from steersman_storage.updates import update_object
 
 ACCEPTED: Final = "compose.steersman.io/accepted"  # annotation of a workload: the config hash of that release
+# Annotation of a workload on trial: the manifests of that release's Services, policies and Ingresses, as JSON.
+ACCEPTED_PARTS: Final = "compose.steersman.io/accepted-parts"
 DEFAULT_MONITOR: Final = "10s"
 LOG_LINES: Final = 40
 _NO_RELEASE: Final = "none"
@@ -47,13 +49,13 @@ class Trial:
     Attributes:
         workload: as `up` applies it.
         previous: the workload to go back to, if there is one.
-        previous_objects: the manifests of that release's Services, policies and Ingresses.
+        earlier_restarts: by UID, the restarts of the pods that ran before this `up`. They are no failure.
     """
 
     workload: Document
     monitor_s: float
     previous: Document | None
-    previous_objects: list[Document]
+    earlier_restarts: dict[str, int]
 
 
 @dataclass(slots=True)
@@ -62,6 +64,7 @@ class Release:
 
     Attributes:
         trials: by service.
+        parts: the manifests of the Services, policies and Ingresses to go back to, by service.
         replaced: the other workloads that have a new revision, as KIND/NAME.
         jobs: the services that were started to run once.
     """
@@ -72,8 +75,17 @@ class Release:
     namespace: str
     say: Callable[[str], None]
     trials: dict[str, Trial] = field(default_factory=dict)
+    parts: dict[str, list[Document]] = field(default_factory=dict)
     replaced: list[str] = field(default_factory=list)
     jobs: list[str] = field(default_factory=list)
+
+    async def begin(self, definitions: Mapping[str, Document], existing: Mapping[str, Service]) -> None:
+        """Record the parts of these services before any changes, because a host can move to another service."""
+        names = [name for name in definitions if name in existing and rolls_back(definitions[name])]
+        documents = await self.remover.parts_of(names) if names else []
+        for name in names:
+            own = [_ownership.applied(document) for document in documents if _ownership.service_of(document) == name]
+            self.parts[name] = _ownership.only_parts(own)
 
     async def add(self, name: str, definition: Document, workload: Document, old: Service | None) -> dict[str, str]:
         """Record that a workload is about to be applied. Return the annotations to apply with it."""
@@ -87,13 +99,22 @@ class Release:
             if old is not None and _states.config_hash(old.workload) != new_hash:
                 self.replaced.append(_label(workload))
             return {}
-        accepted = _accepted(old) if old is not None else _NO_RELEASE
-        if accepted != new_hash:
-            monitor = definition["deploy"]["update_config"].get("monitor") or DEFAULT_MONITOR
-            previous = await self._previous(old, accepted, workload) if old is not None else None
-            objects = [_ownership.applied(document) for document in await self.remover.parts_of([name])]
-            self.trials[name] = Trial(workload, parse_duration(monitor, default_unit="s"), previous, objects)
-        return {ACCEPTED: accepted}
+        monitor_s = parse_duration(
+            definition["deploy"]["update_config"].get("monitor") or DEFAULT_MONITOR, default_unit="s"
+        )
+        if old is None:
+            self.trials[name] = Trial(workload, monitor_s, None, {})
+            return {ACCEPTED: _NO_RELEASE}
+        accepted = _accepted(old, new_hash)
+        if accepted == new_hash:
+            return {ACCEPTED: accepted}
+        if accepted != _states.config_hash(old.workload):
+            with suppress(KeyError, ValueError):
+                recorded = json.loads(old.workload["metadata"]["annotations"][ACCEPTED_PARTS])
+                self.parts[name] = _ownership.only_parts(recorded)
+        restarts = {container.pod.uid: container.status.restart_count for container in old.containers}
+        self.trials[name] = Trial(workload, monitor_s, await self._previous(old, accepted, workload), restarts)
+        return {ACCEPTED: accepted, ACCEPTED_PARTS: json.dumps(self.parts.setdefault(name, []))}
 
     async def _previous(self, old: Service, accepted: str, new: Document) -> Document | None:
         """Return the workload as it was in the accepted release."""
@@ -130,21 +151,31 @@ class Release:
         while ends:
             existing = await self.remover.services()
             for name in ends:
-                if name in existing and not _states.stays_up(existing[name]):
-                    code = next(each.exit_code for each in existing[name].current if each.exit_code is not None)
-                    raise StartError(f"service {name} exited with code {code}", service=name)
                 self.waiter.meets(existing, name, HEALTHY)
+                for container in existing[name].current if name in existing else ():
+                    earlier = self.trials[name].earlier_restarts.get(container.pod.uid, 0)
+                    if container.status.restart_count > earlier and container.exit_code is not None:
+                        raise StartError(f"service {name} exited with code {container.exit_code}", service=name)
             ends = {name: end for name, end in ends.items() if clock.time() < end}
             await asyncio.sleep(POLL_S if ends else 0)
 
-    async def fail(self, failed: str, timeout_s: float) -> list[str]:
-        """After a failure, restore the previous release of the services on trial. Return what the user must know."""
+    async def fail(self, error: StartError | ApiError, timeout_s: float) -> list[str]:
+        """After a failure, restore the previous release of the services on trial.
+
+        Returns the error with what else the user must know, or nothing if the error says it all.
+        """
+        failed = error.service if isinstance(error, StartError) else ""
         outcome = []
-        if self.trials:
+        if self.trials or self.parts:
             existing = await self.remover.services()
             for name in existing.keys() & ([failed] if failed else self.trials):
                 await self._print_log(existing[name])
         obstacles = {name: await self._take_back(name) for name in self.trials}
+        for name in self.parts.keys() - self.trials.keys():
+            try:
+                await self._restore_parts(name)
+            except ApiError as refusal:
+                outcome.append(f"The ports and hosts of service {name} were not rolled back: {refusal.message}")
         for name, obstacle in obstacles.items():
             if obstacle:
                 outcome.append(f"Service {name} was not rolled back: {obstacle}")
@@ -152,23 +183,28 @@ class Release:
             try:
                 async with self.waiter.deadline(timeout_s):
                     await self.waiter.wait({name: HEALTHY})
-            except StartError as error:
-                outcome.append(f"Service {name} was rolled back, but its previous release fails too: {error}")
+            except StartError as second:
+                outcome.append(f"Service {name} was rolled back, but its previous release fails too: {second}")
                 continue
             await self._forget(name)
-            outcome.append(f"Service {name} runs its previous release again")
+            is_stopped = Service(self.trials[name].previous or {}, ()).is_stopped
+            state = "is stopped again, with its previous release" if is_stopped else "runs its previous release again"
+            outcome.append(f"Service {name} {state}")
             if failed in (name, ""):
                 outcome.append(f"The failed release's log stays readable: `{self._log_command(name)}`")
         if self.replaced:
             outcome.append(f"To go back to the previous release, run `{self._undo_command()}`")
         if self.replaced or "" in obstacles.values():
             outcome += [f"What service {name} has done is not undone" for name in self.jobs]
-        return outcome
+        problem = error.message if isinstance(error, ApiError) else str(error)
+        if isinstance(error, StartError) and obstacles.get(failed) == "":
+            problem = problem.removesuffix(f": {error.advice}")  # the failed container is gone
+        return [problem, *outcome] if outcome else []
 
     async def accept(self) -> None:
         """End the trials, which have all passed."""
         for trial in self.trials.values():
-            patch = {"metadata": {"annotations": {ACCEPTED: _states.config_hash(trial.workload)}}}
+            patch = {"metadata": {"annotations": {ACCEPTED: _states.config_hash(trial.workload), ACCEPTED_PARTS: None}}}
             await self.client.patch(_kind(trial.workload), trial.workload["metadata"]["name"], patch, self.namespace)
 
     async def _print_log(self, service: Service) -> None:
@@ -180,6 +216,10 @@ class Release:
             try:
                 async for line in self.client.logs(container.pod, tail=LOG_LINES, previous=is_restarted):
                     self.say(f"  {printable(line)}")
+                if container.health == "unhealthy":
+                    fields = f"involvedObject.uid={container.pod.uid},reason=Unhealthy"
+                    for event in (await self.client.list("events", self.namespace, fields=fields)).items[-1:]:
+                        self.say(f"service/{container.service}: {printable(event['message'].strip())}")
             except ApiError as error:
                 self.say(f"Warning: cannot read the log: {error.message}")
 
@@ -206,11 +246,14 @@ class Release:
             await update_object(
                 self.client, _kind(previous), metadata["name"], self.namespace, restore, uid=metadata["uid"]
             )
-            await self.remover.prune([name], trial.previous_objects)
-            await self.client.apply(trial.previous_objects, namespace=self.namespace, check=True)
+            await self._restore_parts(name)
         except (ApiError, OperationError) as error:
             return error.message
         return ""
+
+    async def _restore_parts(self, name: str) -> None:
+        await self.remover.prune([name], self.parts[name])
+        await _publication.apply(self.client, self.parts[name], self.namespace, self.say)
 
     async def _forget(self, name: str) -> None:
         """Delete the revision of a release that was taken back, so that no `rollout undo` starts it."""
@@ -228,11 +271,16 @@ class Release:
         return shell_command("steer rollout undo {}", self.replaced, namespace=self.namespace)
 
 
-def _accepted(old: Service) -> str:
-    """Return the config hash of a service's last good release. A release that runs well is good."""
+def _accepted(old: Service, new_hash: str | None) -> str:
+    """Return the config hash of a service's last good release.
+
+    An unchecked release that runs well is good enough to go back to. An `up` that repeats it checks it instead.
+    Without a health check, a container that has ever exited may be between two crashes.
+    """
     running = _states.config_hash(old.workload) or ""
     with suppress(_states.UnmetError):
-        if _states.stays_up(old) and _states.meets(old, HEALTHY) and not old.is_stopped:
+        is_steady = all(container.health or container.exit_code is None for container in old.current)
+        if running != new_hash and is_steady and _states.meets(old, HEALTHY) and not old.is_stopped:
             return running
     return str(old.workload["metadata"].get("annotations", {}).get(ACCEPTED, running))
 

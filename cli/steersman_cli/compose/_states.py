@@ -261,7 +261,11 @@ def not_stopped(existing: dict[str, Service]) -> set[str]:
 
 
 class UnmetError(Exception):
-    """A condition on a service can no longer be met."""
+    """A condition on a service can no longer be met. `advice` holds only while the failed container exists."""
+
+    def __init__(self, problem: str, advice: str = "") -> None:
+        super().__init__(f"{problem}: {advice}" if advice else problem)
+        self.advice = advice
 
 
 def meets(service: Service, condition: str) -> bool:
@@ -273,13 +277,13 @@ def meets(service: Service, condition: str) -> bool:
         state, code = container.state, container.exit_code
         if condition == "service_completed_successfully":
             if state == "exited" and code != 0:
-                raise UnmetError(f"exited with code {code}: {logs}")
+                raise UnmetError(f"exited with code {code}", logs)
         elif condition == "service_healthy" or (not service.is_complete and _blocks_update(service)):
             if state in ("exited", "restarting"):
-                raise UnmetError(f"exited with code {code}: {logs}")
+                raise UnmetError(f"exited with code {code}", logs)
             if container.health == "unhealthy":
                 why_command = shell_command("steer why -n {} pod/{}", container.pod.namespace, container.pod.name)
-                raise UnmetError(f"is unhealthy: {logs}, and `{why_command}` for the health check's output")
+                raise UnmetError("is unhealthy", f"{logs}, and `{why_command}` for the health check's output")
     if service.has_condition("Failed") and not service.current:
         raise UnmetError("failed too often")
     if condition == "service_completed_successfully":
@@ -287,11 +291,6 @@ def meets(service: Service, condition: str) -> bool:
     if condition == "service_healthy":
         return service.is_complete and all(container.pod.ready for container in service.current)
     return service.is_complete and all(container.state != "created" for container in service.current)
-
-
-def stays_up(service: Service) -> bool:
-    """Whether none of the containers with a service's present configuration has ever exited."""
-    return all(container.exit_code is None for container in service.current)
 
 
 def _blocks_update(service: Service) -> bool:

@@ -18,11 +18,15 @@ COMPLETED: Final = "service_completed_successfully"
 
 
 class StartError(Exception):
-    """A service doesn't start; the message says which and why. `service` is its name, if one service is to blame."""
+    """A service doesn't start; the message says which and why.
 
-    def __init__(self, *args: object, service: str = "") -> None:
+    `service` is its name, if one service is to blame. `advice` is the end of the message that is about its container.
+    """
+
+    def __init__(self, *args: object, service: str = "", advice: str = "") -> None:
         super().__init__(*args)
         self.service = service
+        self.advice = advice
 
 
 class Waiter:
@@ -54,7 +58,7 @@ class Waiter:
         try:
             met = service is not None and _states.meets(service, condition)
         except _states.UnmetError as error:
-            raise StartError(f"service {name} {error}", service=name) from None
+            raise StartError(f"service {name} {error}", service=name, advice=error.advice) from None
         if met:
             self._delays.pop(name, None)
             return True

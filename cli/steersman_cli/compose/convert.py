@@ -402,6 +402,10 @@ class _ServiceConverter:
         if (service.get("deploy") or {}).get("mode") == "global":
             daemon_set = self.labelled("apps/v1", "DaemonSet", object_name(name))
             daemon_set["spec"] = {"selector": selector, "template": template}
+            strategy = scheduling.strategy(service, keeps_data=_writes_data(template))
+            # On the host's network, the old container has the ports that the new one needs.
+            if strategy.get("rollingUpdate", {}).get("maxSurge") and not template["spec"].get("hostNetwork"):
+                daemon_set["spec"]["updateStrategy"] = strategy
             return daemon_set
         deployment = self.labelled("apps/v1", "Deployment", object_name(name))
         deployment["metadata"]["annotations"] = {_binds.DATA_IN_CLAIMS: "true"}

@@ -132,6 +132,8 @@ class ProjectRunner:
         await self._apply(_with_confirmation(document, conversion) for document in conversion.shared)
         await self._remover.prune([None], conversion.shared)
         release = _rollback.Release(self._client, self._remover, self._waiter, self._namespace, self._say)
+        if not options.no_recreate:
+            await release.begin({name: project.services[name] for name in started}, existing)
         try:
             async with self._waiter.deadline(timeout_s):
                 await self._start_in_order(release, conversion, project, order, named, retained, existing, options)
@@ -141,10 +143,8 @@ class ProjectRunner:
                 )
             await release.monitor()
         except (StartError, ApiError) as error:
-            if outcome := await release.fail(getattr(error, "service", ""), timeout_s):
-                raise StartError(
-                    "\n".join((error.message if isinstance(error, ApiError) else str(error), *outcome))
-                ) from None
+            if lines := await release.fail(error, timeout_s):
+                raise StartError("\n".join(lines)) from None
             raise
         except asyncio.CancelledError:
             for name in release.trials:
@@ -297,7 +297,9 @@ class ProjectRunner:
                     return False
             except StartError as error:
                 if dependency.get("required", True):
-                    raise StartError(f"a dependency of {name} failed: {error}") from None
+                    raise StartError(
+                        f"a dependency of {name} failed: {error}", service=error.service, advice=error.advice
+                    ) from None
                 self._say(f"service/{name}: an optional dependency failed: {error}")
         return True
 
@@ -447,10 +449,7 @@ class ProjectRunner:
             )
 
     async def _apply(self, documents: Iterable[Document]) -> None:
-        for document in documents:
-            results = await self._client.apply([document], namespace=self._namespace, check=True)
-            if document["kind"] == "Ingress" and results[0].outcome == "CREATED":
-                self._say(f"{_publication.url_of(document)} is now public: everyone who reaches the cluster can use it")
+        await _publication.apply(self._client, documents, self._namespace, self._say)
 
     # --- waiting ---
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 import click
+
+from steersman_cli.framework.interrupt import sigterm_as_ctrl_c
 
 if TYPE_CHECKING:
     from rich.progress import Progress
@@ -49,18 +50,15 @@ def transfer_progress() -> Iterator[TransferProgress]:
 
     console = Console(stderr=True)
     columns = (BarColumn(), DownloadColumn(), TransferSpeedColumn())
-    interrupt = signal.signal(signal.SIGINT, signal.default_int_handler)  # a script's background job ignores SIGINT
-    previous = signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
     bar = Progress(*columns, console=console, transient=True, redirect_stdout=False)
     try:
         if console.is_terminal:
             bar.start()
-        yield TransferProgress(bar)
+        with sigterm_as_ctrl_c():
+            yield TransferProgress(bar)
     finally:
         if console.is_terminal:
             bar.stop()
-        signal.signal(signal.SIGTERM, previous)
-        signal.signal(signal.SIGINT, interrupt)
 
 
 @contextmanager

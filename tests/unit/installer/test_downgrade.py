@@ -25,7 +25,7 @@ from steersman_common.cluster.identity import CREATED_BY_VERSION
 from steersman_common.network import proxyhealth
 from steersman_common.network.podencryption import CONDITION, PublicKeys
 from steersman_common.newdefaults import API_OVER_IPV6
-from steersman_common.pods import exits
+from steersman_common.pods import compose, exits
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import HELD, SALVAGED_FROM
@@ -217,6 +217,12 @@ async def test_an_exited_compose_service_is_only_a_warning():
     replica_set["metadata"]["annotations"] = {exits.EXITED: '{"web-abcde": 0}'}
     report = await report_of_rollback(replica_set)
     assert [(finding.check, finding.status) for finding in report.findings] == [("exited-services", "warning")]
+
+
+@pytest.mark.parametrize(("image", "checks"), [("app", []), (f"app@sha256:{'0' * 64}", [("image-digests", "warning")])])
+async def test_a_compose_service_that_names_a_digest_is_only_a_warning(image, checks):
+    report = await report_of_rollback(workload("Deployment", {"image": image}, {compose.IMAGE_DIGEST: "sha256:0"}))
+    assert [(finding.check, finding.status) for finding in report.findings] == checks
 
 
 async def test_a_file_that_may_replace_a_key_of_a_config_map_is_only_a_warning():

@@ -52,6 +52,7 @@ class Invocation:
     named: tuple[str, ...] = ()
     allow_unsupported: bool = False
     publish: bool = False
+    is_released: bool = False  # `up` has started and checked the services
 
     def select(self, services: Sequence[str]) -> tuple[str, ...]:
         """Return the named services, or all enabled services.

@@ -21,6 +21,7 @@ from steersman_cli.compose._sharing import missing_owner
 from steersman_cli.compose._states import POLL_S, not_stopped
 from steersman_cli.compose.convert import SERVICE, Conversion
 from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
+from steersman_cli.framework.interrupt import sigterm_as_ctrl_c
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.units import duration_option
 from steersman_common.pods.compose import PINNED_SINCE
@@ -120,7 +121,12 @@ def up(invocation: Invocation, /, services: tuple[str, ...], **flags: Any) -> in
         for name in selected:
             invocation.project = invocation.project.with_service(name, pull_policy=flags["pull"])
     invocation.converted(invocation.project, selected, watching=flags["watch"])  # refuses the file before any build
-    with nullcontext() if flags["no_recreate"] else tags.restored_on_failure(invocation, selected):
+    with (
+        sigterm_as_ctrl_c()
+        if flags["detach"] or flags["wait"]
+        else nullcontext(),  # attached, Ctrl-C stops the services
+        nullcontext() if flags["no_recreate"] else tags.restored_on_failure(invocation, selected),
+    ):
         return _release(invocation, named, selected, flags, watcher)
 
 
@@ -185,6 +191,7 @@ async def _start(
     """Start the services, and print their published ports and URLs, and the cluster's warnings about them."""
     earlier = {container.pod.uid for container in await invocation.containers(client)}
     await invocation.runner(client).up(conversion, invocation.project, invocation.named, timeout_s, options)
+    invocation.is_released = True
     warnings = await _warnings(invocation, client, earlier)
     for port in await published_ports(invocation, client):
         print_line(str(port))

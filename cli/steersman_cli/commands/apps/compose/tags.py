@@ -32,8 +32,13 @@ def restored_on_failure(invocation: Invocation, services: Sequence[str]) -> Iter
     try:
         yield
     except BaseException:
+        if invocation.is_released:  # an attached `up` ends much later, when someone else may have moved the tags
+            raise
+        project = invocation.project
+        images = {image_of(project, name) for name in services}
+        users = [name for name in project.services if name in before and image_of(project, name) in images]
         try:
-            _point_back(invocation, [name for name in services if name in before], before, tagged)
+            _point_back(invocation, users, before, tagged)
         except (ApiError, click.ClickException) as error:
             print_warnings([f"cannot point the image tags back: {error.message}. Use `steer image rollback TAG`"])
         raise
