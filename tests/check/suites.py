@@ -454,7 +454,7 @@ _SOAK = (
     Suite("cel", "CEL's conformance tests, and those of Kubernetes' libraries", needs=(), argument="CEL_CASES"),
     Suite(
         "compose",
-        "All samples, and a comparison with Docker Compose",
+        "All samples, a comparison with Docker Compose, releases, host names and the guide to them",
         ("tests/e2e/compose/test_compose_samples.py", "python -m tests.e2e.compose.comparison"),
         {"COMPOSE": "all"},
     ),

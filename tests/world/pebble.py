@@ -10,6 +10,8 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from control.ca.certificates import CertificateAuthority
+from steersman.clock import SystemClock
 from tests.support.patience import wait_until
 from tests.support.ports import free_ports
 
@@ -30,6 +32,15 @@ class Pebble:
         return self.log.read_text().count(text)
 
 
+def write_server_files(folder: Path, address: str) -> tuple[Path, Path]:
+    """Write a certificate with its key for pebble's own server, and the certificate of its issuer. Return both files."""
+    authority, _ = CertificateAuthority.create(SystemClock(), "acme-server")
+    pair = authority.issue_member("acme", [address])
+    (folder / "server.pem").write_bytes(pair.certificate + pair.key)
+    (folder / "ca.crt").write_bytes(authority.certificate_pem)
+    return folder / "server.pem", folder / "ca.crt"
+
+
 @contextmanager
 def pebble(
     folder: Path,
@@ -39,9 +50,11 @@ def pebble(
     validate_at: tuple[str, int],
     lifetime_s: int,
     command: Callable[[Sequence[str]], list[str]] = list,
+    port: int = 0,
 ) -> Iterator[Pebble]:
     """Run it with a certificate and key of its own. `command` is `World.command` to run it in a world."""
-    port, management_port, dns_port, dns_management_port = free_ports(4)
+    free_port, management_port, dns_port, dns_management_port = free_ports(4)
+    port = port or free_port
     config = {
         "listenAddress": f"{listen}:{port}",
         "managementListenAddress": f"{listen}:{management_port}",

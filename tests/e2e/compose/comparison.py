@@ -22,7 +22,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.images import MANIFEST_TYPE, File, build, busybox_files
+from lab.images import MANIFEST_TYPE, BuiltImage, File, build, busybox_files
 from steersman_common.images.reference import parse
 from steersman_storage.images.archives import ArchiveWriter
 from tests.e2e import dockerengine, labs
@@ -55,6 +55,10 @@ def write_images(archive: Path) -> None:
         "cases.test/store": build([files], command=("serve",), volumes=("/srv/static", "/var/lib/store")),
         "cases.test/entrypoint": build([files], entrypoint=("echo", "entrypoint"), command=("echo", "command")),
     }
+    write_archive(archive, images)
+
+
+def write_archive(archive: Path, images: Mapping[str, BuiltImage]) -> None:
     with archive.open("wb") as out:
         writer = ArchiveWriter(out)
         for name, image in images.items():

@@ -1,0 +1,4 @@
+FROM cases.test/django
+WORKDIR /app
+ENV DJANGO_SETTINGS_MODULE=shop.settings
+COPY . .
