@@ -18,10 +18,11 @@ from tests.check.parts import PARTS, ROOT, source_files
 from tests.check.results import is_test_module
 from tests.check.steps import DOCUMENT_TESTS
 from tests.check.testmap import TESTS
-from tests.support.manual import FIRST_HOUR
+from tests.support.manual import DEPLOY_GUIDE, FIRST_HOUR
 
 EVERYTHING: Final = ("pyproject.toml", "installer/requirements.lock", "tests/conftest.py", "tests/groups.py")
 MANUAL: Final = "tests/e2e/clients/test_manual.py::test_the_commands_of_a_page_work"
+DEPLOY_GUIDE_TEST: Final = "tests/provisioning/test_deploy_guide.py"
 FIRST_HOUR_TEST: Final = "tests/e2e/clients/test_readme.py"
 RUNS_COMMANDS: Final = re.compile(r"^(?<!-->\n)```sh$|^<!-- (?!not run|file).*-->\n```sh$", re.MULTILINE)
 MANUAL_PAGE: Final = re.compile(r"examples/[^/]+/README\.md|docs/(guides|start)/[^/]+\.md")
@@ -61,6 +62,8 @@ def affected(changed: Iterable[str], root: Path = ROOT) -> list[str]:
             targets |= {"tests/unit", *mapped(file)}
         if file in FIRST_HOUR:
             targets.add(FIRST_HOUR_TEST)
+        elif file == DEPLOY_GUIDE:
+            targets.add(DEPLOY_GUIDE_TEST)
         elif MANUAL_PAGE.fullmatch(file) and (root / file).exists() and RUNS_COMMANDS.search((root / file).read_text()):
             targets.add(f"{MANUAL}[{file}]")
     return sorted(target for target in targets if (root / target.split("::")[0]).exists())

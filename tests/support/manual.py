@@ -31,6 +31,7 @@ PAGES = [
 README = "README.md"
 TUTORIAL = "docs/start/tutorial.md"
 INGRESS_GUIDE = "docs/guides/ingress.md"
+DEPLOY_GUIDE = "docs/guides/deploy.md"  # it needs a server, so `tests/provisioning` follows it
 FIRST_HOUR = (
     README,
     TUTORIAL,

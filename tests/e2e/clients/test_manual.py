@@ -23,7 +23,7 @@ from tests.e2e.hosts.workstation import UID, USER, Workstation, workstation
 from tests.e2e.monitored.programs import stand_in
 from tests.e2e.raised import ROOT, STEER
 from tests.support import copies
-from tests.support.manual import FIRST_HOUR, PAGES, blocks
+from tests.support.manual import DEPLOY_GUIDE, FIRST_HOUR, PAGES, blocks
 from tests.support.reader import Reader
 
 # Plain `./check` runs only these pages. `./check --changed` runs any page that has changed.
@@ -77,7 +77,7 @@ def reader(station: Workstation, lab_name: str) -> Iterator[Reader]:
     [
         pytest.param(page, marks=[] if page in SAMPLED_PAGES else [pytest.mark.slow])
         for page in PAGES
-        if page not in FIRST_HOUR and any(block.is_run for block in blocks(page))
+        if page not in (*FIRST_HOUR, DEPLOY_GUIDE) and any(block.is_run for block in blocks(page))
     ],
 )
 def test_the_commands_of_a_page_work(reader: Reader, lab_name: str, page: str) -> None:
