@@ -7,6 +7,7 @@ import pytest
 from control.transport.questions import ListVolumes
 from steersman.document import Document
 from steersman_common.volumes import failover, local
+from steersman_common.volumes.data import HELD, LACKS_FILES
 from steersman_common.wellknown import HOSTNAME
 from tests.unit.control.insight.why.world import Scene, node, pod, texts
 
@@ -113,3 +114,13 @@ def test_a_stalled_volume_is_wrong_and_its_node_must_be_switched_off(kind: str) 
     assert (answer.state, answer.code) == ("wrong", "volume-stalled")
     assert "switch the machine off" in answer.fix
     assert "steer node recover node-2" in str(answer)
+
+
+def test_the_fix_of_a_held_claim_names_its_release_but_does_not_offer_to_run_it() -> None:
+    world, document = Scene(), claim("")
+    document["metadata"]["annotations"] = {HELD: LACKS_FILES}
+    world.put(document)
+    answer = world.why("PersistentVolumeClaim", "data")
+    assert "lacks files" in answer.cause
+    assert f"steer annotate pvc data {HELD}-" in answer.fix
+    assert not answer.command
