@@ -76,11 +76,11 @@ def for_listing(listing: Listing) -> Iterator[str]:
                 "volume expires. Keep your backups of its claim."
             )
     for volume in listing.volumes:
-        if volume.status == ORPHANED:
-            yield f"Orphaned: {advice_for(listing, volume)}."
-    for volume in listing.volumes:
         if "metadata" in volume.document and (problem := failover.problem_of(KubeObject.from_dict(volume.document))):
             yield f"{volume.claim or volume.name}: {problem}."
+    for volume in listing.volumes:
+        if volume.status == ORPHANED:
+            yield f"Orphaned: {advice_for(listing, volume)}."
     yield from _left_behind(listing)
     if any(volume.status == MISSING for volume in listing.volumes):
         yield (

@@ -4,6 +4,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.lineage import Lineage
 from steersman_common.volumes.listing import Disks, Listing, Presence, Volume, compare, from_trash, join
 from steersman_common.volumes.local import DATA_MISSING, FINALIZER, LEFT_ON, PROBLEM
@@ -224,6 +225,22 @@ def test_an_orphan_is_not_deleted_while_a_hand_made_volume_on_its_node_is_inside
 
 def hints_after_restore(left_on: str) -> str:
     return " ".join(hints.for_listing(join([stored("a", annotations={LEFT_ON: left_on})], [], NODES, {})))
+
+
+def test_the_failover_copy_of_missing_data_is_named_before_an_orphan():
+    annotations = {
+        PROBLEM: DATA_MISSING,
+        local.LAYOUT: local.IMAGE,
+        local.SELECTED_NODE: "n1",
+        local.PROVISIONED_BY: local.PROVISIONER,
+        failover.REPLICATED: "true",
+        failover.NODE: "n2",
+    }
+    orphan = {"path": "/v/a", "claim": "shop/claim-a"}
+    listing = join([stored("a", annotations=annotations)], [], NODES, {"n2": Disks([orphan])})
+    first, second, *_ = hints.for_listing(listing)
+    assert "steer node recover n1" in first
+    assert second.startswith("Orphaned")
 
 
 def test_a_deleted_node_is_named_after_its_claim_was_restored_elsewhere():
