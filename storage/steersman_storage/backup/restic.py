@@ -456,6 +456,11 @@ class Restic:
                 f"there is no backup repository at {self.display_name}: check --repo or RESTIC_REPOSITORY, or make "
                 "the first backup with `steer backup create`"
             )
+        if damage.PRUNE_REFUSED in reason:
+            return ResticError(
+                f"restic frees no space on {self.display_name} while a backup there lacks data. Run `steer backup "
+                f"verify`, and see {damage.MANUAL}"
+            )
         failure = f"restic {command} failed on {self.display_name}: {reason}"
         if LOCKED in reason:
             return LockedError(

@@ -228,7 +228,8 @@ class Sources:
             except UnsavedError as error:
                 if self._volumes.salvages:
                     raise
-                raise UnsavedError(f"{error}. {salvage.ADVICE}") from None
+                instead = " and --into NAME, instead of --overwrite" if self._volumes.overwrite else ""
+                raise UnsavedError(f"{error}. {salvage.ADVICE}{instead}") from None
         if chosen.copy == own or not self._backup.is_default:
             return await self._use(chosen, own, what)
         if self._volumes.overwrite:

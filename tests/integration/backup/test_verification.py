@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from steersman_common.backups.retention import Retention
-from steersman_storage.backup import catalog, damagerecords, pruning, verification
+from steersman_storage.backup import catalog, damagerecords, erasure, pruning, verification
 from steersman_storage.backup.catalog import DamagedError
 from steersman_storage.backup.restic import BackupError, Restic
 from steersman_storage.backup.savedcopies import History
@@ -117,6 +117,8 @@ def test_pruning_works_again_after_the_archives_with_lost_data_are_deleted(resti
     first = save(restic, 1)
     pack_of_orders(restic).unlink()
     run_suggested_command(verification.repository_problem(restic))
+    with pytest.raises(BackupError, match=r"while a backup there lacks data.*repair-backups"):
+        erasure.free_space(restic)
     second = save(restic, 2, version=1)
     verification.check_new_backup(restic, second, PROGRESS)
     assert [entry.summary.status for entry in History.read(restic).entries] == ["Damaged", "Complete"]
