@@ -115,7 +115,11 @@ def _problems(node: Node, others: Sequence[Node]) -> Iterator[tuple[str, str]]:
     """Word a node's faults as (description, fix). The fix is empty if the node's condition suggests none."""
     for kind, condition in faults_of(node):
         if kind is FaultKind.SILENT:
-            yield f"NotReady ({condition.message})", f"run `steer doctor` on the node; {FIND_MEMBERS} there"
+            fix = f"run `steer doctor` on the node; {FIND_MEMBERS} there"
+            yield (
+                f"NotReady ({condition.message})",
+                f"{fix}. If the machine is dead, run `steer node recover NODE`",
+            )
             if path := PodNetworkProblem.large_packets_lost_to(node.name, others):
                 yield path.cause, path.fix
         elif kind is FaultKind.NOT_READY:

@@ -22,6 +22,11 @@ def test_nodes_with_the_same_problem_share_a_line():
     ]
 
 
+def test_silent_nodes_share_a_fix_that_also_serves_a_dead_machine():
+    (finding,) = judge_nodes([node("a", Ready="Unknown"), node("b", Ready="Unknown")])
+    assert "steer node recover" in finding.fix
+
+
 def test_the_agents_diagnosis_of_the_pod_network_becomes_the_fix():
     problem = Problem("Forwarding", "pods cannot reach each other", "allow forwarding; then wait")
     (finding,) = judge_nodes([node("a", problem.message, Ready="True", PodNetworkProblem="True")])
