@@ -50,7 +50,7 @@ def unpacking(directory: Path, *, block: bool = False) -> Iterator[Callable[[byt
     """Yield a function that takes the chunks of an archive, and unpacks them into an empty directory. Raises OSError."""
     with _tar(archives.extract_command(directory, block=block)) as (tar_input, _):
 
-        def write(data: bytes) -> None:
+        def write(data: bytes | memoryview) -> None:
             with suppress(BrokenPipeError):  # tar has reached the archive's end, or failed with an exit code
                 tar_input.write(data)
 

@@ -18,33 +18,45 @@ from steersman_common.volumes import pax
 from steersman_common.volumes.pax import BLOCK
 
 MAX_PATH_BYTES: Final = 3000  # leaves room for the volume's own path and one more name
-_PIECE: Final = 256 << 10
 
 
 class LongPaths:
     """Shortens the paths of a pax archive on its way to `output`. Its methods raise OSError."""
 
-    def __init__(self, directory: Path, output: Callable[[bytes], object]) -> None:
+    def __init__(self, directory: Path, output: Callable[[bytes | memoryview], object]) -> None:
         self._directory = directory
         self._output = output
         self._holding = f".long-paths-{SystemEntropy().token(12)}".encode()
         self._held: dict[bytes, bytes] = {}  # by an entry's final path: where tar unpacks it
-        self._buffer = bytearray()
+        self._buffer = bytearray()  # the start of a header
+        self._data_bytes = 0  # what remains of the current entry's data, which is passed on without a copy
         self._parser = self._parse()
         self._needed = next(self._parser)
 
     def write(self, data: bytes) -> None:
-        self._buffer += data
-        while len(self._buffer) >= self._needed:
-            piece = bytes(memoryview(self._buffer)[: self._needed])
-            del self._buffer[: self._needed]
-            try:
-                self._needed = self._parser.send(piece)
-            except ValueError as error:
-                raise OSError(f"the archive is damaged: {error}") from None
+        rest = memoryview(data)
+        while rest:
+            if self._data_bytes:
+                piece = rest[: self._data_bytes]
+                self._data_bytes -= len(piece)
+                self._output(piece)
+            else:
+                piece = rest[: self._needed - len(self._buffer)]
+                self._add_to_header(piece)
+            rest = rest[len(piece) :]
+
+    def _add_to_header(self, piece: memoryview) -> None:
+        self._buffer += piece
+        if len(self._buffer) < self._needed:
+            return
+        try:
+            self._needed = self._parser.send(bytes(self._buffer))
+        except ValueError as error:
+            raise OSError(f"the archive is damaged: {error}") from None
+        self._buffer.clear()
 
     def _parse(self) -> Generator[int, bytes, None]:
-        """Copy the archive entry by entry. Each `yield` asks for a number of bytes."""
+        """Copy the headers of each entry. Each `yield` asks for a number of bytes."""
         while True:
             header, records = (yield BLOCK), {}
             if pax.type_of(header) == tarfile.XHDTYPE:
@@ -57,8 +69,7 @@ class LongPaths:
                 }
                 self._output(_encode(records | short) if short else original)
             self._output(header)
-            for remaining in range(pax.data_size(header, records), 0, -_PIECE):
-                self._output((yield min(remaining, _PIECE)))
+            self._data_bytes = pax.data_size(header, records)
 
     def _shorten(self, path: bytes) -> bytes:
         short, *names = path.rstrip(b"/").split(b"/")
@@ -70,7 +81,7 @@ class LongPaths:
 
     def finish(self) -> None:
         """Move the held entries into place, deepest first. Call this when tar has ended."""
-        if self._buffer:
+        if self._buffer or self._data_bytes:
             raise OSError("the archive is truncated")
         if not self._held:
             return

@@ -19,6 +19,7 @@ M_TRIM_THRESHOLD, M_MMAP_THRESHOLD, M_ARENA_MAX = -1, -3, -8  # options of mallo
 # By default, each thread has its own arena with its own free memory. A member with many objects then uses 20% more.
 # Even a second arena keeps memory, because `malloc_trim` returns the free end of the first arena only.
 ARENAS: Final = 1
+LARGE_BLOCK_BYTES: Final = 4 << 20  # more than a frame of a stream
 CHECK_PERIOD_S: Final = 5.0
 BUSY_SHARE: Final = 0.25  # a fraction of a core. A busier process is not trimmed, because new pages cost CPU time.
 # CPU time between trims; a trim scans all free memory, so an idle process should rarely repeat it.
@@ -37,6 +38,13 @@ def configure_malloc(option: int, value: int) -> None:
     libc = ctypes.CDLL(None)
     if hasattr(libc, "mallopt"):
         libc.mallopt(option, value)
+
+
+def reuse_large_blocks() -> None:
+    """Prepare a short-lived process for a bulk transfer. malloc would otherwise get new pages for nearly every frame."""
+    if sys.platform == "linux":
+        configure_malloc(M_MMAP_THRESHOLD, LARGE_BLOCK_BYTES)
+        configure_malloc(M_TRIM_THRESHOLD, 4 * LARGE_BLOCK_BYTES)
 
 
 def trim() -> None:

@@ -15,7 +15,10 @@ FILES_CHANGED: Final = 1  # tar's exit code if a file changed or vanished while 
 _METADATA: Final = ("--numeric-owner", "--xattrs", "--xattrs-include=*", "--xattrs-exclude=security.selinux")
 _REPRODUCIBLE: Final = ("--sort=name", "--pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime")
 _CREATE: Final = ("tar", "--create", "--file=-", "--format=posix", "--sparse", *_METADATA, *_REPRODUCIBLE)
-_EXTRACT: Final = ("tar", "--extract", "--file=-", "--same-owner", "--same-permissions", *_METADATA)
+# tar writes files record by record, which takes twice the CPU time with the default of 10 KiB. Archives are created with
+# that default, because they are padded to whole records.
+_LARGE_RECORDS: Final = ("--record-size=256K", "--read-full-records")
+_EXTRACT: Final = ("tar", "--extract", "--file=-", "--same-owner", "--same-permissions", *_METADATA, *_LARGE_RECORDS)
 
 
 def environment() -> dict[str, str]:

@@ -24,14 +24,18 @@ def type_of(header: bytes) -> bytes:
 
 def extension_size(header: bytes) -> int:
     """Return the size of the records that follow a header of the type `tarfile.XHDTYPE`."""
-    if (size := _size(header)) > MAX_EXTENSION_BYTES:
+    size = _size(header)
+    if not 0 <= size <= MAX_EXTENSION_BYTES:
         raise ValueError(f"a header has {size} bytes")
     return size
 
 
 def data_size(header: bytes, records: Mapping[bytes, bytes]) -> int:
     """Return the number of bytes between an entry's header and the next entry."""
-    return padded(int(records.get(b"size") or _size(header)))
+    size = int(records.get(b"size") or _size(header))
+    if size < 0:
+        raise ValueError("an entry has a negative size")
+    return padded(size)
 
 
 def name_of(header: bytes, records: Mapping[bytes, bytes]) -> bytes:

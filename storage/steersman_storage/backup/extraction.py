@@ -40,14 +40,17 @@ def entries(chunks: Iterator[bytes], names: Collection[bytes]) -> Iterator[bytes
 
     Raises ValueError if the archive is invalid or lacks a name.
     """
-    output = bytearray()
+    output: list[bytes | memoryview] = []
+    size = 0
     for piece in _pieces(_Reader(chunks), set(names)):
-        output += piece
-        if len(output) >= CHUNK:
-            yield bytes(output)
+        output.append(piece)
+        size += len(piece)
+        if size >= CHUNK:
+            yield b"".join(output)
             output.clear()
+            size = 0
     if output:
-        yield bytes(output)
+        yield b"".join(output)
     for _ in chunks:  # their checksum is verified at the end
         pass
 

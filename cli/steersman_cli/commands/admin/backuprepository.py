@@ -11,6 +11,7 @@ import click
 from steersman_cli.framework.options import option_group
 from steersman_cli.framework.output import format_option
 from steersman_cli.framework.progress import TransferProgress, transfer_progress
+from steersman_common.process import memory
 from steersman_storage.backup import catalog, room
 from steersman_storage.backup.restic import BackupError, Restic
 
@@ -46,6 +47,7 @@ def open_repository(
     repo: str, password_file: Path | None, restic_flags: tuple[str, ...]
 ) -> Iterator[tuple[Restic, TransferProgress]]:
     """The repository and a progress display. Errors in the block become the command's error message."""
+    memory.reuse_large_blocks()
     try:
         with transfer_progress() as progress:
             yield room.guarded_without_cluster(Restic(repo, password_file, restic_flags, progress.warn)), progress
