@@ -1,6 +1,7 @@
 """The implementation of `steer backup`. restic runs on the user's machine, and all data reaches it through the API.
 
 restic.py       runs restic
+rawfiles.py     reads file names and checksums without it
 snapshotlist.py keeps its list of snapshots
 errors.py       the errors of backups and of restic
 locks.py        decides whether a lock is dead

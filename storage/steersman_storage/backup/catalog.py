@@ -401,18 +401,20 @@ def lacking_layers(stored: Sequence[Document]) -> set[str]:
     return {tags_of(snapshot).get("backup", "") for snapshot in stored if layers.needed_by([snapshot]) - present}
 
 
-def inventory(restic: Restic) -> tuple[list[Document], list[Summary]]:
-    """Restic's snapshots, without the layers, and the backups among them."""
-    restic_snapshots, sizes = restic.snapshots(TAG), restic.sizes(TAG)
-    stored, expected = Counter[str](), Counter[str]()
+def inventory(restic: Restic, stored: Sequence[Document] | None = None) -> tuple[list[Document], list[Summary]]:
+    """Restic's snapshots, without the layers, and the backups among them. `stored` has all snapshots, if they are known."""
+    if stored is None:
+        stored = restic.snapshots()
+    restic_snapshots = restic.select(stored, TAG)
+    sizes = restic.sizes(TAG, [snapshot["id"] for snapshot in restic_snapshots])
+    present, expected = Counter[str](), Counter[str]()
     for snapshot in restic_snapshots:
         tags = tags_of(snapshot)
-        stored[tags.get("backup", "")] += sizes.get(snapshot["id"], 0)
+        present[tags.get("backup", "")] += sizes[snapshot["id"]]
         if "status" in tags:
             expected[tags["backup"]] = int(tags["size"])
-    damaged = set(expected - stored)
-    if layers.needed_by(restic_snapshots):
-        damaged |= lacking_layers([*restic_snapshots, *restic.unscoped.snapshots(layers.TAG)])
+    damaged = set(expected - present)
+    damaged |= lacking_layers([*restic_snapshots, *restic.unscoped.select(stored, layers.TAG)])
     return restic_snapshots, [
         msgspec.structs.replace(backup, status=DAMAGED) if backup.id in damaged else backup
         for backup in summaries(restic_snapshots)

@@ -10,7 +10,7 @@ import asyncio
 import datetime as dt
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 import msgspec
@@ -59,7 +59,8 @@ class Creator:
         max_freeze_s: how long a volume's writes may wait.
         drill_namespace: save no images and only this namespace's volumes, and do not count as a backup for monitoring.
         hook_budget_s: how long the hooks of one namespace may take together.
-        is_verified_next: the caller verifies the backup.
+        is_scheduled: the caller has opened the repository, and verifies the backup.
+        has_passed_check: after `run`, whether the repository with the new backup has passed `restic check`.
     """
 
     client: AsyncClient
@@ -70,8 +71,9 @@ class Creator:
     max_freeze_s: int
     drill_namespace: str = ""
     hook_budget_s: float = BUDGET_S
-    is_verified_next: bool = False
+    is_scheduled: bool = False
     mode: Mode = Mode.INCREMENTAL
+    has_passed_check: bool = field(default=False, init=False)
 
     async def run(self) -> tuple[Manifest, int]:
         """Returns the manifest, and the bytes that were new to the repository. Raises ApiError, BackupError."""
@@ -88,7 +90,7 @@ class Creator:
         layer_snapshots = await self._save_volumes(manifest, state, stored, now)
 
         self.progress.begin("finishing the backup")
-        last = await asyncio.to_thread(
+        last, self.has_passed_check = await asyncio.to_thread(
             finishing.finish,
             self.restic,
             manifest,
@@ -97,7 +99,7 @@ class Creator:
             stored=stored,
             layer_snapshots=layer_snapshots,
             lacks_only_volumes=has_all_else and bool(manifest.failed),
-            is_verified_next=self.is_verified_next,
+            is_verified_next=self.is_scheduled,
         )
         await self._report(manifest, state.claims)
         return manifest, sum(part.added for part in (*manifest.parts, last))
@@ -108,7 +110,7 @@ class Creator:
 
     async def _open_repository(self) -> list[Document]:
         """Return the snapshots of its backups and layers."""
-        if await asyncio.to_thread(self.restic.create_if_missing):
+        if not self.is_scheduled and await asyncio.to_thread(self.restic.create_if_missing):
             self.progress.begin(f"created a new repository at {self.restic.display_name}")
             await monitoring.warn_of_lost_repository(self.client, self.restic, self.progress.warn)
             return []

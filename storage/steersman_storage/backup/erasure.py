@@ -42,8 +42,7 @@ def erase(
         raise BackupError(f"restic could not delete the backups {', '.join(undeleted)}: repeat the command")
     cluster_names = {snapshot["hostname"] for snapshot in restic_snapshots}
     try:
-        restic.when_unlocked(lambda: _forget_layers(restic, layers.needed_by(doomed), cluster_names, now))
-        _forget(restic, [snapshot["id"] for snapshot in ledger.snapshots(restic)[:-1]])
+        restic.when_unlocked(lambda: _forget_unneeded(restic, layers.needed_by(doomed), cluster_names, now))
         free_space(restic)  # also if nothing has expired: an interrupted backup or prune leaves unused data
     except BackupError as error:
         if not deleted:
@@ -69,11 +68,16 @@ def _forget_archives(restic: Restic, backup_ids: set[str]) -> set[str]:
     return gone
 
 
-def _forget_layers(restic: Restic, released: set[str], cluster_names: Collection[str], now: dt.datetime) -> None:
-    """Any backup may need a layer, also one of another schedule, or the one that holds the lock. So this never waits."""
-    stored = restic.unscoped.snapshots(catalog.TAG, layers.TAG)
+def _forget_unneeded(restic: Restic, released: set[str], cluster_names: Collection[str], now: dt.datetime) -> None:
+    """Delete unused layers and earlier ledgers.
+
+    Any backup may need a layer, also one of another schedule, or the one that holds the lock. So this never waits.
+    """
+    everything = restic.snapshots()
+    stored = restic.unscoped.select(everything, catalog.TAG, layers.TAG)
     own = {each["id"] for each in stored if each["hostname"] in cluster_names or layers.id_of(each) in released}
     unneeded = [snapshot_id for snapshot_id in expiry.unneeded_layers(stored, released, now) if snapshot_id in own]
+    unneeded += [snapshot["id"] for snapshot in ledger.snapshots(restic, everything)[:-1]]
     for start in range(0, len(unneeded), FORGET_BATCH):
         restic.run_once("forget", *unneeded[start : start + FORGET_BATCH])
 

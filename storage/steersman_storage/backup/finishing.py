@@ -8,6 +8,7 @@ the very last step. A prune in turn looks for the manifest just before it delete
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from typing import NamedTuple
 
 from steersman.document import Document
 from steersman_storage.backup import catalog, verification
@@ -15,6 +16,13 @@ from steersman_storage.backup.catalog import Manifest, Part
 from steersman_storage.backup.damage import SHORT_ID
 from steersman_storage.backup.restic import BackupError, Restic
 from steersman_storage.volumes.transfer import Progress
+
+
+class Finished(NamedTuple):
+    """A backup's `cluster.tar`, and whether the repository has passed `restic check` since that was stored."""
+
+    part: Part
+    has_passed_check: bool
 
 
 def finish(
@@ -27,17 +35,16 @@ def finish(
     layer_snapshots: Collection[str],
     lacks_only_volumes: bool = False,
     is_verified_next: bool = False,
-) -> Part:
-    """Return `cluster.tar`. Raises BackupError.
-
-    `stored` has the repository's snapshots at the start of the backup.
-    """
+) -> Finished:
+    """`stored` has the repository's snapshots at the start of the backup. Raises BackupError."""
     needed = {*layer_snapshots, *(part.snapshot for part in manifest.parts)}
     _check_not_pruned(restic, manifest.id, needed)
     last = catalog.finish(restic, manifest, files, progress, lacks_only_volumes=lacks_only_volumes, stored=stored)
-    verification.check_new_backup(restic, manifest.id, progress, is_verified_next=is_verified_next, stored=stored)
+    has_passed = verification.check_new_backup(
+        restic, manifest.id, progress, is_verified_next=is_verified_next, stored=stored
+    )
     _check_not_pruned(restic, manifest.id, {*needed, last.snapshot})
-    return last
+    return Finished(last, has_passed)
 
 
 def _check_not_pruned(restic: Restic, backup_id: str, needed: Collection[str]) -> None:

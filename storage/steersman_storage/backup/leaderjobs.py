@@ -39,6 +39,7 @@ from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.job import STOP_S, WRITABLE_DIRECTORY, Report, Request, sftp_server
 from steersman_common.backups.results import OPT_OUT
 from steersman_common.backups.retention import Retention
+from steersman_common.process import memory
 from steersman_storage.backup import catalog, ownership, pruning, room, rotation, sftp, verification
 from steersman_storage.backup.create import Creator
 from steersman_storage.backup.noderecovery.job import StepReporter, recover
@@ -84,6 +85,7 @@ def main() -> None:
     # The process may have inherited an ignored SIGINT from the member.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
+    memory.reuse_large_blocks()
     threading.Thread(target=_stop_when_input_closes, daemon=True).start()
     with suppress(OSError):
         os.nice(NICENESS)
@@ -147,6 +149,7 @@ def _restic(job: pb.BackupJob, request: Request, reporter: Progress) -> Restic:
         AWS_DEFAULT_REGION=credentials.s3_region,
     )
     flags = [f"--cacert={_private_file(directory / 's3-ca.pem', credentials.ca_pem)}"] if credentials.ca_pem else []
+    server_files = None
     if server:
         account, port = server
         key = _private_file(directory / "ssh-key", credentials.ssh_key)
@@ -157,8 +160,11 @@ def _restic(job: pb.BackupJob, request: Request, reporter: Progress) -> Restic:
                 f"each step logs in to {account} again, because the path {directory} is too long: shorten TMPDIR"
             )
         flags.append(f"--option=sftp.command=ssh -F {ssh_config} -p {port} {account} -s sftp")
+        server_files = sftp.files_of(repository, ssh_config, account, port)
     records = Path(request.data_dir, RECORDS)
-    restic = Restic(repository, None, flags, reporter.warn, scope=job.status.tag, records=records)
+    restic = Restic(
+        repository, None, flags, reporter.warn, scope=job.status.tag, records=records, server_files=server_files
+    )
     return room.guarded_without_cluster(restic)
 
 
@@ -205,7 +211,8 @@ def _back_up(
 ) -> None:
     """Create and verify a backup. Prune old backups only if the new backup is readable."""
     status = job.status
-    manifest, restic = asyncio.run(_create(request, status, restic, reporter))
+    manifest, creator = asyncio.run(_create(request, status, restic, reporter))
+    restic = creator.restic  # with the limits of `room`
     result.backup = manifest.id
     reporter.warnings += [f"{entry.what} is not in the backup: {entry.reason}" for entry in manifest.skipped]
     reporter.warnings += [
@@ -213,7 +220,14 @@ def _back_up(
         for volume in manifest.volumes
         if volume.live_reason and not volume.live_accepted
     ]
-    verified = rotation.verify(restic, manifest.id, SystemClock().now(), parse_time(job.following_run), reporter)
+    verified = rotation.verify(
+        restic,
+        manifest.id,
+        SystemClock().now(),
+        parse_time(job.following_run),
+        reporter,
+        has_passed_check=creator.has_passed_check,
+    )
     if verified.problems:
         raise BackupError(f"backup {manifest.id} failed its verification: {verification.describe(verified)}")
     reporter.begin("pruning old backups")
@@ -256,8 +270,7 @@ async def _recover(request: Request, job: pb.BackupJob) -> pb.NodeRecoveryPlan:
 
 async def _create(
     request: Request, status: pb.BackupScheduleStatus, restic: Restic, reporter: Reporter
-) -> tuple[catalog.Manifest, Restic]:
-    """Returns the manifest, and the repository with the limits of `room`."""
+) -> tuple[catalog.Manifest, Creator]:
     schedule = status.schedule
     cluster = _cluster(request, schedule.cluster_name)
     async with AsyncClient(GrpcTransport.from_config(cluster), lossless=False) as client:
@@ -270,11 +283,11 @@ async def _create(
                 reporter,
                 schedule.max_freeze_seconds,
                 hook_budget_s=schedule.timeout_seconds / 4,
-                is_verified_next=True,
+                is_scheduled=True,
                 mode=Mode.INCREMENTAL if status.incremental else Mode.PLAIN,
             )
             manifest, _ = await creator.run()
-    return manifest, creator.restic
+    return manifest, creator
 
 
 def _limited(messages: Sequence[str]) -> list[str]:

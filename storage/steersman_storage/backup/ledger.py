@@ -7,11 +7,14 @@ versions neither see nor change these snapshots.
 `restic copy` copies the ledger too, but nobody has read the copied data. So a ledger from another repository is ignored.
 
 A ledger that is lost, damaged or overwritten by another writer only makes the schedule read data again.
+
+The argument `stored` has all of the repository's snapshots, if the caller has just listed them.
 """
 
 from __future__ import annotations
 
 import datetime as dt
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -47,22 +50,23 @@ def _serial(snapshot: Document) -> int:
     return int(serial) if serial.isdecimal() else 0
 
 
-def snapshots(restic: Restic) -> list[Document]:
+def snapshots(restic: Restic, stored: Sequence[Document] | None = None) -> list[Document]:
     """The ledger's restic snapshots. The last one is current."""
-    return sorted(restic.unscoped.snapshots(TAG), key=lambda each: (not _is_copied(each), _serial(each), each["id"]))
+    own = restic.unscoped.snapshots(TAG) if stored is None else restic.unscoped.select(stored, TAG)
+    return sorted(own, key=lambda each: (not _is_copied(each), _serial(each), each["id"]))
 
 
 def _is_copied(snapshot: Document) -> bool:
     return bool(snapshot.get("original"))
 
 
-def load(restic: Restic) -> Ledger:
+def load(restic: Restic, stored: Sequence[Document] | None = None) -> Ledger:
     """Return the ledger, or an empty one if it is missing or damaged. Raises BackupError."""
-    stored = snapshots(restic)
-    if not stored or _is_copied(stored[-1]):
+    own = snapshots(restic, stored)
+    if not own or _is_copied(own[-1]):
         return Ledger()
     try:
-        with restic.download(stored[-1]["id"], FILE) as stream:
+        with restic.download(own[-1]["id"], FILE) as stream:
             content = stream.read()
         return msgspec.json.decode(content, type=Ledger)
     except (LostDataError, msgspec.MsgspecError) as error:
@@ -70,10 +74,10 @@ def load(restic: Restic) -> Ledger:
         return Ledger()
 
 
-def save(restic: Restic, ledger: Ledger, timeout_s: float = 0) -> None:
+def save(restic: Restic, ledger: Ledger, timeout_s: float = 0, stored: Sequence[Document] | None = None) -> None:
     """Raises BackupError."""
     restic.check_writable()
-    serial = 1 + max(map(_serial, snapshots(restic)), default=0)
+    serial = 1 + max(map(_serial, snapshots(restic, stored)), default=0)
     with restic.unscoped.upload(FILE, HOST, (TAG, f"serial={serial}"), atomic=True, timeout_s=timeout_s) as upload:
         upload.stream.write(msgspec.json.encode(ledger))
 
@@ -81,9 +85,10 @@ def save(restic: Restic, ledger: Ledger, timeout_s: float = 0) -> None:
 def record_verified(restic: Restic, backup_id: str, time: dt.datetime) -> None:
     """Record that a whole backup has been read since `time`. If that fails, it warns."""
     try:
-        ledger = load(restic)
+        stored = restic.snapshots()
+        ledger = load(restic, stored)
         ledger.backups[backup_id] = time
-        save(restic, ledger, SAVE_TIMEOUT_S)
+        save(restic, ledger, SAVE_TIMEOUT_S, stored)
     except BackupError as error:
         restic.warn(f"`steer backup list` will not show this verification, because it could not be recorded: {error}")
 

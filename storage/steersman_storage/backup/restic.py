@@ -29,7 +29,7 @@ from typing import IO, Any, Final, TypeVar
 
 from steersman._streamframes import enlarge_pipe
 from steersman_common.volumes.mountpoints import FSTAB, unmounted_in_fstab
-from steersman_storage.backup import damage, ownership, runs, snapshotlist
+from steersman_storage.backup import damage, ownership, rawfiles, runs, snapshotlist
 from steersman_storage.backup.errors import BackupError, LockedError, LostDataError, NoSpaceError, ResticError
 from steersman_storage.backup.unlocking import RepositoryLocks
 
@@ -69,7 +69,6 @@ ERROR_LINES: Final = 12  # how many of restic's last messages an error quotes
 KEPT_LINES: Final = 100_000  # `restic check` prints a line for each lost piece of data
 # restic 0.14 tries for a minute to load a file that does not exist. Newer versions give up at once.
 RETRIES_MISSING_FILE: Final = re.compile(r"Load\(<(data|lock)/.{0,200} retrying .{0,1000}(no such file|does not exist)")
-PACK_ID: Final = re.compile("[0-9a-f]{64}")
 REPAIR_COMMAND_SINCE: Final = (0, 16)
 
 
@@ -97,7 +96,9 @@ class Restic:
         default=lambda _message: None
     )  # gets a prune's notes, such as the freed space
     records: Path = field(default_factory=runs.default_directory)  # must outlive this process (see `runs`)
+    server_files: rawfiles.RawFiles | None = None
     _last_list: snapshotlist.LastList = field(default_factory=snapshotlist.LastList, compare=False, repr=False)
+    _sizes: dict[tuple[str, str], int] = field(default_factory=dict, compare=False, repr=False)  # by repository and ID
 
     def __post_init__(self) -> None:
         if shutil.which("restic") is None:
@@ -131,8 +132,13 @@ class Restic:
         return replace(self, scope="")
 
     @property
+    def _files(self) -> rawfiles.RawFiles | None:
+        return self.server_files if self.directory is None else rawfiles.Directory(self.directory)
+
+    @property
     def _locks(self) -> RepositoryLocks:
-        return RepositoryLocks(str(self.directory or self.display_name), self.directory, self.records, self._query)
+        name = str(self.directory or self.display_name)
+        return RepositoryLocks(name, self.directory, self.records, self._query, self._files)
 
     def ensure_repository(self) -> bool:
         """Create the repository if it does not exist. Returns whether it was created."""
@@ -240,10 +246,14 @@ class Restic:
                 stack.close()
 
     def snapshots(self, *tags: str) -> list[dict[str, Any]]:
-        """The restic snapshots with any of these tags."""
-        stored = self._last_list.recall(self.directory)
+        """The restic snapshots with any of these tags. Without tags, this lists all snapshots, also of other scopes."""
+        stored = self._last_list.recall(self.repository, self._snapshot_files())
         if stored is None:
             stored = self._list_snapshots("--no-lock")
+        return self.select(stored, *tags)
+
+    def select(self, stored: Sequence[dict[str, Any]], *tags: str) -> list[dict[str, Any]]:
+        """Like `snapshots`, but from an earlier list of all snapshots."""
         return snapshotlist.with_tags(stored, [f"{tag},{self.scope}" if self.scope else tag for tag in tags])
 
     def locked_snapshots(self, *tags: str) -> list[dict[str, Any]]:
@@ -252,18 +262,31 @@ class Restic:
 
     def _list_snapshots(self, *flags: str) -> list[dict[str, Any]]:
         output = self.run("snapshots", *flags, "--json")
-        self._last_list.remember(self.directory, output)
+        self._last_list.remember(self.repository, output)
         return json.loads(output) or []
 
     def snapshot_ids(self) -> set[str]:
         """The IDs of all restic snapshots, in any scope."""
-        ids = snapshotlist.stored_ids(self.directory)
+        ids = self._snapshot_files()
         return set(self.run("list", "snapshots", "--no-lock").decode().split()) if ids is None else ids
 
-    def sizes(self, tag: str) -> dict[str, int]:
-        """The number of bytes in each restic snapshot with this tag, by the snapshot's ID."""
-        results = json.loads(self.run("find", "--no-lock", "--json", "--tag", tag, "*"))
-        return {result["snapshot"]: sum(file.get("size", 0) for file in result["matches"]) for result in results}
+    def _snapshot_files(self) -> set[str] | None:
+        """The same IDs, or None if only restic can tell."""
+        with suppress(OSError):
+            if self._files is not None:
+                return self._files.ids("snapshots")
+        return None
+
+    def sizes(self, tag: str, snapshot_ids: Sequence[str]) -> dict[str, int]:
+        """The number of bytes in some restic snapshots with this tag, by ID. It is 0 for an unreadable snapshot.
+
+        A snapshot never changes, so restic is asked only if one of them is new to this object.
+        """
+        if any((self.repository, snapshot_id) not in self._sizes for snapshot_id in snapshot_ids):
+            for result in json.loads(self.run("find", "--no-lock", "--json", "--tag", tag, "*")):
+                size = sum(file.get("size", 0) for file in result["matches"])
+                self._sizes[self.repository, result["snapshot"]] = size
+        return {snapshot_id: self._sizes.get((self.repository, snapshot_id), 0) for snapshot_id in snapshot_ids}
 
     @contextmanager
     def upload(
@@ -329,13 +352,13 @@ class Restic:
 
     def packs(self) -> list[str]:
         """The IDs of the pack files in storage, which hold all data."""
-        return PACK_ID.findall(self.run("list", "packs", "--no-lock").decode())
+        return rawfiles.ID.findall(self.run("list", "packs", "--no-lock").decode())
 
     def pack_matches_id(self, pack_id: str) -> bool:
         """Whether a pack file can be downloaded, and has its ID as checksum. restic itself only warns if it has not."""
-        if self.directory is not None:
-            with suppress(OSError), (self.directory / "data" / pack_id[:2] / pack_id).open("rb") as file:
-                return hashlib.file_digest(file, "sha256").hexdigest() == pack_id
+        with suppress(OSError):
+            if self._files is not None:
+                return self._files.pack_checksum(pack_id) == pack_id
         try:
             content = self.run("cat", "pack", "--no-lock", "--no-cache", pack_id)
         except ResticError:

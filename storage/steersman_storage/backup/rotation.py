@@ -28,7 +28,7 @@ from steersman_storage.backup.verification import REPOSITORY, Verification
 from steersman_storage.volumes.transfer import Progress
 
 ID_LENGTH: Final = 16  # of a pack file's ID in the ledger
-# Each download of a new pack file starts restic. So a turn with this many new files for each old one is read whole.
+# Each download of a new pack file can start restic. So a turn with this many new files for each old one is read whole.
 BULK_RATIO: Final = 10
 MAX_SINGLE_CHECK: Final = (
     1000  # pack files. A larger repository is read turn by turn, so a stopped run keeps its progress
@@ -86,18 +86,33 @@ class _Reader:
 
 
 def verify(
-    restic: Restic, backup_id: str, now: dt.datetime, following_run: dt.datetime, progress: Progress
+    restic: Restic,
+    backup_id: str,
+    now: dt.datetime,
+    following_run: dt.datetime,
+    progress: Progress,
+    *,
+    has_passed_check: bool = False,
 ) -> Verification:
     """Verify a new backup, and the part of the repository that is due. Raises BackupError.
 
     If the result has no problems, all data of all backups exists, and has been read within `turns.MAX_AGE`.
+    With `has_passed_check`, the repository's structure has been checked since the backup was stored.
     """
-    _, backups = catalog.inventory(restic.unscoped)
+    stored = restic.snapshots()
+    record = ledger.load(restic, stored)  # at once, because a prune may delete it
+    _, backups = catalog.inventory(restic.unscoped, stored)
     damaged = {backup.id for backup in backups if backup.status == DAMAGED}
-    result = verification.verify(restic, backup_id, progress, reads_archives=backup_id in damaged)
+    result = verification.verify(
+        restic,
+        backup_id,
+        progress,
+        reads_archives=backup_id in damaged,
+        has_passed_check=has_passed_check,
+        stored=stored,
+    )
     if result.problems:
         return result
-    record = ledger.load(restic)
     if not damaged <= record.damaged:
         record = Ledger(backups=record.backups)
     record.damaged = damaged
@@ -125,10 +140,11 @@ def _damaged(restic: Restic) -> set[str]:
 def _save(restic: Restic, record: Ledger, now: dt.datetime) -> None:
     """Store the ledger, with the later times that `steer backup verify` has recorded. If that fails, it warns."""
     try:
-        for backup_id, time in ledger.load(restic).backups.items():
+        stored = restic.snapshots()
+        for backup_id, time in ledger.load(restic, stored).backups.items():
             if backup_id in record.backups and record.backups[backup_id] < time <= now + MAX_CLOCK_SKEW:
                 record.backups[backup_id] = time
-        ledger.save(restic, record)
+        ledger.save(restic, record, stored=stored)
     except BackupError as error:
         restic.warn(f"the verification could not be recorded, so the next backup downloads this data again: {error}")
 

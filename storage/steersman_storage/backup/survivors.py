@@ -136,7 +136,7 @@ class _Archive:
             data_start += pax.padded(size) + pax.BLOCK
         name = pax.name_of(header, records)
         end = data_start + pax.data_size(header, records)
-        if b"atime" in records or b"ctime" in records or end < data_start:
+        if b"atime" in records or b"ctime" in records:
             raise ValueError("nodes write no such header")
         link = pax.link_of(header, records) if pax.type_of(header) == tarfile.LNKTYPE else b""
         return Entry(name, start, data_start, end, link, is_intact=not self._gaps_in(start, end))

@@ -18,11 +18,10 @@ from typing import Final
 
 import msgspec
 
-from steersman_storage.backup import locks, runs
+from steersman_storage.backup import locks, rawfiles, runs
 from steersman_storage.backup.errors import BackupError, LockedError, ResticError
 from steersman_storage.backup.locks import Lock
 
-LOCK_ID: Final = re.compile("[0-9a-f]{64}")
 READ_TIMEOUT_S: Final = 30.0  # restic retries a lock that it may not read for up to 15 minutes
 REMOVED: Final = re.compile(rb"removed (\d+) locks")
 
@@ -35,12 +34,14 @@ class RepositoryLocks:
         directory: None if the repository is on a server.
         records: the directory of `runs`.
         restic: runs restic with these arguments and this time-out (0: none), and returns its output.
+        files: None if only restic can list the locks.
     """
 
     repository: str
     directory: Path | None
     records: Path
     restic: Callable[[Sequence[str], float], bytes]
+    files: rawfiles.RawFiles | None = None
 
     def make_way(self, *, exclusive: bool) -> None:
         """Remove the dead locks that would keep out a new lock. Raises LockedError for an unreadable lock that lives.
@@ -80,13 +81,12 @@ class RepositoryLocks:
         return [path.name for path in paths if not os.access(path, os.R_OK) and os.path.lexists(path)]
 
     def _ids(self) -> set[str]:
-        names = []
-        if self.directory is None:
-            names = self.restic(("list", "locks", "--no-lock"), 0).decode().split()
-        else:
-            with suppress(OSError):  # restic reports that, or creates the directory
-                names = [path.name for path in (self.directory / "locks").iterdir()]
-        return set(filter(LOCK_ID.fullmatch, names))
+        with suppress(OSError):
+            if self.files is not None:
+                return self.files.ids("locks")
+        if self.directory is not None:  # restic reports the error, or creates the directory
+            return set()
+        return rawfiles.ids_among(self.restic(("list", "locks", "--no-lock"), 0).decode().split())
 
     def _read(self, lock_id: str) -> Lock:
         if lock_id not in self.forbidden():

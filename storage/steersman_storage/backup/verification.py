@@ -59,16 +59,25 @@ class Verification:
         return [*self.repository, *self.damaged, *self.unread]
 
 
-def verify(restic: Restic, name: str, progress: Progress, *, reads_archives: bool = True) -> Verification:
+def verify(
+    restic: Restic,
+    name: str,
+    progress: Progress,
+    *,
+    reads_archives: bool = True,
+    has_passed_check: bool = False,
+    stored: Sequence[Document] | None = None,
+) -> Verification:
     """Check the repository, read the backup with this ID or the latest, and record its damage. Raises BackupError.
 
-    Without `reads_archives`, only `cluster.tar` is read.
+    Without `reads_archives`, only `cluster.tar` is read. With `has_passed_check`, the repository has been checked since
+    the backup was stored. `stored` has all snapshots, if they have just been listed.
     """
-    restic_snapshots = restic.snapshots(catalog.TAG)
+    restic_snapshots = restic.snapshots(catalog.TAG) if stored is None else restic.select(stored, catalog.TAG)
     summary = catalog.select(catalog.summaries(restic_snapshots), name)
     result = Verification(summary.id)
     progress.begin("checking the repository")
-    if problem := repository_problem(restic):
+    if not has_passed_check and (problem := repository_problem(restic)):
         result.repository.append(Omission(REPOSITORY, problem))
         restic_snapshots = restic.snapshots(catalog.TAG)  # recording damage changes their IDs
         summary = catalog.select(catalog.summaries(restic_snapshots), summary.id)
@@ -122,9 +131,10 @@ def check_new_backup(
     *,
     is_verified_next: bool = False,
     stored: Sequence[Document] | None = None,
-) -> None:
-    """Raise BackupError if a new backup is unreadable. It is read back only if the repository shows signs of damage.
+) -> bool:
+    """Raise BackupError if a new backup is unreadable. Returns whether the repository has passed its check.
 
+    The backup is read back only if the repository shows signs of damage.
     restic does not store data again that its index lists, so a new backup inherits the damage of older ones.
     With `is_verified_next`, an older damaged backup is no such sign, because it may be kept long after the repair.
     """
@@ -135,12 +145,13 @@ def check_new_backup(
     if has_no_sign and backup_id not in catalog.lacking_layers(stored):
         with suppress(BackupError):  # `verify` reports it
             if not restic.check().is_damaged:
-                return
+                return True
     result = verify(restic, backup_id, progress)
     if result.damaged or result.unread:
         raise BackupError(f"backup {backup_id} was stored, but cannot be read back: {describe(result)}")
     for problem in result.repository:
         progress.warn(f"backup {backup_id} is intact, but {problem.what} failed its check: {problem.reason}")
+    return not result.repository
 
 
 def describe(result: Verification) -> str:

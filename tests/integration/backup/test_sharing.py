@@ -72,3 +72,14 @@ def test_a_directorys_snapshots_are_listed_again_only_after_a_change(
         assert replace(restic, scope="schedule=1").snapshots(catalog.TAG) == []
     other.run("tag", "--add=other", first["id"])
     assert len(restic.snapshots("other")) == 1
+
+
+def test_sizes_are_read_again_only_for_a_new_snapshot(restic: Restic, monkeypatch: pytest.MonkeyPatch) -> None:
+    other = Restic(restic.repository, flags=restic.flags)
+    save(other, OWN, 1)
+    before = catalog.inventory(restic)
+    with monkeypatch.context() as patches:
+        patches.setattr(Restic, "run", Mock(side_effect=AssertionError))
+        assert catalog.inventory(restic) == before
+    save(other, OWN, 2)
+    assert [backup.status for backup in catalog.inventory(restic)[1]] == ["Complete", "Complete"]
