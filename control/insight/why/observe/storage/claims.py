@@ -194,12 +194,12 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         remedy = provisioning.or_restore("create a new claim", claim.namespace, claim.name)
         yield _with_copy(view, claim, wrong("has lost its volume", cause, remedy), cause)
     elif refusal := decide(UseClaim(claim)):
-        reason, _, next_step = refusal.partition(". ")
+        hold, _, next_step = refusal.partition(". ")
         cause = Cause(
             "claim-held",
             "no new pod may use PersistentVolumeClaim {claim}: {refusal}",
             claim=claim.name,
-            refusal=as_clause(reason),
+            refusal=as_clause(hold),
         )
         yield wrong("is held", cause, as_clause(next_step))
     elif problem is not None:
