@@ -99,6 +99,10 @@ class RequestCounts:
         self._requests = requests
         return {_labels(route): count for route, count in requests.items()}
 
+    def by_route(self) -> dict[str, int]:
+        """Return the same counts, by the label of Envoy's own series."""
+        return {f'{{envoy_route="{route.replace(".", "_")}"}}': count for route, count in self._requests.items()}
+
     def _take_off_own(self, growth: Counter[tuple[str, str]]) -> None:
         for request in self._own:
             for kind, count in request.share.items():

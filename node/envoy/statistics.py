@@ -24,9 +24,11 @@ ROUTE_SERIES: Final = b"envoy_vhost_route_"
 ROUTE_LABELS: Final = (b'envoy_virtual_host="', b'envoy_route="')
 UP: Final = "steersman_envoy_up"
 ROUTE_ERRORS: Final = "steersman_envoy_route_errors_total"
+ROUTE_REQUESTS: Final = "steersman_envoy_route_requests_total"
 FAMILIES: Final[Mapping[str, tuple[str, str]]] = {
     UP: ("gauge", "1 if Envoy answers, otherwise 0. Absent while the node needs no Envoy."),
     ROUTE_ERRORS: ("counter", "Server errors that Envoy returned because a route is invalid, by envoy_route."),
+    ROUTE_REQUESTS: ("counter", "Requests for an application, without those of `steer why`, by envoy_route."),
     REQUESTS_METRIC: (
         "counter",
         "Requests for an application, also while it has no pod, by namespace and by ingress, httproute or grpcroute.",
@@ -57,11 +59,12 @@ class Statistics:
             requests = self._requests.update(envoy, await asyncio.to_thread(counters_in, page), routes)
         errors = {f'{{envoy_route="{route.decode()}"}}': int(count) for route, count in ERROR_COUNTER.findall(page)}
         own = _family(UP, {"": 1}) + _family(ROUTE_ERRORS, errors) + _family(REQUESTS_METRIC, requests)
+        own += _family(ROUTE_REQUESTS, self._requests.by_route())
         return own + await asyncio.to_thread(_without_deleted_routes, page, totals)
 
     @asynccontextmanager
     async def uncounted(self, route: str) -> AsyncIterator[None]:
-        """Leave the one request that the caller sends along a route out of REQUESTS_METRIC."""
+        """Leave the one request that the caller sends along a route out of REQUESTS_METRIC and ROUTE_REQUESTS."""
         request = OwnRequest(route)
         async with self._reading:
             before = await self._counters_of(route)

@@ -177,6 +177,9 @@ async def test_own_requests_do_not_count_but_their_imitations_do(node, session, 
     assert await counts(node) == {"default/ingress/shop": 1}
     await send(session, node, "shop.example", 1)
     assert await counts(node) == {"default/ingress/shop": 2}
+    assert (
+        b'\nsteersman_envoy_route_requests_total{envoy_route="ingress/default/shop"} 2\n' in await node.proxy.metrics()
+    )
 
 
 async def test_own_request_does_not_count_while_it_waits(node, session, hanging) -> None:
