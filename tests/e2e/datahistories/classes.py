@@ -10,6 +10,8 @@ from steersman_common.volumes import local
 SAFE_PARENT = f"{local.DEFAULT_PARENT}/safe"
 RESERVED, SAFE, SHARED, HAND_MADE = "reserved", "safe", "shared", "hand-made"
 REPLICATED = "replicated"
+REPLICATED_RESERVED = "replicated-reserved"
+WITH_FAILOVER = (REPLICATED, REPLICATED_RESERVED)
 
 
 class Kind(NamedTuple):
@@ -26,12 +28,14 @@ KINDS = {
     SHARED: Kind(SHARED),
     HAND_MADE: Kind(HAND_MADE),
     REPLICATED: Kind(REPLICATED),
+    REPLICATED_RESERVED: Kind(REPLICATED_RESERVED),
 }
 PARENTS = {
     "local": local.DEFAULT_PARENT,
     "local-path": local.DEFAULT_PARENT,
     RESERVED: local.DEFAULT_PARENT,
     REPLICATED: local.DEFAULT_PARENT,
+    REPLICATED_RESERVED: local.DEFAULT_PARENT,
     SAFE: SAFE_PARENT,
     SHARED: local.SHARED_PATH,
 }
@@ -43,6 +47,8 @@ def storage_classes() -> list[Document]:
         local.shared_class() | {"metadata": {"name": RESERVED}, "parameters": {"size": local.RESERVED}},
         local.shared_class()
         | {"metadata": {"name": SAFE}, "parameters": {"path": SAFE_PARENT}, "reclaimPolicy": "Retain"},
+        local.shared_class()
+        | {"metadata": {"name": REPLICATED_RESERVED}, "parameters": {"replicated": "true", "size": local.RESERVED}},
     ]
 
 

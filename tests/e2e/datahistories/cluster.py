@@ -38,6 +38,7 @@ class SmallDiskLab:
         self.lab, self.client = lab, lab.client
         self.disks: dict[str, Disk] = {}
         self.written_at = 0.0  # by `time.monotonic`: when a pod has last written
+        self.pod_rules: dict[str, Document] = {}  # by claim: the selectors, tolerations and affinities of its pods
         self._eviction = eviction
         self._disk_mib = disk_mib
         self._memory = lab.topology.directory / "disks"
@@ -163,6 +164,7 @@ class SmallDiskLab:
             mounts.setdefault("volumeMounts", []).append({"name": "second", "mountPath": "/second"})
         self.stop(key)
         document = pod(name, "trap exit TERM; sleep 9999 & wait", node=node, volumes=volumes, container=mounts)
+        document["spec"] |= self.pod_rules.get(key, {})
         for field, value in (sidecar or {}).items():
             document["spec"][field] = document["spec"][field] + value if isinstance(value, list) else value
         uid = self.client.create(document, namespace=namespace)["metadata"]["uid"]
@@ -179,15 +181,25 @@ class SmallDiskLab:
 
     def replace_contents(self, key: str, label: str, *, long_path: bool) -> str:
         """Write through the claim's pod. Returns the contents that the pod found."""
-        namespace, name = key.split("/")
         script = (
             contents.block_script(label) if self._is_block(key) else contents.write_script(label, long_path=long_path)
         )
+        rows = self.run_script(key, script)
+        self.written_at = time.monotonic()
+        return contents.of_rows(rows)
+
+    def read_contents(self, key: str) -> str:
+        """Read through the claim's pod."""
+        script = f"head -c {FILE_BYTES} /data" if self._is_block(key) else "cat /data/rows || true"
+        return contents.of_rows(self.run_script(key, script))
+
+    def run_script(self, key: str, script: str) -> bytes:
+        """Run a shell script in the claim's pod, and return its output."""
+        namespace, name = key.split("/")
         command = ["sh", "-ec", script]
         result = self.client.call(lambda client: streams.run(client, name, command, namespace=namespace, container="c"))
         assert result.code == 0, result.stderr
-        self.written_at = time.monotonic()
-        return contents.of_rows(result.stdout)
+        return result.stdout
 
     def write(self, key: str, label: str, *, long_path: bool) -> str:
         """Write through a pod, which keeps running. Returns the contents that the pod found."""

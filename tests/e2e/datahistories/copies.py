@@ -64,8 +64,10 @@ class Copy(NamedTuple):
             return "is a disk image, which only one node can mount"
         if self.storage_class == classes.SAFE and not self.is_retained:
             return "lacks the policy Retain"
-        if self.storage_class == classes.REPLICATED and not self.is_btrfs:
+        if self.storage_class in classes.WITH_FAILOVER and not self.is_btrfs:
             return "has no Btrfs, so it can have no failover copy"
+        if self.storage_class == classes.REPLICATED and not self.is_sparse:
+            return "has reserved its space"
         if self.storage_class == classes.RESERVED and self.is_sparse:
             return "has not reserved its space"
         return ""

@@ -9,7 +9,8 @@ import os
 import shutil
 import subprocess
 import time
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -19,8 +20,9 @@ from node.volumes import loopdevices
 from steersman_common.volumes.local import DEFAULT_PARENT
 
 DISK_MIB, DISK_INODES = 400, 24_000
-LARGE_DISK_MIB = 1600  # for replicated volumes, whose images are several times as large as their capacity
+LARGE_DISK_MIB = 1600  # for replicated volumes, which may reserve several times their capacity
 FULL_SHARE = 0.955  # of its bytes or inodes. Less than 18 MiB are then free, so writes are about to fail
+LONGEST_STALL_S = 150
 # Only for setting up situations. No invariant may use it.
 MARGIN_SHARE = 0.01  # of a disk: a node's own writes leave about this much free above its eviction threshold
 
@@ -115,7 +117,11 @@ class Disk:
     def fill_completely(self) -> None:
         """Add other files until no block is free."""
         self.fill_regardless(1)
-        with suppress(OSError), (self.directory / "other-files" / "rest").open("wb", buffering=0) as file:
+        self.top_up()
+
+    def top_up(self) -> None:
+        """Take the blocks of a full disk that have become free."""
+        with suppress(OSError), (self.directory / "other-files" / "rest").open("ab", buffering=0) as file:
             while True:
                 file.write(bytes(4096))
         assert not os.statvfs(self.directory).f_bavail
@@ -136,6 +142,19 @@ class Disk:
         if self.is_crowded:
             shutil.rmtree(self.directory / "other-files")
         self.is_crowded = False
+
+    @contextmanager
+    def stalled(self) -> Iterator[None]:
+        """All writes hang during the block. Another process ends that, even if the test is killed."""
+        script = f'fsfreeze --freeze "$0" && echo frozen && read -t {LONGEST_STALL_S}; fsfreeze --unfreeze "$0"'
+        with subprocess.Popen(
+            ["bash", "-c", script, self.directory],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            start_new_session=True,
+        ) as freezer:
+            assert freezer.stdout.readline(), "the disk cannot be frozen"
+            yield
 
     def destroy(self) -> None:
         for image in self.directory.glob("*.img"):

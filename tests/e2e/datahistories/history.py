@@ -128,8 +128,28 @@ class History:
         step, started = self.random.choices(ACTIONS, weights)[0].step, time.monotonic()
         self.model.action = step.__name__
         step(self)
+        self.check_pods()
         self.model.read_backups()
         self._report.action_seconds[step.__name__] += time.monotonic() - started
+
+    def check_pods(self) -> None:
+        """Run a pod on each claim that a command has given data without a warning, unless its node has failed since."""
+        promised, self.model.must_run = self.model.must_run, {}
+        for key, command in promised.items():
+            if self.is_reachable(key):
+                self.require_pod(key, f"`{command}` has succeeded without a warning")
+
+    def require_pod(self, key: str, reason: str) -> None:
+        """Require that a pod starts on a claim, and finds the claim's data. It writes nothing."""
+        model, label = self.model, self.model.contents(key)
+        print(f"      a pod must find {label} in {key}", flush=True)
+        if self.cluster.start(key):
+            found = self.cluster.read_contents(key)
+            model.require(found == label, f"{reason}, but the pod of {key} finds {found} instead of {label}")
+        else:
+            answer = self.cluster.lab.run("why", "pod/{1}".format(*key.split("/")), "-n", key.partition("/")[0])
+            model.require(False, f"{reason}, but the pod of {key} does not start: {answer.stdout}")
+        self.cluster.stop(key)
 
     # --- choices ---
 

@@ -10,6 +10,8 @@
 5. A claim's volume is what its class promises.
 6. A database that a claim gets has every acknowledged row, and passes `pg_amcheck`. Only a copy of live files may be
    torn, and its restore says that it is one.
+7. If a command gives a claim data, and exits with 0 and no warning, the claim's pod runs and finds that data. Starting a
+   pod changes a volume's lineage, so `History.check_pods` waits until the action ends.
 
 The steps check what depends on the command, such as its advice. A violation is recorded, and the model continues from
 the observed state, so one run can find several faults.
@@ -37,6 +39,7 @@ from tests.support.patience import PATIENCE_S
 ERASURE_S = 3.0  # a node measures its disks every second, and then asks the control plane
 RECENT_STEPS = 12  # the report of a fault lists these
 LIVE = re.compile(r"\blive\b", re.IGNORECASE)
+WARNING = re.compile(r"^warning", re.IGNORECASE | re.MULTILINE)
 RESTORES = re.compile(r"steer (backup restore|node recover)")
 
 
@@ -74,6 +77,7 @@ class Model:
         self.previous: dict[str, str] = {}  # each claim's latest contents, which outlive the claim
         self.last_data: dict[str, str] = {}  # by claim and by directory: the last label that it had
         self.last_claim: dict[str, str] = {}  # by directory
+        self.must_run: dict[str, str] = {}  # by claim: the command after which its pod must run
         self.ancestry = Ancestry()
         self.promises = Promises(self.ancestry)
         self.ledger = database.Ledger(self.ancestry.parents)
@@ -212,7 +216,23 @@ class Model:
                 continue
             if not earlier or earlier.place != volume.place or earlier.contents in NO_DATA or key != writer:
                 self._judge_arrival(key, volume, status, is_written=key == writer)
+        self._note_success(before, status, wants)
         self._remember()
+
+    def _note_success(self, before: Observation, status: int, wants: Mapping[str, str]) -> None:
+        """Note the claims whose pods must run. A later step that fails or warns may stop those of its own claims."""
+        is_success = not status and self._step.startswith("steer ") and not WARNING.search(self._output)
+        for key in self.seen.claims.keys() | before.claims.keys():
+            volume, earlier = self.seen.volumes.get(key), before.volumes.get(key)
+            has_changed = (volume and volume.place, self.contents(key)) != (
+                earlier and earlier.place,
+                before.claims.get(key),
+            )
+            if not has_changed and key not in wants:
+                continue
+            self.must_run.pop(key, None)
+            if is_success and self.contents(key) not in NO_DATA:
+                self.must_run[key] = self._step
 
     def _judge_arrival(self, key: str, volume: Copy, status: int, *, is_written: bool) -> None:
         """Check a volume that a claim has just got, or whose data was replaced."""

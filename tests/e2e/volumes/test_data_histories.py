@@ -10,7 +10,8 @@ STEERSMAN_DATA_FULL=1 adds the themes that take longer or need PostgreSQL or Glu
 - `database`: PostgreSQL writes during backups. Each copy is compared with a ledger of acknowledged rows, and checked
   with `pg_amcheck`.
 - `levels`: Disks are 60% to 88% full, without disk pressure.
-- `full-disks`: A disk is briefly 80% to 100% full. A large reserved claim is deleted and created again.
+- `full-disks`: A disk is briefly 80% to 100% full. A large reserved claim is deleted and created again. A node is
+  rebooted while its disk is full.
 - `classes`, `shared`: Data is cloned and restored between local, block, reserved, retained, hand-made and shared
   volumes. Some resizes are impossible.
 - `hand-made`: A hand-made volume uses a trashed directory, whose trash period then ends.
@@ -18,7 +19,9 @@ STEERSMAN_DATA_FULL=1 adds the themes that take longer or need PostgreSQL or Glu
 - `schedules`: The cluster makes and prunes its own backups. Nodes are recovered after live backups, restores, a
   rehearsal in a second cluster, damage and a restore of the state. A node returns during its recovery.
 - `failover`: PostgreSQL writes to a replicated volume. Either node dies during rounds, promotions and planned moves,
-  and the volume and the disks fill. The other actions also use replicated volumes.
+  and the volume and the disks fill. Disks are replaced and stall, four recoveries follow each other, and the state is
+  restored after a failback. The other actions also use replicated volumes.
+- `placement`: Volumes are moved, restored and recovered for pods with selectors, tolerations and affinities.
 - `operators`: A custom resource that has its primary in its status is deleted, and the deletion is undone.
 
 Nodes have the eviction thresholds of an installed host. A fault names its seed, and the run continues. Each further
@@ -67,6 +70,7 @@ FULL_THEMES = {
     "hand-made",
     "levels",
     "operators",
+    "placement",
     "schedules",
     SHARED,
 }

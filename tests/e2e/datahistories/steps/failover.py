@@ -13,7 +13,7 @@ from __future__ import annotations
 import re
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from threading import Event, Thread
@@ -34,16 +34,16 @@ from tests.support.patience import PATIENCE_S
 POLL_S = 0.02
 LONGEST_DELAY_S = 0.6  # about as long as a round or a promotion takes
 ROOM_BYTES = 400 << 20  # for a database's failover copy beside its orphan
-STATED_TIME = r"claim {} has its failover copy on \S+ from (\S+),"
+STATED_TIME = r"claim {} has its failover copy on \S+, from (\S+)"
 
 
-def _prepare(user: History) -> str:
+def prepare(user: History) -> str:
     """Choose or create a replicated claim with a database. Returns "" if that is impossible now."""
     hosts.make_room(user)
     model = user.model
     if not user.is_calm():
         return ""
-    keys = [key for key, volume in model.seen.volumes.items() if volume.storage_class == classes.REPLICATED]
+    keys = [key for key, volume in model.seen.volumes.items() if volume.storage_class in classes.WITH_FAILOVER]
     keys = [key for key in keys if model.ledger.rows(model.contents(key)) is not None and databases.can_run(user, key)]
     for copy in user.unclaimed(*volumes.UNCLAIMED):
         is_in_the_way = any(model.seen.volumes[key].directory == copy.directory for key in keys)
@@ -54,24 +54,25 @@ def _prepare(user: History) -> str:
     keys = [key for key in keys if copies[model.seen.volumes[key].directory] == 1]
     if any(disk.spare()[0] < ROOM_BYTES for disk in user.cluster.disks.values()):
         return ""
-    return user.choose(keys) or claims.create(user, "pg", classes.REPLICATED, database.CLAIM_SIZE)
+    kind = classes.REPLICATED_RESERVED if user.chance(0.3) else classes.REPLICATED
+    return user.choose(keys) or claims.create(user, "pg", kind, database.CLAIM_SIZE)
 
 
-def _keeper(user: History, volume: Copy) -> str:
+def keeper_of(user: History, volume: Copy) -> str:
     (node,) = user.cluster.disks.keys() - {volume.node}
     return node
 
 
-def _copy_of(user: History, volume: Copy) -> FailoverCopy | None:
-    return btrfsimages.failover_copy(user.cluster.disks[_keeper(user, volume)].directory, volume.directory)
+def failover_copy_of(user: History, volume: Copy) -> FailoverCopy | None:
+    return btrfsimages.failover_copy(user.cluster.disks[keeper_of(user, volume)].directory, volume.directory)
 
 
-def _wait_for_copy(user: History, volume: Copy) -> FailoverCopy:
+def wait_for_copy(user: History, volume: Copy) -> FailoverCopy:
     """Wait until the failover copy is from later than now."""
     now = time.time()
 
     def current() -> FailoverCopy | None:
-        copy = _copy_of(user, volume)
+        copy = failover_copy_of(user, volume)
         is_current = copy is not None and copy.time > now
         assert is_current, (copy, _annotations(user, volume).get(failover.PROBLEM))
         return copy
@@ -90,7 +91,7 @@ def _annotations(user: History, volume: Copy) -> dict[str, str]:
 
 def _wait_for_round(user: History, volume: Copy) -> None:
     """Return at a random moment of the next round. The keeper mounts its image only to receive."""
-    keeper = _keeper(user, volume)
+    keeper = keeper_of(user, volume)
     with Path(f"/proc/{user.cluster.lab.pid(keeper, 'node')}/mountinfo").open() as mounts:
         deadline = time.monotonic() + 1.5 * failover.PERIOD_S
         while "steersman-subvolumes" not in mounts.read() and time.monotonic() < deadline:
@@ -126,11 +127,11 @@ def _failing(user: History, node: str, has_begun: Callable[[], object]) -> Itera
 
 
 def _cut_keeper(user: History, volume: Copy, client: database.Client, earlier: FailoverCopy) -> None:
-    model, keeper = user.model, _keeper(user, volume)
+    model, keeper = user.model, keeper_of(user, volume)
     model.begin(f"the keeper {keeper} loses its power during a round")
     _wait_for_round(user, volume)
     user.world.cut_power(keeper)
-    copy = _copy_of(user, volume)
+    copy = failover_copy_of(user, volume)
     model.require(copy and copy.number >= earlier.number, f"the failover copy {earlier} has become {copy}")
     if copy:
         problem = database.examine(copy.archive(database.DIRECTORY), client.acknowledged_before(copy.time))
@@ -158,14 +159,16 @@ def _fill_volume(user: History, volume: Copy, client: database.Client, earlier: 
     _watch_while_full(user, volume, client, earlier)
     model.begin(f"the file is deleted from {volume.claim}")
     user.cluster.lab.steer("exec", "-n", namespace, name, "-c", "c", "--", "rm", "/data/filler")
-    _wait_for_copy(user, volume)
+    wait_for_copy(user, volume)
 
 
 def _fill_disks(user: History, volume: Copy, client: database.Client, earlier: FailoverCopy) -> None:
-    """Neither disk has a free block. The database's pod is critical, so it is not evicted."""
-    user.model.begin("both disks are completely full")
-    for disk in user.cluster.disks.values():
-        disk.fill_completely()
+    """The keeper's disk has no free block, nor has a reserved volume's. The critical pod is not evicted."""
+    is_reserved = volume.storage_class == classes.REPLICATED_RESERVED
+    nodes = sorted(user.cluster.disks) if is_reserved else [keeper_of(user, volume)]
+    user.model.begin(f"the disks of {nodes} are completely full")
+    for node in nodes:
+        user.cluster.disks[node].fill_completely()
     _watch_while_full(user, volume, client, earlier)
     hosts.make_room(user)
     fulldisks.wait_until_relieved(user)
@@ -173,7 +176,7 @@ def _fill_disks(user: History, volume: Copy, client: database.Client, earlier: F
 
 def _watch_while_full(user: History, volume: Copy, client: database.Client, earlier: FailoverCopy) -> None:
     time.sleep(failover.PERIOD_S)
-    copy = _copy_of(user, volume)
+    copy = failover_copy_of(user, volume)
     user.model.require(copy and copy.number >= earlier.number, f"the failover copy {earlier} has become {copy}")
     user.model.require(client.is_writing(), "the database has stopped")
     user.model.judge(0, {})
@@ -181,7 +184,7 @@ def _watch_while_full(user: History, volume: Copy, client: database.Client, earl
 
 def _disturb(user: History, volume: Copy, client: database.Client) -> None:
     """Wait for a failover copy with the claim's label, and cause some faults that the database survives."""
-    copy = _wait_for_copy(user, volume)
+    copy = wait_for_copy(user, volume)
     while user.chance(0.45):
         fault = user.random.choices([_cut_keeper, _kill_agent, _fill_volume, _fill_disks], [3, 2, 1, 1.5])[0]
         fault(user, volume, client, copy)
@@ -190,21 +193,32 @@ def _disturb(user: History, volume: Copy, client: database.Client) -> None:
 # --- a dead node ---
 
 
-def _recover(user: History, volume: Copy, label: str, client: database.Client) -> bool:
+def recover(user: History, volume: Copy, label: str, client: database.Client) -> bool:
     """Run `node recover` until it has promoted the failover copy. Returns whether it has."""
-    model, key, keeper = user.model, volume.claim, _keeper(user, volume)
+    key, keeper = volume.claim, keeper_of(user, volume)
     command, output = f"node recover {volume.node} --yes --timeout 0", ""
-    recorded = _copy_of(user, volume)
+    recorded = failover_copy_of(user, volume)
     if user.chance(0.5):
         with _failing(user, keeper, lambda: failover.PROMOTE in _annotations(user, volume)):
             output = user.execute(command).output
     output += user.execute(command).output
+    return judge_promotion(user, volume, label, client.acknowledged_before(_copy_time(recorded, key, output)))
+
+
+def _copy_time(recorded: FailoverCopy, key: str, output: str) -> float:
+    """The later of the times that the keeper has recorded and that the command has stated."""
     stated = [parse_time(text).timestamp() for text in re.findall(STATED_TIME.format(key), output)]
-    model.ledger.record(label, client.acknowledged_before(max([recorded.time, *stated])))
+    return max([recorded.time, *stated])
+
+
+def judge_promotion(user: History, volume: Copy, label: str, rows: Collection[int]) -> bool:
+    """Require that a claim gets its failover copy, with these rows. Returns whether it has got the copy."""
+    model, key, keeper = user.model, volume.claim, keeper_of(user, volume)
+    model.ledger.record(label, rows)
     with suppress(AssertionError):
         eventually(lambda: user.cluster.look().claims[key] == label, "the copy is promoted", PATIENCE_S / 4, every=0.3)
     others = {
-        other: {WAITING, *model.ancestry.line(each.contents)}
+        other: {WAITING, *model.ancestry.line(model.last_data.get(other, each.contents))}
         for other, each in model.seen.volumes.items()
         if each.node == volume.node and other != key
     }
@@ -217,36 +231,50 @@ def _recover(user: History, volume: Copy, label: str, client: database.Client) -
 def _check_returned_copy(user: History, volume: Copy, client: database.Client) -> None:
     """The old node gets a new failover copy, and keeps the rows that the promoted copy lacks."""
     model = user.model
-    _wait_for_first_copy(user, model.seen.volumes[volume.claim])
+    wait_for_first_copy(user, model.seen.volumes[volume.claim])
     model.judge(0, {})
     orphans = [copy for copy in model.seen.copies if (copy.place, copy.status) == (volume.place, ORPHANED)]
     problem = database.examine(orphans[0].source, client.acknowledged) if orphans else "it is gone"
     model.require(not problem, f"the copy of the node that has returned is wrong: {problem}")
 
 
-def _wait_for_first_copy(user: History, volume: Copy) -> None:
-    eventually(lambda: _copy_of(user, volume), "the volume has a failover copy again", every=0.3)
+def wait_for_first_copy(user: History, volume: Copy) -> None:
+    eventually(lambda: failover_copy_of(user, volume), "the volume has a failover copy again", every=0.3)
 
 
 @action(3, "failover")
 def fail_over(user: History) -> None:
-    if not (key := _prepare(user)):
-        return
+    if key := prepare(user):
+        lose_and_promote(user, key, is_disturbed=True)
+
+
+def lose_and_promote(user: History, key: str, *, is_disturbed: bool) -> bool:
+    """The volume's node dies, is recovered and returns. Returns whether the claim has changed its node."""
     model = user.model
     with databases.writing(user, key) as (label, client):
         volume = model.seen.volumes[key]
-        _disturb(user, volume, client)
-        if user.chance(0.6):
+        if is_disturbed:
+            _disturb(user, volume, client)
+        else:
+            wait_for_copy(user, volume)
+        if is_disturbed and user.chance(0.6):
             _wait_for_round(user, volume)
         hosts.switch_off(user, volume.node)
-    if not _recover(user, volume, label, client):
+    return recover_and_return(user, volume, label, client)
+
+
+def recover_and_return(user: History, volume: Copy, label: str, client: database.Client) -> bool:
+    """Recover a node that is off, and switch it on again. Returns whether the claim has changed its node."""
+    model, key = user.model, volume.claim
+    if not recover(user, volume, label, client):
         model.ledger.record(label, client.acknowledged)
         hosts.switch_on(user, volume.node)
-        return
+        return False
     with databases.writing(user, key) as (_, promoted):
         hosts.switch_on(user, volume.node)
         _check_returned_copy(user, volume, client)
     databases.stop(user, key, promoted)
+    return True
 
 
 # --- a planned move ---
@@ -254,7 +282,7 @@ def fail_over(user: History) -> None:
 
 def _move(user: History, key: str) -> None:
     model, volume = user.model, user.model.seen.volumes[key]
-    keeper = _keeper(user, volume)
+    keeper = keeper_of(user, volume)
     command, wants = f"volume move {key} --to {keeper}", {key: model.contents(key)}
     volumes.give_up_leftovers(user, key)
     if user.chance(0.7):
@@ -271,12 +299,12 @@ def _move(user: History, key: str) -> None:
 @action(3, "failover")
 def swap_roles(user: History) -> None:
     """The last rows are in no failover copy when the move begins. The volume may also move back."""
-    if not (key := _prepare(user)):
+    if not (key := prepare(user)):
         return
     with databases.writing(user, key) as (_, client):
         if user.chance(0.3):
             _disturb(user, user.model.seen.volumes[key], client)
-        _wait_for_first_copy(user, user.model.seen.volumes[key])
+        wait_for_first_copy(user, user.model.seen.volumes[key])
     databases.stop(user, key, client)
     for _ in range(user.random.randint(1, 3)):
         _move(user, key)

@@ -13,10 +13,17 @@ from tests.e2e.datahistories.history import History, action
 from tests.e2e.datahistories.model import ERASURE_S
 from tests.e2e.datahistories.steps import backups, claims, hosts, volumes
 from tests.e2e.raised import eventually
+from tests.support.patience import PATIENCE_S
 
 PERCENTS = (80, 84, 87, 87, 90, 93, 95, 97, 100)
 TRASH_PERCENTS = (3, 12, 30)  # of a disk
 RESERVED_PERCENTS = (30, 47, 47, 60)
+SPARSE_SIZE = "2Gi"  # too large to be reserved by default
+# Each file changes the metadata, so the journal has work that needs new blocks of the image.
+WRITE_FILES = (
+    "cd /data; for n in $(seq {} {}); do mkdir -p new/$n && echo $n >new/$n/row && sync new/$n/row || break; done"
+)
+SYNCED_FILES = 100
 
 
 def _create_reserved(user: History, percent: int) -> str:
@@ -91,4 +98,48 @@ def recreate_reserved_claim(user: History) -> None:
         claims.fill(user, key, node)
     if model.contents(key) != GONE:
         claims.remove(user, key)
+    _erase_trash(user, key)
+
+
+@action(0.6, "full-disks")
+def reboot_while_full(user: History) -> None:
+    """A sparse volume's writes fail, and the user may reboot its node before freeing space. The synced files survive."""
+    model, cluster = user.model, user.cluster
+    hosts.make_room(user)
+    if not user.is_calm():
+        return
+    is_replicated = classes.REPLICATED in user.kinds and user.chance(0.5)
+    key = claims.create(user, "sparse", classes.REPLICATED if is_replicated else "local", SPARSE_SIZE)
+    claims.fill(user, key)
+    if key not in model.with_data():
+        return
+    node = model.seen.volumes[key].node
+    is_rebooted = user.chance(0.75)
+    model.begin(f"a pod writes to {key} until the disk of {node} is full{', and the node is rebooted' * is_rebooted}")
+    cluster.stop(*model.seen.claims)
+    assert cluster.start(key, sidecar={"priorityClassName": "system-node-critical"}), "the pod does not start"
+    cluster.run_script(key, WRITE_FILES.format(1, SYNCED_FILES))
+    cluster.disks[node].fill_completely()
+    cluster.run_script(key, WRITE_FILES.format(SYNCED_FILES + 1, 3000))
+    if is_rebooted:
+        user.world.power_off(node)
+        cluster.disks[node].top_up()
+        user.world.power_on(node)
+    time.sleep(2 * ERASURE_S)  # the node tries to repair the volume
+    model.begin(f"the disk of {node} has free space again")
+    cluster.disks[node].make_room()
+    wait_until_relieved(user)
+
+    def synced_files() -> int:
+        script = f"touch /data/new/later; cd /data/new; cat $(seq -s '/row ' {SYNCED_FILES})/row"
+        return len(cluster.run_script(key, script).split())
+
+    try:
+        files = eventually(synced_files, "the pod continues by itself", PATIENCE_S / 2, every=1)
+        model.require(files == SYNCED_FILES, f"{key} has {files} of {SYNCED_FILES} synced files")
+    except AssertionError as error:
+        model.require(False, str(error))
+    model.judge(0, {})
+    claims.fill(user, key)
+    claims.remove(user, key)
     _erase_trash(user, key)

@@ -34,7 +34,7 @@ def _deleted(user: History) -> list[str]:
     return [node for node in _off(user) if node not in user.model.seen.ready]
 
 
-def _lose_disk(user: History, node: str) -> dict[str, list[str]]:
+def lose_disk(user: History, node: str) -> dict[str, list[str]]:
     """Give up all data on a node. Returns what its claims may have then."""
     seen = user.model.seen
     user.model.give_up(copy for copy in seen.copies if copy.node == node)
@@ -93,7 +93,7 @@ def reinstall_node(user: History) -> None:
     user.model.begin(
         f"{node} is powered on with {'a new' if new_system else 'its'} system and {'a new' if new_disk else 'its'} disk"
     )
-    may = _lose_disk(user, node) if new_disk else {}
+    may = lose_disk(user, node) if new_disk else {}
     if new_disk:
         user.cluster.new_disk(node)
     if new_system:
@@ -265,6 +265,7 @@ def restore_snapshot(user: History) -> None:
     }
     user.has_schedule = False  # a restored schedule is suspended
     user.explained.clear()
+    model.must_run.clear()
     model.previous = dict(model.seen.claims)
     model.allowed.clear()
     model.allowed |= {key: {contents} for key, contents in model.seen.claims.items()}
