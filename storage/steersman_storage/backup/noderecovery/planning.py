@@ -8,7 +8,7 @@ returned, because the pod could not start otherwise.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -20,6 +20,7 @@ from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.savedobjects import controller_of
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
+from steersman_common.nodes.recovery import recover_command
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import failover, local
@@ -111,14 +112,20 @@ class Recovery:
         ]
 
 
-def check_dead(node: Node | None) -> None:
+def check_dead(node: Node | None, stalled_claims: Sequence[str] = ()) -> None:
     """Raise BackupError unless a node was deleted, or the cluster has declared it lost."""
     ready = node.condition("Ready") if node else None
     if node is not None and (ready is None or ready.status != "Unknown"):
-        raise _alive(node.name, "is Ready" if node.ready else "is not Ready, but still sends heartbeats")
+        evidence = "is Ready" if node.ready else "is not Ready, but still sends heartbeats"
+        raise _alive(node.name, evidence, stalled_claims)
 
 
-def _alive(node: str, evidence: str) -> BackupError:
+def _alive(node: str, evidence: str, stalled_claims: Sequence[str]) -> BackupError:
+    if stalled_claims:  # a move would need the stalled disk
+        return BackupError(
+            f"{node} {evidence}, so it is not recovered. Writes to {', '.join(stalled_claims)} hang there. If that "
+            f"lasts, switch the machine off, and then run `{recover_command(node)}` again"
+        )
     drain = shell_command("steer drain {} --ignore-daemonsets", node)
     move = shell_command("steer volume move --from {}", node)
     return BackupError(
@@ -150,10 +157,11 @@ async def make_plan(client: AsyncClient, repository: Repository, request: pb.Rec
         raise BackupError(f'there is no node "{name}", and no pod or volume is left of it: see `steer get nodes`')
     listing = await list_volumes(client)
     recovery = Recovery(name, objects, survey)
+    stalled_claims = [claim.key for group in survey.groups for claim in group.claims if claim.is_stalled]
     try:
-        check_dead(nodes.get(name))
+        check_dead(nodes.get(name), stalled_claims)
         if name in nodes and name not in listing.unsearched:
-            raise _alive(name, "is not Ready, but its agent answers")
+            raise _alive(name, "is not Ready, but its agent answers", stalled_claims)
     except BackupError as error:
         if not runningnode.has_work(survey):
             raise BackupError(". ".join([str(error), *runningnode.advice(survey, name)])) from None

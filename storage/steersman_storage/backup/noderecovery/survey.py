@@ -14,9 +14,9 @@ from typing import Final
 import msgspec
 
 from steersman.document import Document, annotations_of
-from steersman.types import Pod
+from steersman.types import KubeObject, Pod
 from steersman_common.backups.savedobjects import controller_of, is_ephemeral_claim
-from steersman_common.volumes import local
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import SWAPPING, State, belongs_to, is_provisioned, volume_state
 from steersman_common.volumes.listing import compare
 from steersman_storage.backup.selection import claim_key
@@ -68,6 +68,10 @@ class Claim:
     def is_missing(self) -> bool:
         """Whether it still belongs to the node, which has reported its data as missing."""
         return not self.moved_to and volume_state(self.volume) == State.LOST
+
+    @property
+    def is_stalled(self) -> bool:
+        return not self.moved_to and failover.is_stalled(KubeObject.from_dict(self.volume))
 
 
 @dataclass(slots=True)

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from steersman.types import KubeObject
 from steersman.v1 import cluster_pb2 as pb
 from steersman.v1 import scheduling_pb2
 from steersman_common.volumes import failover, local
@@ -107,6 +108,19 @@ async def test_a_node_that_reports_is_refused(cluster, ready, message):
     cluster.objects.nodes[0] = node("a", ready)
     with pytest.raises(BackupError, match=message):
         await cluster.plan()
+
+
+@pytest.mark.parametrize("ready", ["True", "False"])
+async def test_a_node_with_a_stalled_volume_must_be_switched_off_and_not_emptied(cluster, ready):
+    cluster.objects.nodes[0] = node("a", ready)
+    stored = cluster.add_claim("data")
+    annotations = stored["metadata"].setdefault("annotations", {})
+    annotations |= {failover.REPLICATED: "true", failover.NODE: "b", local.LAYOUT: "image"}
+    annotations[failover.PROBLEM] = failover.stalled_message(KubeObject.from_dict(stored))
+    advice = "shop/data.*switch the machine off, and then run `steer node recover a`"
+    with pytest.raises(BackupError, match=advice) as refusal:
+        await cluster.plan()
+    assert "volume move" not in str(refusal.value)
 
 
 async def test_a_lost_node_whose_agent_answers_is_refused(cluster):
