@@ -15,7 +15,6 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from node.host import mounts as kernel
-from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, inventory, provisioned, replaced, shared, staging
 from node.volumes.interface import make_directory
@@ -56,7 +55,7 @@ class Target:
         """Check and sync the unpacked data. Returns its image or directory."""
         self.check_room()
         with self.allowance.enforced():
-            run("sync", "--file-system", str(self.directory))
+            kernel.sync_file_system(self.directory)
             if self._is_block:
                 self._check_block_file()
             elif self._image.exists():

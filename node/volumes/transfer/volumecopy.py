@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from node.host.commands import run
+from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import archives, btrfs, diskimage, filecopy, imagedata, loopdevices, provisioned, staging
 from node.volumes.transfer import changes
@@ -116,7 +116,7 @@ class VolumeCopy:
             return b""
         try:
             if not self.has_file_system:  # freezing a file system syncs it
-                run("sync", "--file-system", str(self.original))
+                mounts.sync_file_system(self.original)
             found = changes.scan(self.original, may_change=may_change)
         except changes.NotComparableError as error:
             self._known, self.plain_reason = None, str(error)
