@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import NamedTuple
 
 from steersman.document import Document
 from tests.e2e.datahistories import classes
@@ -15,36 +14,8 @@ from tests.e2e.datahistories.contents import GONE, WAITING
 from tests.e2e.datahistories.history import History, action
 from tests.e2e.datahistories.model import WARNING
 from tests.e2e.datahistories.steps import backups, claims, deadnodes, failover, hosts, volumes
+from tests.e2e.podrules import NEIGHBOUR, TAINT_ARGUMENT, Rule, neighbour_pod, rules
 from tests.e2e.raised import pod
-
-HOSTNAME = "kubernetes.io/hostname"
-REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
-TAINT = {"key": "dedicated", "value": "database", "effect": "NoSchedule"}
-NEIGHBOUR = "neighbour"
-
-
-class Rule(NamedTuple):
-    """A part of a pod's spec, the nodes that it allows, and what it needs in the cluster."""
-
-    name: str
-    spec: Document
-    allowed: set[str]
-    tainted: str = ""
-    neighbour_on: str = ""
-
-
-def _rules(node: str, other: str) -> list[Rule]:
-    """Rules that allow `node`."""
-    elsewhere = {"matchExpressions": [{"key": HOSTNAME, "operator": "NotIn", "values": [other]}]}
-    neighbour = {REQUIRED: [{"labelSelector": {"matchLabels": {"role": NEIGHBOUR}}, "topologyKey": HOSTNAME}]}
-    return [
-        Rule("a selector", {"nodeSelector": {HOSTNAME: node}}, {node}),
-        Rule("a node affinity", {"affinity": {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [elsewhere]}}}}, {node}),
-        Rule("no toleration", {}, {node}, tainted=other),
-        Rule("a toleration", {"tolerations": [TAINT]}, {node, other}, tainted=node),
-        Rule("a pod affinity", {"affinity": {"podAffinity": neighbour}}, {node}, neighbour_on=node),
-        Rule("a pod anti-affinity", {"affinity": {"podAntiAffinity": neighbour}}, {node}, neighbour_on=other),
-    ]
 
 
 def _stopped_workload(name: str, rule: Rule) -> Document:
@@ -60,7 +31,7 @@ def _stopped_workload(name: str, rule: Rule) -> Document:
 
 
 def _set_taint(user: History, node: str, *, is_tainted: bool) -> None:
-    user.cluster.lab.steer("taint", "node", node, "{key}={value}:{effect}".format_map(TAINT) + "-" * (not is_tainted))
+    user.cluster.lab.steer("taint", "node", node, TAINT_ARGUMENT + "-" * (not is_tainted))
 
 
 @contextmanager
@@ -73,9 +44,7 @@ def _constrained(user: History, key: str, rule: Rule) -> Iterator[None]:
     if rule.tainted:
         _set_taint(user, rule.tainted, is_tainted=True)
     if rule.neighbour_on:
-        neighbour = pod(NEIGHBOUR, "trap exit TERM; sleep 9999 & wait", node=rule.neighbour_on)
-        neighbour["metadata"]["labels"] = {"role": NEIGHBOUR}
-        client.create(neighbour, namespace=namespace)
+        client.create(neighbour_pod(rule.neighbour_on), namespace=namespace)
     yield
     del user.cluster.pod_rules[key]
     client.delete("statefulsets", name, namespace)
@@ -167,7 +136,7 @@ def place_for_pod(user: History) -> None:
     hosts.make_room(user)
     if not (key := deadnodes.choose_claim(user)) or not claims.must_start(user, key):
         return
-    rule = user.random.choice(_rules(*user.random.sample(sorted(user.cluster.disks), 2)))
+    rule = user.random.choice(rules(*user.random.sample(sorted(user.cluster.disks), 2)))
     volumes.give_up_leftovers(user, key)
     with _constrained(user, key, rule):
         for operation in user.random.sample([_move, _move, _restore, _recover], 2):
