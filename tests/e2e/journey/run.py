@@ -18,7 +18,7 @@ from tests.e2e.journey.observer import Observer
 from tests.e2e.journey.opening import turn_everything_on, wait_until_served
 from tests.e2e.journey.owner import GaveUpError, Journey, Owner
 from tests.e2e.journey.plan import STEPS, Pair
-from tests.e2e.journey.record import Record, StepRun
+from tests.e2e.journey.record import SITE, Disruption, Kind, Record, StepRun
 from tests.e2e.journey.timeline import timeline
 from tests.e2e.journey.visitors import visiting, visitors_of
 from tests.e2e.monitored.receiver import receiving
@@ -43,6 +43,8 @@ def travel(cluster: Cluster, options: Options) -> bool:
         visitors = visitors_of(cluster, record)
         wait_until_served(cluster, visitors)
         record.began = time.time()
+        # The site had no visitors during the opening, so its autoscaler may be about to stop it.
+        record.disruptions.append(Disruption(record.began, Kind.ASLEEP, SITE.name, ended=record.began))
         journey = Journey(cluster, record, receiver, Observer(cluster, receiver, record), visitors)
         rounds: list[list[str]] = []
         try:
