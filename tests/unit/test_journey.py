@@ -7,7 +7,18 @@ import pytest
 
 from tests.e2e.journey import excuses, messages, plan, verdict
 from tests.e2e.journey.plan import Step
-from tests.e2e.journey.record import Disruption, Kind, Loss, Notice, Placement, Reading, Record, Request, StepRun
+from tests.e2e.journey.record import (
+    Disruption,
+    Kind,
+    Loss,
+    Notice,
+    Placement,
+    Reading,
+    Record,
+    Refusal,
+    Request,
+    StepRun,
+)
 from tests.e2e.timelines import Harm
 
 HOMES = {"ledger": "a", "front": "a", "web": "a", "site": "b", "notes": "b", "prometheus": "c", "standby": "b"}
@@ -49,11 +60,20 @@ def notice(time: float, subject: str = "node/a", *, started: float = 0, is_firin
 # --- requests ---
 
 
-@pytest.mark.parametrize("kind", [Kind.DOWN, Kind.FULL, Kind.DRAINED])
+@pytest.mark.parametrize("kind", [Kind.DOWN, Kind.FULL, Kind.STALLED, Kind.DRAINED])
 def test_a_fault_excuses_only_the_applications_on_its_host(kind):
     assert is_excused(failure("ledger", 110), disruption(kind))
     assert not is_excused(failure("notes", 110), disruption(kind))
     assert not is_excused(failure("ledger", 90), disruption(kind))
+
+
+@pytest.mark.parametrize(
+    ("time", "answer", "harms"),
+    [(90, "7", []), (900, "6", []), (900, "7", ["a bad release served"])],
+)
+def test_a_refused_release_must_never_serve_again(time, answer, harms):
+    request = Request("shop", "c", time, time + 1, answer=answer)
+    assert kinds(journey(requests=[request], refusals=[Refusal("shop", "7", 100)])) == harms
 
 
 @pytest.mark.parametrize("kind", [Kind.SILENT, Kind.NO_MEMBERS])
@@ -225,6 +245,14 @@ def test_rounds_cover_all_possible_pairs_and_no_others(seed):
     for _ in range(12):  # random rounds would need about three times as many
         tried |= plan.pairs_of(plan.next_round(steps, tried, draw))
     assert tried == plan.possible_pairs(steps)
+
+
+def test_a_step_that_needs_everything_gets_rounds_of_its_own():
+    steps = {f"step-{number}": Step(print, frozenset(), 0) for number in range(6)}
+    steps["alone"] = Step(print, frozenset({plan.EVERYTHING}), 0)
+    draw = Random(0)
+    rounds = [plan.next_round(steps, (), draw) for _ in range(30)]
+    assert {len(names) for names in rounds if "alone" in names} == {1}
 
 
 def test_a_pair_is_covered_only_if_its_steps_overlapped():

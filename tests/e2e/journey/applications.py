@@ -11,12 +11,12 @@ from lab import images
 from lab.drill.applications import deployment, pod, service, stateful_set
 from steersman.document import Document
 from tests.e2e.datahistories import classes, database
-from tests.e2e.journey.record import BAD_VERSION, FRONT, LEDGER, NOTES, REPORTS, SCALE_DOWN_S, SITE, WEB
+from tests.e2e.journey.record import BAD_VERSION, FRONT, LEDGER, NOTES, REPORTS, SCALE_DOWN_S, SHOP, SITE, WEB
 from tests.e2e.monitored.applications import RESOURCES, document, host_of, ingress
 
 IMAGE: Final = "registry.lab/journey/applications:1"
 HTTP_PORT: Final = 8080
-PUBLISHED_PORTS: Final = {NOTES.name: 8081, FRONT.name: 8082}
+PUBLISHED_PORTS: Final = {NOTES.name: 8081, FRONT.name: 8082, SHOP.name: 8083}
 CLAIMS: Final = {LEDGER: "ledger/data-ledger-0", NOTES: "notebook/data"}
 WEB_REPLICAS: Final = 2
 REQUESTS_PER_POD: Final = 2  # a second
@@ -25,10 +25,12 @@ PAGE: Final = (
     f'mkdir /tmp/www; echo "$VERSION" >/tmp/www/index.html; [ "$VERSION" != {BAD_VERSION} ] || exit 1; {SERVE}'
 )
 # ?N adds the row N, and answers with N. Without a query, it answers with all rows.
+# By default, SQLite commits by deleting its journal without a sync, so a power cut may undo the last transaction.
 ROWS: Final = r"""#!/bin/sh
 query="select group_concat(n, ' ') from rows"
 [ -z "$QUERY_STRING" ] || query="insert into rows values ($QUERY_STRING); select $QUERY_STRING"
-answer=$(sqlite3 -bail -cmd '.timeout 5000' /data/notes.db "create table if not exists rows (n int); $query") ||
+query="pragma synchronous = extra; create table if not exists rows (n int); $query"
+answer=$(sqlite3 -bail -cmd '.timeout 5000' /data/notes.db "$query") ||
     printf 'HTTP/1.0 500 Internal Server Error\r\n'
 printf 'Content-Type: text/plain\r\n\r\n%s\n' "$answer"
 """

@@ -16,9 +16,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+import steersman_servers
 from lab import cluster as labs
 from lab import faults, hosts, restrictions
-from lab.topology import GRPC_PORT, REST_PORT, Host, Topology
+from lab.topology import GRPC_PORT, RAFT_PORT, REST_PORT, Host, Topology
 from node.volumes import loopdevices
 from steersman import Client, config
 from tests.e2e.datahistories.disks import Disk, Thresholds
@@ -81,6 +82,21 @@ class Cluster(Lab, ABC):
         for disk in self.disks.values():
             for image in disk.directory.glob("volumes/*.img"):
                 loopdevices.detach(image)
+
+    def restore_state(self, snapshot: Path) -> None:
+        """Give the stopped members a snapshot, as operating/restore-cluster.md says."""
+        controls = self.topology.controls
+        members = ",".join(f"{host.name}={host.at(RAFT_PORT)}" for host in controls)
+        for host in controls:
+            state = self._state_directory(host)
+            data = state / "control" if (state / "control").exists() else state
+            user = (data / "raft").stat().st_uid
+            shutil.rmtree(data / "raft")
+            flags = [f"--data-dir={data}", f"--name={host.name}"]
+            flags += [f"--initial-cluster={members}", f"--cluster-token={snapshot.stem}"]
+            command = steersman_servers.command("steer-control", "snapshot", "restore", str(snapshot), *flags)
+            subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+            subprocess.run(["chown", "-R", str(user), data], check=True)
 
     def power_off(self, host: str) -> None:
         hosts.kill(self.topology, self.topology.host(host))

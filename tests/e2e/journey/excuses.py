@@ -7,6 +7,7 @@ A disruption excuses only the applications that had a pod on its host:
 - A drain excuses an application with one replica until that serves again. With a volume, this is after the drain.
 - A full disk excuses an application from its eviction until it is replaced. One that must write or start there is
   excused until there is room again, and its container's back-off has ended.
+- A stalled disk excuses an application until writes continue.
 - The owner's own stop excuses an application until it has started, and a quiet hour until it has woken up.
 
 A silent host, stopped members, a release and a burst excuse nothing. But the first two delay a recovery that is due, and a
@@ -104,6 +105,8 @@ def _on_host(app: Application, home: Placement, cause: Disruption) -> Iterator[E
         yield Excuse(began, began + FAILOVER_S, cause)
         if home.ended > cause.ended:
             yield Excuse(cause.ended, cause.ended + BOOT_S, cause)
+    elif cause.kind is Kind.STALLED:
+        yield Excuse(began, cause.ended, cause)
     elif cause.kind is Kind.DRAINED and not app.is_redundant:
         yield Excuse(began, min(cause.ended, home.ended), cause)
     elif cause.kind is Kind.FULL and not app.has_volume and (app.is_redundant or home.began < cause.began):

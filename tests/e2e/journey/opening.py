@@ -6,7 +6,7 @@ from typing import Final
 
 from lab import registry_images
 from tests.e2e.datahistories import classes
-from tests.e2e.journey import applications
+from tests.e2e.journey import applications, shop
 from tests.e2e.journey.cluster import Cluster
 from tests.e2e.journey.visitors import Visitor
 from tests.e2e.monitored.applications import document
@@ -25,8 +25,13 @@ def turn_everything_on(cluster: Cluster, receiver: Receiver) -> None:
         cluster.apply(document("v1", "Namespace", namespace))
         cluster.apply(*objects, namespace=namespace)
     cluster.steer("compose", "-f", str(applications.compose_file(cluster.directory, 1)), "up", "--detach")
+    cluster.steer("compose", "-f", str(shop.compose_file(cluster.directory, "1")), "up", "--detach")
     urls = ("--notify", receiver.url, "--heartbeat-url", receiver.heartbeat_url)
     cluster.steer("monitoring", "install", "--storage", "256Mi", "--service-type", "ClusterIP", *urls)
+    schedule_backups(cluster)
+
+
+def schedule_backups(cluster: Cluster) -> None:
     keep = ("--keep", str(KEPT_BACKUPS))
     cluster.steer("backup", "schedule", "set", BACKUP_SCHEDULE, *keep, "--repo", cluster.members_repository)
 

@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 
 HOSTS: Final = "hosts"  # one fault at a time, so that a quorum and a node for the visitors remain
 CORDONS: Final = "cordons"
+PRUNES: Final = "prunes"
+EVERYTHING: Final = "everything"  # the step has a round for itself
 STEPS_PER_ROUND: Final = 5
 CANDIDATES: Final = 50  # random rounds, of which the one with the most new pairs is taken
 
@@ -29,6 +31,9 @@ class Step(NamedTuple):
     run: Function
     needs: frozenset[str]
     delay_s: int
+
+    def conflicts_with(self, other: Step) -> bool:
+        return bool(self.needs & other.needs) or EVERYTHING in self.needs | other.needs
 
 
 STEPS: Final[dict[str, Step]] = {}
@@ -49,7 +54,7 @@ def pairs_of(names: Iterable[str]) -> set[Pair]:
 
 
 def possible_pairs(steps: Mapping[str, Step]) -> set[Pair]:
-    return {(first, second) for first, second in pairs_of(steps) if not steps[first].needs & steps[second].needs}
+    return {(first, second) for first, second in pairs_of(steps) if not steps[first].conflicts_with(steps[second])}
 
 
 def covered_pairs(runs: Collection[StepRun]) -> set[Pair]:
@@ -60,12 +65,14 @@ def covered_pairs(runs: Collection[StepRun]) -> set[Pair]:
 
 def next_round(steps: Mapping[str, Step], tried: Collection[Pair], draw: Random) -> list[str]:
     candidates = [_random_round(steps, draw) for _ in range(CANDIDATES)]
+    if len(candidates[0]) == 1:  # a step that needs everything is in no pair, and would never win
+        return candidates[0]
     return max(candidates, key=lambda names: len(pairs_of(names).difference(tried)))
 
 
 def _random_round(steps: Mapping[str, Step], draw: Random) -> list[str]:
     chosen: list[str] = []
     for name in draw.sample(sorted(steps), len(steps)):
-        if len(chosen) < STEPS_PER_ROUND and not any(steps[name].needs & steps[other].needs for other in chosen):
+        if len(chosen) < STEPS_PER_ROUND and not any(steps[name].conflicts_with(steps[other]) for other in chosen):
             chosen.append(name)
     return sorted(chosen)

@@ -31,7 +31,8 @@ NOTES: Final = Application("notes", "notebook", has_volume=True)
 FRONT: Final = Application("front", "notebook", start_s=15)
 SITE: Final = Application("site", "site", scales_to_zero=True)
 WEB: Final = Application("web", "web", is_redundant=True)
-APPLICATIONS: Final = {application.name: application for application in (LEDGER, NOTES, FRONT, SITE, WEB)}
+SHOP: Final = Application("shop", "shop", start_s=5)
+APPLICATIONS: Final = {application.name: application for application in (LEDGER, NOTES, FRONT, SITE, WEB, SHOP)}
 
 
 class Kind(StrEnum):
@@ -40,6 +41,7 @@ class Kind(StrEnum):
     DOWN = "down"  # a host is off, or has no network
     SILENT = "silent"  # a host cannot reach the other members, but serves
     FULL = "full disk"
+    STALLED = "stalled disk"
     DRAINED = "drained"
     NO_MEMBERS = "no members"  # has no subject
     STOPPED = "stopped"  # the owner has stopped an application
@@ -49,7 +51,7 @@ class Kind(StrEnum):
     FAILED_JOB = "failed Job"  # in a namespace
 
 
-OF_HOSTS: Final = (Kind.DOWN, Kind.SILENT, Kind.FULL, Kind.DRAINED, Kind.NO_MEMBERS)
+OF_HOSTS: Final = (Kind.DOWN, Kind.SILENT, Kind.FULL, Kind.STALLED, Kind.DRAINED, Kind.NO_MEMBERS)
 
 
 @dataclass(slots=True, eq=False)
@@ -114,6 +116,14 @@ class Loss(NamedTuple):
     until: float
 
 
+class Refusal(NamedTuple):
+    """A release that must not answer any request that begins after `since`."""
+
+    app: str
+    version: str
+    since: float
+
+
 class Notice(NamedTuple):
     """One alert of a message. `started` is when it began to fire, and `is_alone` whether the message had no other."""
 
@@ -145,6 +155,7 @@ class Record:
     requests: list[Request] = field(default_factory=list)
     readings: list[Reading] = field(default_factory=list)
     losses: list[Loss] = field(default_factory=list)
+    refusals: list[Refusal] = field(default_factory=list)
     notices: list[Notice] = field(default_factory=list)
     heartbeats: list[float] = field(default_factory=list)
     slowness: list[tuple[float, float]] = field(default_factory=list)

@@ -3,7 +3,7 @@
 These are harms:
 
 - A request failed, and `excuses.py` has no excuse for it.
-- A visitor got the page of a bad release.
+- A visitor got the page of a bad release, or of one that was refused or rolled back.
 - An acknowledged row is missing, and no recovery has stated that loss. A row's time is that of its acknowledgement.
 - The messages break a rule of `messages.py`.
 - A step found one: a command failed on a healthy cluster, or what the manual promises did not happen in time.
@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from tests.e2e.journey import excuses, messages
-from tests.e2e.journey.record import BAD_VERSION, Record
+from tests.e2e.journey.record import BAD_VERSION, Record, Request
 from tests.e2e.timelines import Harm
 
 
@@ -35,7 +35,7 @@ def harms(record: Record) -> list[Harm]:
     found = [*record.harms, *messages.harms(record), *_lost_rows(record)]
     found += [Harm(request.began, "failed request", request.app) for request in excuses.unexcused(record)]
     for request in record.requests:
-        if request.answer == BAD_VERSION:
+        if request.answer == BAD_VERSION or _was_refused(record, request):
             found.append(Harm(request.began, "a bad release served", request.app))
     return sorted(found)
 
@@ -47,6 +47,11 @@ def known_reason(record: Record, harm: Harm, known: tuple[KnownFault, ...] = KNO
         if fault.step in steps and re.fullmatch(fault.harm, f"{harm.kind}: {harm.subject}"):
             return fault.reason
     return ""
+
+
+def _was_refused(record: Record, request: Request) -> bool:
+    release = (request.app, request.answer)
+    return any((each.app, each.version) == release and each.since < request.began for each in record.refusals)
 
 
 def _lost_rows(record: Record) -> Iterator[Harm]:
