@@ -142,6 +142,7 @@ class History:
     def require_pod(self, key: str, reason: str) -> None:
         """Require that a pod starts on a claim, and finds the claim's data. It writes nothing."""
         model, label = self.model, self.model.contents(key)
+        model.must_run.pop(key, None)
         print(f"      a pod must find {label} in {key}", flush=True)
         if self.cluster.start(key):
             found = self.cluster.read_contents(key)

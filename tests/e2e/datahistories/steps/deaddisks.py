@@ -11,7 +11,7 @@ from steersman_common.volumes.failover import NODE, STALLED
 from tests.e2e.datahistories import database
 from tests.e2e.datahistories.copies import ORPHANED, Copy
 from tests.e2e.datahistories.history import History, action
-from tests.e2e.datahistories.steps import databases, failover, hosts
+from tests.e2e.datahistories.steps import databases, failover, hosts, volumes
 from tests.e2e.raised import eventually, pod
 from tests.support.patience import PATIENCE_S
 
@@ -55,10 +55,10 @@ def _recover_beside_other_pod(user: History, volume: Copy, label: str, client: d
     return is_promoted
 
 
-def _release_and_adopt(user: History, volume: Copy, label: str, client: database.Client) -> bool:
-    """The procedure that the manual of 0.8.0 has."""
-    keeper, (namespace, name) = failover.keeper_of(user, volume), volume.claim.split("/")
-    rows = client.acknowledged_before(failover.failover_copy_of(user, volume).time)
+def _release_and_adopt(user: History, volume: Copy, label: str, client: database.Client) -> None:
+    """The procedure in the manual of 0.8.0, which gives the data a new claim."""
+    model, keeper = user.model, failover.keeper_of(user, volume)
+    model.ledger.record(label, client.acknowledged_before(failover.failover_copy_of(user, volume).time))
     user.cluster.stop(volume.claim)
     user.steer(f"annotate pv {volume.name} {NODE}-")
 
@@ -67,8 +67,10 @@ def _release_and_adopt(user: History, volume: Copy, label: str, client: database
         return [copy for copy in copies if (copy.node, copy.status, copy.contents) == (keeper, ORPHANED, label)]
 
     (orphan,) = eventually(orphans, "the failover copy becomes an orphan", 2 * PATIENCE_S, every=1)
-    user.execute(f"volume adopt {orphan.name} --node {keeper} --claim {name} -n {namespace}")
-    return failover.judge_promotion(user, volume, label, rows)
+    listing = user.steer("volume list").output
+    model.require(f"steer volume adopt {orphan.name}" in listing, "the listing has no command that adopts the copy")
+    volumes.bring_back(user, "adopt", orphan, f"--node {keeper}")
+    user.require_pod(user.focus, "the failover copy was adopted")
 
 
 @action(1.2, "failover")
@@ -95,8 +97,10 @@ def replace_disk(user: History) -> None:
     user.world.power_on(volume.node)
     model.judge(0, {}, may)
     _require_condition(user, key, local.DATA_MISSING, PATIENCE_S / 2)
-    promote = _release_and_adopt if user.chance(0.25) else _recover_beside_other_pod
-    if not promote(user, volume, label, client):
+    if user.chance(0.2):
+        _release_and_adopt(user, volume, label, client)
+        return
+    if not _recover_beside_other_pod(user, volume, label, client):
         return
     with databases.writing(user, key) as (_, promoted):
         failover.wait_for_copy(user, model.seen.volumes[key])

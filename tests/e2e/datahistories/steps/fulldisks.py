@@ -21,7 +21,7 @@ RESERVED_PERCENTS = (30, 47, 47, 60)
 SPARSE_SIZE = "2Gi"  # too large to be reserved by default
 # Each file changes the metadata, so the journal has work that needs new blocks of the image.
 WRITE_FILES = (
-    "cd /data; for n in $(seq {} {}); do mkdir -p new/$n && echo $n >new/$n/row && sync new/$n/row || break; done"
+    "cd /data; for n in $(seq {} {}); do mkdir -p new/$n && echo $n >new/$n/row && sync new/$n/row || true; done"
 )
 SYNCED_FILES = 100
 
@@ -120,7 +120,7 @@ def reboot_while_full(user: History) -> None:
     assert cluster.start(key, sidecar={"priorityClassName": "system-node-critical"}), "the pod does not start"
     cluster.run_script(key, WRITE_FILES.format(1, SYNCED_FILES))
     cluster.disks[node].fill_completely()
-    cluster.run_script(key, WRITE_FILES.format(SYNCED_FILES + 1, 3000))
+    cluster.run_script(key, WRITE_FILES.format(SYNCED_FILES + 1, 4 * SYNCED_FILES) + "; sync -f . || true")
     if is_rebooted:
         user.world.power_off(node)
         cluster.disks[node].top_up()

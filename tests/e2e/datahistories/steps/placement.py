@@ -59,10 +59,17 @@ def _other_node(user: History, key: str) -> str:
     return node
 
 
+def _clear_directory(user: History, directory: str, node: str) -> bool:
+    """Erase an old copy, which could be another reason to refuse. Returns whether the directory is free."""
+    for copy in user.unclaimed(*volumes.UNCLAIMED):
+        if (copy.node, copy.directory) == (node, directory):
+            volumes.erase_copy(user, copy, f"volume delete {copy.name} --node {node}")
+    return all((copy.node, copy.directory) != (node, directory) for copy in user.model.seen.copies)
+
+
 def _judge_node(user: History, key: str, rule: Rule, output: str) -> None:
     """After exit code 0, the pod runs, or a warning names it."""
     node = user.model.seen.volumes[key].node
-    user.model.must_run.pop(key, None)
     if node in rule.allowed:
         user.model.require("cannot be scheduled" not in output, f"the pod can run on {node}, despite the warning")
         user.require_pod(key, f"its volume is on {node}")
@@ -76,7 +83,7 @@ def _move(user: History, key: str, rule: Rule) -> None:
     """Without `--to`, the move refuses unless the pod can follow."""
     model, target, is_named = user.model, _other_node(user, key), user.chance(0.3)
     volume = model.seen.volumes[key]
-    if any(copy.directory == volume.directory and copy.node == target for copy in model.seen.copies):
+    if not _clear_directory(user, volume.directory, target):
         return
     result = user.steer(f"volume move {key}" + f" --to {target}" * is_named, {key: volume.contents})
     if is_named or target in rule.allowed:
@@ -105,7 +112,7 @@ def _restore(user: History, key: str, rule: Rule) -> None:
 def _recover(user: History, key: str, rule: Rule) -> None:
     """A failover copy is always promoted. A backup is restored only if the pod can follow."""
     model, volume, target = user.model, user.model.seen.volumes[key], _other_node(user, key)
-    if any(copy.directory == volume.directory and copy.node == target for copy in model.seen.copies):
+    if not _clear_directory(user, volume.directory, target):
         return
     is_replicated = volume.storage_class in classes.WITH_FAILOVER and failover.failover_copy_of(user, volume)
     if is_replicated:
