@@ -17,4 +17,4 @@ def test_prometheus_takes_the_configuration_and_its_rules(tmp_path: Path) -> Non
     assert "{{" not in file.read_text()
     done = subprocess.run(["promtool", "check", "config", str(file)], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "3 rule files" in done.stdout
+    assert "4 rule files" in done.stdout

@@ -208,6 +208,7 @@ async def test_restoring_a_backup_mentions_the_trash_whatever_the_clocks_say(wor
     for year, claim_name, count in ((1970, "data", 2), (1970, "other", 1), (2999, "data", 2)):
         backup = Mock(objects=[], manifest=Manifest("id", "prod", f"{year}-01-01T00:00:00Z", "0"))
         backup.restic.snapshots.return_value = []
+        backup.restic.select.return_value = backup.restic.unscoped.select.return_value = []
         backup.restic.sizes.return_value = {}
         warnings: list[str] = []
         restorer = Restorer(Mock(client=world.client, backup=backup, progress=Mock(warn=warnings.append)), Mock())
