@@ -13,7 +13,6 @@ from typing import Final
 from steersman.client import AsyncClient
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
-from steersman.kubeconfig import server_of
 from steersman.types import KubeObject, Namespace, Node
 from steersman_cli.compose import _states
 from steersman_cli.compose.convert import Conversion
@@ -83,7 +82,7 @@ async def allowed_sysctls(client: AsyncClient, cluster: ClusterConfig, names: Co
 
 def _patterns_of(cluster: ClusterConfig, node: str) -> list[str]:
     """Read a node's --allowed-unsafe-sysctls. Raises OSError."""
-    url = f"{server_of(cluster)}/api/v1/nodes/{node}/proxy/configz"
+    url = f"{https.reachable_server(cluster)}/api/v1/nodes/{node}/proxy/configz"
     request = urllib.request.Request(url, headers=https.token_header(cluster))  # noqa: S310 - the cluster's own URL
     opener = urllib.request.build_opener(
         urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=https.tls_context(cluster))

@@ -21,7 +21,6 @@ from typing import Any
 from steersman import errors
 from steersman.config import ClusterConfig
 from steersman.deprecation import renamed
-from steersman.kubeconfig import server_of
 from steersman_cli.images import bases as image_bases
 from steersman_cli.images.localimage import LocalImage
 from steersman_cli.machine import debian
@@ -259,7 +258,7 @@ def _rootless_advice(subuid: Path = Path("/etc/subuid")) -> str:
 @contextmanager
 def buildah(cluster: ClusterConfig, program: str = "buildah") -> Iterator[Buildah]:
     """Set up buildah with the user's credentials for a cluster. Call `ensure` first to install it."""
-    server = server_of(cluster).removeprefix("https://").rstrip("/")
+    server = https.reachable_server(cluster).removeprefix("https://").rstrip("/")
     with tempfile.TemporaryDirectory(prefix="steer-image-", dir=scratch.scratch_directory()) as directory:
         certificates = Path(directory) / "certificates"
         certificates.mkdir()

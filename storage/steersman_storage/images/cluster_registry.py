@@ -25,7 +25,6 @@ from steersman import _skew, types
 from steersman.config import ClusterConfig
 from steersman.config import ConfigError as ConfigError  # noqa: PLC0414 - released programs import it from here
 from steersman.errors import ApiError
-from steersman.kubeconfig import server_of
 from steersman_common.cluster import versions
 from steersman_common.images import client, errors, manifests, namespaces, refusals, transport
 from steersman_common.images.reference import ImageNameError, Reference, parse
@@ -93,7 +92,7 @@ class ClusterRegistry:
         server_name = cluster.login.server_name if cluster.login else ""
         headers = https.token_header(cluster) | impersonation
         tls = https.tls_context(cluster)
-        return cls(server_of(cluster), tls, headers, server_name, cluster.image_namespace, cluster.namespace)
+        return cls(https.reachable_server(cluster), tls, headers, server_name, cluster.image_namespace, cluster.namespace)
 
     def __enter__(self) -> ClusterRegistry:
         return self
