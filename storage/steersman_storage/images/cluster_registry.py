@@ -92,7 +92,9 @@ class ClusterRegistry:
         server_name = cluster.login.server_name if cluster.login else ""
         headers = https.token_header(cluster) | impersonation
         tls = https.tls_context(cluster)
-        return cls(https.reachable_server(cluster), tls, headers, server_name, cluster.image_namespace, cluster.namespace)
+        return cls(
+            https.reachable_server(cluster), tls, headers, server_name, cluster.image_namespace, cluster.namespace
+        )
 
     def __enter__(self) -> ClusterRegistry:
         return self
