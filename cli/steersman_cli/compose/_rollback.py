@@ -187,6 +187,8 @@ class Release:
                 outcome.append(f"Service {name} was rolled back, but its previous release fails too: {second}")
                 continue
             await self._forget(name)
+            if not await self.waiter.wait_for_old_containers(name):  # they get requests until they have stopped
+                outcome.append(f"An old container of service {name} has not stopped yet: see `steer compose ps --all`")
             is_stopped = Service(self.trials[name].previous or {}, ()).is_stopped
             state = "is stopped again, with its previous release" if is_stopped else "runs its previous release again"
             outcome.append(f"Service {name} {state}")

@@ -15,6 +15,7 @@ from steersman_common.text import shell
 STARTED: Final = "service_started"
 HEALTHY: Final = "service_healthy"
 COMPLETED: Final = "service_completed_successfully"
+REMOVAL_S: Final = 10  # for a node to remove a pod whose grace period is over
 
 
 class StartError(Exception):
@@ -50,6 +51,20 @@ class Waiter:
             }
             if not conditions:
                 return
+            await asyncio.sleep(POLL_S)
+
+    async def wait_for_old_containers(self, name: str) -> bool:
+        """Wait until a service's deleted pods are gone. Return False if one outlasts its grace period."""
+        clock = asyncio.get_running_loop()
+        began = clock.time()
+        while True:
+            service = (await self._remover.services()).get(name)
+            pods = [container.pod for container in service.containers if container.pod.deleting] if service else []
+            if not pods:
+                return True
+            grace_s = max(pod.spec.termination_grace_period_seconds or 0 for pod in pods)
+            if clock.time() - began > grace_s + REMOVAL_S:
+                return False
             await asyncio.sleep(POLL_S)
 
     def meets(self, existing: dict[str, _states.Service], name: str, condition: str) -> bool:

@@ -26,6 +26,7 @@ def behavior(pod, _container, run):
         "crash": Behavior(run_s=0, exit_code=3),
         "late-crash": Behavior(run_s=8, exit_code=7),
         "one-crash": Behavior() if run else Behavior(run_s=60, exit_code=7),
+        "slow-to-stop": Behavior(ready=False, stop_s=8),
         "unhealthy": Behavior(ready=False),
     }.get(pod.metadata.annotations.get("version"), Behavior())
 
@@ -100,6 +101,15 @@ async def test_a_repeated_up_watches_an_unchecked_release_that_is_still_healthy(
     await releases.interrupted(web=service("late-crash"))
     assert "exited with code 7" in await releases.refused(web=service("late-crash"))
     assert await releases.versions() == ["1"]
+
+
+@simulated
+async def test_the_failed_release_has_stopped_when_up_reports_the_rollback(world):
+    releases = Releases(world)
+    await releases.up(web=service(1, "start-first"))
+    await releases.refused(web=service("slow-to-stop", "start-first"))
+    pods = (await releases.client.list("pods", "p")).items
+    assert [pod["metadata"]["annotations"]["version"] for pod in pods] == ["1"]
 
 
 @pytest.mark.parametrize("next_version", ["one-crash", "crash"])
