@@ -10,8 +10,10 @@ Every matching pod that has an IP address and has not finished is an endpoint. I
 While a silent node's pod is being replaced, clients get whichever pod can serve them (`steersman_common.pods.handover`):
 
 - A starting replacement is an endpoint only for the ports that it has opened.
-- With publishNotReadyAddresses, a superseded or deleted pod is no endpoint once another pod is ready. It would stay
-  listed for as long as its node is dead.
+- With publishNotReadyAddresses, a superseded pod is no endpoint once another pod is ready. It would stay listed for as
+  long as its node is dead.
+
+The same holds for any deleted pod of a Compose project, whose Services have that field only to reach unhealthy containers.
 
 A named target port is resolved for each pod, and pods with the same port numbers share slices.
 
@@ -41,7 +43,7 @@ from control.controllers.framework.controller import (
 )
 from control.controllers.framework.ownerreferences import controlled_by, controller_reference
 from control.controllers.network import topologyhints
-from control.views.kinds import NODE_NOT_READY, Pod
+from control.views.kinds import Pod
 from steersman import quantity
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, Patch, Plan, RecordEvent, Result
@@ -53,6 +55,7 @@ from steersman.types.apps import Endpoint, EndpointConditions, EndpointHints, En
 from steersman.types.core import ObjectReference
 from steersman_common.network.targetports import target_port
 from steersman_common.pods import failover, handover
+from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.wellknown import (
     CONTROL_PLANE_LABEL,
     HEADLESS_LABEL,
@@ -159,15 +162,12 @@ def _backends(view: View, now: dt.datetime, plan: Plan) -> list[tuple[Pod, tuple
             backends.append((pod, ports))
             has_ready_pod |= pod.ready and not pod.deleting and ports == all_ports
     if view.service.spec.publish_not_ready_addresses and has_ready_pod:
-        return [(pod, ports) for pod, ports in backends if not _is_replaced_on_lost_node(pod)]
+        return [(pod, ports) for pod, ports in backends if not _is_leaving(pod)]
     return backends
 
 
-def _is_replaced_on_lost_node(pod: Pod) -> bool:
-    """A pod with a DNS name of its own, such as a StatefulSet's, is not replaced while it exists."""
-    ready = pod.condition("Ready")
-    is_on_lost_node = ready is not None and ready.reason == NODE_NOT_READY
-    return failover.is_superseded(pod) or (pod.deleting and is_on_lost_node and not pod.spec.subdomain)
+def _is_leaving(pod: Pod) -> bool:
+    return failover.is_superseded(pod) or (pod.deleting and COMPOSE_PROJECT in pod.metadata.labels)
 
 
 def _usable_ports(

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from control.controllers.network.endpointslice import SLICE_MAX, TRIGGER_TIME, View, _endpoint_fields, reconcile
 from steersman._reconciliation.intents import Create, Patch
 from steersman.types import EndpointSlice, Service
+from steersman_common.pods.compose import COMPOSE_PROJECT
 
 CREATED = "2026-01-01T10:00:00Z"
 
@@ -67,13 +68,18 @@ def test_a_pod_that_was_ready_when_its_node_fell_silent_still_serves(backend: An
         assert (written["ready"], written["serving"]) == (False, serving)
 
 
-@pytest.mark.parametrize(("has_replacement", "expected"), [(True, ["p0002"]), (False, ["p0001"])])
-def test_a_deleted_pod_on_a_silent_node_is_published_only_until_another_is_ready(
-    backend, now, has_replacement, expected
+@pytest.mark.parametrize(
+    ("labels", "has_replacement", "expected"),
+    [
+        ({COMPOSE_PROJECT: "shop"}, True, ["p0002"]),
+        ({COMPOSE_PROJECT: "shop"}, False, ["p0001"]),
+        ({}, True, ["p0001", "p0002"]),
+    ],
+)
+def test_a_deleted_pod_of_a_compose_project_is_published_only_until_another_is_ready(
+    backend, now, labels, has_replacement, expected
 ):
-    conditions = [{"type": "Ready", "status": "False", "reason": "NodeNotReady"}]
-    deleted = {"deletionTimestamp": "2026-01-01T11:59:00Z"}
-    pods = [backend(1, meta=deleted, status={"conditions": conditions, "podIP": "10.0.0.1"})]
+    pods = [backend(1, meta={"deletionTimestamp": "2026-01-01T11:59:00Z"}, labels={"app": "web", **labels})]
     if has_replacement:
         pods.append(backend(2))
     (create,) = only(reconcile(View(service(publishNotReadyAddresses=True), tuple(pods), ()), now), Create)
