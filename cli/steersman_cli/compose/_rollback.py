@@ -187,7 +187,7 @@ class Release:
                 outcome.append(f"Service {name} was rolled back, but its previous release fails too: {second}")
                 continue
             await self._forget(name)
-            if not await self.waiter.wait_for_old_containers(name):  # they get requests until they have stopped
+            if not await self.waiter.wait_for_old_containers(name):  # open connections still reach them
                 outcome.append(f"An old container of service {name} has not stopped yet: see `steer compose ps --all`")
             is_stopped = Service(self.trials[name].previous or {}, ()).is_stopped
             state = "is stopped again, with its previous release" if is_stopped else "runs its previous release again"

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import Final
 
+from steersman.errors import ApiError
 from steersman_cli.compose import _states
 from steersman_cli.compose._removal import Remover
 from steersman_cli.compose._states import POLL_S
@@ -15,7 +16,7 @@ from steersman_common.text import shell
 STARTED: Final = "service_started"
 HEALTHY: Final = "service_healthy"
 COMPLETED: Final = "service_completed_successfully"
-REMOVAL_S: Final = 10  # for a node to remove a pod whose grace period is over
+STOPPING_S: Final = 15  # Compose's default grace period, and the pod's removal
 
 
 class StartError(Exception):
@@ -54,18 +55,15 @@ class Waiter:
             await asyncio.sleep(POLL_S)
 
     async def wait_for_old_containers(self, name: str) -> bool:
-        """Wait until a service's deleted pods are gone. Return False if one outlasts its grace period."""
-        clock = asyncio.get_running_loop()
-        began = clock.time()
-        while True:
-            service = (await self._remover.services()).get(name)
-            pods = [container.pod for container in service.containers if container.pod.deleting] if service else []
-            if not pods:
+        """Give a service's deleted pods some time to stop, and return whether they are known to be gone."""
+        with suppress(TimeoutError, ApiError):
+            async with asyncio.timeout(STOPPING_S):
+                while service := (await self._remover.services()).get(name):
+                    if not any(container.pod.deleting for container in service.containers):
+                        break
+                    await asyncio.sleep(POLL_S)
                 return True
-            grace_s = max(pod.spec.termination_grace_period_seconds or 0 for pod in pods)
-            if clock.time() - began > grace_s + REMOVAL_S:
-                return False
-            await asyncio.sleep(POLL_S)
+        return False
 
     def meets(self, existing: dict[str, _states.Service], name: str, condition: str) -> bool:
         """Whether a service meets a condition. Reports new reasons for a delay. Raises StartError."""
