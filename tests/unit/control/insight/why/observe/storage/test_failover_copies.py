@@ -124,3 +124,12 @@ def test_the_fix_of_a_held_claim_names_its_release_but_does_not_offer_to_run_it(
     assert "lacks files" in answer.cause
     assert f"steer annotate pvc data {HELD}-" in answer.fix
     assert not answer.command
+
+
+def test_releasing_another_hold_is_not_the_fix() -> None:
+    world, document = Scene(), claim("")
+    document["metadata"]["annotations"] = {HELD: "the nodes are being searched for newer copies"}
+    world.put(document)
+    answer = world.why("PersistentVolumeClaim", "data")
+    assert answer.code == "claim-held"
+    assert HELD not in answer.fix + answer.command
