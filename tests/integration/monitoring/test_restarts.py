@@ -6,7 +6,7 @@ A restarted Prometheus does not mark the series that have ended meanwhile, so qu
 import pytest
 
 from tests.integration.monitoring.cases import rules
-from tests.integration.monitoring.promtool import check, firing, health, scenario
+from tests.integration.monitoring.promtool import check, expect, firing, health, scenario
 
 pytestmark = pytest.mark.slow
 
@@ -28,3 +28,11 @@ def test_a_recorded_value_raises_no_alert(tmp_path):
     series = {f'alert:value{{alertname="{name}"}}': LAST_SAMPLE for name in names}
     assert "SteersmanRouteFailing" in names
     check(tmp_path, scenario(series, firing("150s")), every="15s")
+
+
+@pytest.mark.xfail(strict=True, reason="The summary reads the series ALERTS from before the restart")
+def test_an_alert_that_has_ended_raises_no_summary(tmp_path):
+    """A Prometheus that is recovered from a recent backup has the alerts of that time."""
+    ended = 'ALERTS{job="",alertname="KubeJobFailed",alertstate="firing",namespace="shop",object="job/a"}'
+    summaries = expect('ALERTS{alertname="SteersmanApplicationFailing"}', "2m", {})
+    check(tmp_path, scenario({**SCRAPED, ended: LAST_SAMPLE}, summaries), every="15s")
