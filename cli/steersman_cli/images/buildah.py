@@ -21,6 +21,7 @@ from typing import Any
 from steersman import errors
 from steersman.config import ClusterConfig
 from steersman.deprecation import renamed
+from steersman.kubeconfig import server_of as server_of  # noqa: PLC0414 - released programs import it from here
 from steersman_cli.images import bases as image_bases
 from steersman_cli.images.localimage import LocalImage
 from steersman_cli.machine import debian

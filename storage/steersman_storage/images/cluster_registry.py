@@ -25,6 +25,7 @@ from steersman import _skew, types
 from steersman.config import ClusterConfig
 from steersman.config import ConfigError as ConfigError  # noqa: PLC0414 - released programs import it from here
 from steersman.errors import ApiError
+from steersman.kubeconfig import server_of as server_of  # noqa: PLC0414 - released programs import it from here
 from steersman_common.cluster import versions
 from steersman_common.images import client, errors, manifests, namespaces, refusals, transport
 from steersman_common.images.reference import ImageNameError, Reference, parse
