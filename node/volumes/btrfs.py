@@ -44,6 +44,7 @@ DATA: Final = "data"
 BACKUP: Final = "backup"
 HISTORY: Final = "history.json"
 SECTOR_BYTES: Final = 4096
+MKFS_ATTEMPTS: Final = 3
 TOP_FLAGS: Final = mounts.MS_NOATIME | mounts.MS_NODEV | mounts.MS_NOSUID | mounts.MS_NOEXEC
 STREAM_END: Final = bytes.fromhex("00000000 1500 506cc99d")  # the last command of `btrfs send`: length, type, checksum
 MEBIBYTE: Final = 1 << 20
@@ -120,7 +121,16 @@ def capacity(image: Path) -> int:
 
 def make(image: Path) -> None:
     sizes = (f"--sectorsize={SECTOR_BYTES}", f"--nodesize={SECTOR_BYTES}")  # mixed block groups need them equal
-    run("mkfs.btrfs", "--quiet", "--nodiscard", "--mixed", "--data=single", "--metadata=single", *sizes, str(image))
+    options = ("--quiet", "--nodiscard", "--mixed", "--data=single", "--metadata=single", *sizes)
+    for attempt in range(1, MKFS_ATTEMPTS + 1):
+        try:
+            run("mkfs.btrfs", *options, str(image))
+        except OSError as error:
+            # It first examines every mounted loop device, and gives up if one of them is detached meanwhile.
+            if attempt == MKFS_ATTEMPTS or "cannot check mount status" not in str(error):
+                raise
+        else:
+            return
 
 
 def initialize(top: Path) -> None:
