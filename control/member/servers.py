@@ -12,6 +12,7 @@ from control.api.authentication.methods import openid_pages
 from control.api.cluster.authority import AuthorityHandlers
 from control.api.cluster.pod_ranges import PodRangeHandlers
 from control.api.cluster.users import UserHandlers
+from control.api.errors import as_api_errors
 from control.api.grpc import stream_access
 from control.api.grpc.credentials import CallerResolver
 from control.api.grpc.exchange import GrpcChain
@@ -166,7 +167,13 @@ def _router(parts: Parts) -> Router:
 
 
 async def _state_page(parts: Parts) -> tuple[str, bytes]:
-    """Return the object state metrics, from this member's copy of the store."""
+    """Return the object state metrics, from this member's copy of the store.
+
+    Raises ApiError if no leader confirms that the copy is current. Outdated state would end alerts, whereas a failed
+    scrape holds them.
+    """
+    with as_api_errors():
+        await parts.context.barrier.wait()
     return STATE_TYPE, await parts.state.page() + await parts.health.text()
 
 

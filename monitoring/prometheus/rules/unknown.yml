@@ -4,7 +4,7 @@
 # the last line of each rule in alerts.yml reads it. Pending alerts are not held, so missing data starts none: their timers
 # survive a minute without data, and then restart.
 #
-# - Prometheus reaches no member: all alerts are held.
+# - Prometheus reaches no member, or the one that it asks for the objects' state has no leader: all alerts are held.
 # - A member or an agent does not answer: the alerts about it are held until it answers, or is removed.
 # - A node fails: the alerts about its pods, their workloads and their claims are held until the workload is healthy on
 #   any node, or is deleted.

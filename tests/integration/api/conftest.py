@@ -38,6 +38,11 @@ class AskedMember(MemberProcess):
             return self.ask("/readyz")[0] == 200
         return False
 
+    def answers(self) -> bool:
+        with contextlib.suppress(OSError):
+            return self.ask("/version")[0] == 200
+        return False
+
     def tls(self, user: str = "") -> ssl.SSLContext:
         """A client's context, with a user's certificate or none."""
         tls = ssl.create_default_context(cafile=str(self.folder / "ca" / "ca.crt"))

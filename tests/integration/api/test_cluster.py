@@ -11,7 +11,7 @@ import pytest
 
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2
-from tests.support.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S, wait_until
 
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}
 
@@ -145,3 +145,29 @@ async def test_a_stopping_member_fails_no_write(three, stops_leader):
         await busy.wait()
         assert await asyncio.to_thread(stopping.end) == 0
         stopped.set()
+
+
+@pytest.mark.slow
+async def test_a_member_that_is_behind_exports_no_outdated_state(three):
+    """Outdated state would end the alerts about what the member has missed. A failed scrape holds them."""
+    behind, *others = three.members
+    name = three.namespace
+    ready = f'kube_node_status_condition{{node="{name}",condition="Ready",status="true"}}'
+    conditions = [{"type": "Ready", "status": "True"}]
+    async with three.client("admin", behind) as client:
+        node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}, "status": {"conditions": conditions}}
+        await client.create(node, timeout=PATIENCE_S)
+    assert f"{ready} 1" in behind.ask("/metrics/state", "admin")[1]
+
+    behind.end()
+    async with three.client("admin", *others) as client:
+        patch = {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
+        await client.patch("nodes", name, patch, subresource="status", timeout=PATIENCE_S)
+    for member in others:
+        member.end(signal.SIGKILL)
+    behind.start()
+    wait_until(behind.answers, three.logs)
+    assert behind.ask("/metrics/state", "admin")[0] == 503
+
+    three.start()
+    assert f"{ready} 0" in behind.ask("/metrics/state", "admin")[1]
