@@ -351,6 +351,12 @@ CHECKS: Final = {
             f"to keep a Service's addresses, run `steer annotate OBJECT {KUBE_VIP_IGNORE}=true`. If kube-vip serves only "
             'the API, set its variable svc_enable to "false"',
         ),
+        Check(
+            workloads.job_exit_codes,
+            "If a pod fails before its container starts, as in an eviction, the container gets the exit code 137. "
+            "These podFailurePolicy rules then match",
+            "if they should not, correct onExitCodes in the manifest, or put a rule for DisruptionTarget first",
+        ),
     ),
 }
 NAMES: Final = frozenset(check.name for checks in CHECKS.values() for check in checks)

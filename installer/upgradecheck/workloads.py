@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 from control.registry.kinds.pods import lifecycle
+from control.sessions.podstatus import STATUS_UNKNOWN
 from installer.upgradecheck.state import Affected, Cluster, label
 from node.pods import storage
 from steersman.document import Document
@@ -120,6 +121,18 @@ def _pod_of(workload: Document) -> Pod:
     template = {"metadata": {}} | copy.deepcopy(spec.get("template", workload))
     lifecycle.prepare(template)
     return Pod.from_dict(template)
+
+
+def job_exit_codes(cluster: Cluster) -> Iterator[Affected]:
+    """Find the Jobs and CronJobs whose failure policy matches the exit code of a container that never started."""
+    affected = set()
+    for document in _documents_of(cluster, ("jobs", "cronjobs")):
+        spec = document["spec"].get("jobTemplate", document)["spec"]
+        for rule in (spec.get("podFailurePolicy") or {}).get("rules") or ():
+            codes = rule.get("onExitCodes")
+            if codes and (STATUS_UNKNOWN["exitCode"] in codes["values"]) == (codes["operator"] == "In"):
+                affected.add(label(document["kind"], KubeObject.from_dict(document)))
+    return (Affected(workload.label) for workload in workloads(cluster) if workload.label in affected)
 
 
 def pod_os(cluster: Cluster) -> Iterator[Affected]:

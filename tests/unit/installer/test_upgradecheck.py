@@ -181,6 +181,23 @@ def test_claim_templates_with_owners_are_named():
     assert results(cluster) == {"claim-template-owners": "warning"}
 
 
+@pytest.mark.parametrize("kind", ["Job", "CronJob"])
+@pytest.mark.parametrize(
+    ("operator", "code", "is_named"), [("In", 137, True), ("In", 42, False), ("NotIn", 137, False), ("NotIn", 42, True)]
+)
+def test_failure_policies_that_match_an_unstarted_container_are_named(kind, operator, code, is_named):
+    rules = [
+        {"action": "Ignore", "onPodConditions": [{"type": "ConfigIssue"}]},
+        {"action": "FailJob", "onExitCodes": {"operator": operator, "values": [code]}},
+    ]
+    template = {"spec": {"restartPolicy": "Never", "containers": [{"name": "app", "image": "registry.lab/none"}]}}
+    job = {"podFailurePolicy": {"rules": rules}, "template": template}
+    spec = job if kind == "Job" else {"schedule": "@daily", "jobTemplate": {"spec": job}}
+    cluster = old_cluster({"kind": kind, "metadata": {"name": "report"}, "spec": spec})
+    cluster.versions = {Build((0, 8, 0))}
+    assert results(cluster) == ({"job-exit-codes": "warning"} if is_named else {})
+
+
 def shared_class(**parameters):
     return {"kind": "StorageClass", "metadata": {"name": "shared"}, "provisioner": local.PROVISIONER, **parameters}
 
