@@ -10,6 +10,9 @@ The file `room-for-snapshot` reserves space for the next snapshot, which is writ
 compacted even on a full disk.
 
 A snapshot from the leader is copied byte for byte to `incoming-INDEX-TERM`, so an interrupted transfer can resume.
+
+By default, a member writes a new snapshot after 100,000 entries, or 64 MiB of log, or half the size of the last
+snapshot if that is more. A small host or a quiet member writes it earlier, because the log is also held in memory.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The IPv6 ranges of a dual-stack cluster. They are stored under one key, which is written once."""
+"""The IPv6 ranges of a dual-stack cluster. They are stored under one key, which is written once.
+
+When a running cluster gains them, its agents reconnect, and each Node gets its second pod CIDR when it registers.
+"""
 
 from __future__ import annotations
 

@@ -6,6 +6,8 @@ A key stands for a manifest or blob of one repository. The leader never learns w
 Agents repeat their offers in each new session, and every ten minutes, so a new leader may not know the nodes of
 followers for that long. The tracker takes 4,096 keys from each node, and 100,000 in all. A source is named to ten nodes
 at once, so that it cannot be overloaded.
+
+The first node that asks for something new is told to use the registry, and later nodes are sent to that node.
 """
 
 from __future__ import annotations

@@ -14,6 +14,9 @@ Entries beyond the known commit index are kept: some of them were acknowledged, 
 whose client got an uncertain outcome may therefore turn out to have happened.
 
 Encrypted values are carried over as they are, without the keys.
+
+A restored cluster's ID is derived from the restore token, the list of members and the file's hash, so members that were
+given different files reject each other.
 """
 
 from __future__ import annotations

@@ -2,6 +2,12 @@
 
 Tests that need root run in their own PID and mount namespaces, so killing the check removes their servers. Lint, unit
 and simulation tests run without the capabilities to mount or to configure networks.
+
+With `--all --minutes`, no step starts after that time. Running steps finish, and failed ones still get their retry.
+With `--resume`, the steps that failed earlier run last.
+
+The soak starts with the suites whose last pass is oldest, and skips what has passed on the same content. It retries
+nothing, and a step that is unfinished at the time limit is no failure.
 """
 
 from __future__ import annotations

@@ -7,6 +7,8 @@ terminating object deletes the object.
 
 A request with a resourceVersion fails with a conflict if the object has changed since that version. Any other request
 is planned again on the newer state, so concurrent patches of different fields all succeed.
+
+Field ownership is computed before admission. Admission plug-ins run before policies and webhooks.
 """
 
 from __future__ import annotations

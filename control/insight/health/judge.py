@@ -18,7 +18,8 @@ Besides the obvious failures, an object is `wrong` in these cases:
 - Claim: no volume can match it, it is held, or its volume's node is down.
 
 A claim whose failover copy is missing or too old is `fine`, because its pods work. It has the reason
-`FailoverCopyBehind`, and an alert of its own.
+`FailoverCopyBehind`, and an alert of its own. It is `wrong` only with evidence that writes hang, which the copy's node
+reports.
 
 A Service without pods is `unknown` with the reason `Unused`, and a NetworkPolicy may close a Service, unless something
 needs that Service. A Service is needed if it is a NodePort or LoadBalancer, or if an Ingress, a route, or a pod's

@@ -2,6 +2,8 @@
 
 A record is not an object, so no client can write it. It holds names, times and reasons, and never a message, a log line
 or the value of a field. Every part has a bounded size. Add fields only with a default: older members ignore them.
+
+A record has its namespace's UID, and readers ignore those with another.
 """
 
 from __future__ import annotations

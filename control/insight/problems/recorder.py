@@ -5,6 +5,8 @@ nothing. The pauses between two looks grow with the bytes that a look has read, 
 A failure during a pause is not missed: the write that reported it is judged later, in the history.
 
 Judging runs in a thread, and reads the store through the event loop.
+
+After a rollback and the next upgrade, the leader deletes the records that have become obsolete meanwhile.
 """
 
 from __future__ import annotations

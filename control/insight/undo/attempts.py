@@ -1,6 +1,9 @@
 """Decides which change an undo request refers to, and finds an earlier undo of that change that was interrupted.
 
 A change is the writes of one user command. It is identified by the revision of its first write.
+
+The CRDs and the namespace that Helm creates before a release, and the old revisions that it prunes, are separate
+changes.
 """
 
 from __future__ import annotations

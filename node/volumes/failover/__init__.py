@@ -10,4 +10,6 @@ copies.py       stores a failover copy on this node, and turns it into a volume 
 streams.py      applies a stream to a copy's image, within the free space of its disk
 silence.py      decides what to report about a volume's node that does not answer
 receiver.py     keeps this node's copies up to date
+
+The data never passes through the control plane, and a round writes nothing to the store.
 """

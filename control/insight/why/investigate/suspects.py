@@ -1,4 +1,7 @@
-"""Ranks the recent changes to related objects, by how likely each is to have caused a problem."""
+"""Ranks the recent changes to related objects, by how likely each is to have caused a problem.
+
+A change after the trouble began, such as an attempted repair, is no suspect.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Checks what a failing program needs: the Services that it names or looks up, its rights, and its values."""
+"""Checks what a failing program needs: the Services that it names or looks up, its rights, and its values.
+
+`failed-lookups` is a problem if the lookups continue after the pod's start-up, and the name nearly matches a Service,
+belongs to a deleted Service, or exists in another namespace. Other failing lookups are a note, unless the pod also
+keeps logging them as errors.
+"""
 
 from __future__ import annotations
 
