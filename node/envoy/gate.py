@@ -2,6 +2,7 @@
 
 Envoy sends a few headers, and keeps the request. It reads no more of a body than fits into its buffers, and cancels the
 call if the client leaves. No request passes through the agent, so the gate cannot repeat or truncate one.
+A pod may still see the beginning of a large upload that its client has abandoned, as an aborted request.
 """
 
 from __future__ import annotations

@@ -7,6 +7,7 @@ decides the backend's `Phase`. Two mechanisms hold requests:
   the agent, and is therefore configured only while no pod is ready.
 - Retries catch the requests that arrive after a pod has gone, and before the agent knows. They repeat only what no pod
   has received. Envoy does not retry in a cluster without endpoints, so the cluster gets one that refuses connections.
+  They last about as long as the limit. A route with its own retry settings makes only its own number of attempts.
 
 The gate is in the route's own filter chain, which runs after logins, allow lists and rate limits.
 """

@@ -1,6 +1,7 @@
 """Finds containers that write to their image's VOLUME while a claim, mounted elsewhere, stays empty.
 
 A VOLUME without a mount is deleted with its container. Its owner has asked for a claim, and so expects the data to last.
+Temporary directories are exempt. With `subPathExpr`, the whole claim must be empty.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 Each host gets an Ingress and a certificate of its own, so that a host which is refused or has no DNS record affects no
 other. The Ingresses lead to a second Service, which has only the ready pods.
 
+The Ingresses hold requests. After `stop`, requests get 503 at once, but with `mode: global` only when the limit is over.
+
 What we cannot publish exactly as the file asks is not published at all.
 """
 

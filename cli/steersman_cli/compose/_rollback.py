@@ -2,6 +2,9 @@
 
 Such a service is on trial from its update until it has been healthy for `update_config.monitor`. Its workload records
 the last release that passed, so that an `up` after an interrupted one still knows where to go back to.
+
+If all new containers are lost during the trial, as with their node, its time starts again. An `up` that is killed
+leaves the image tags at the new images.
 """
 
 from __future__ import annotations
