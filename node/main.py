@@ -193,7 +193,7 @@ def main() -> None:
 @click.option(
     "--envoy-path",
     type=click.Path(path_type=Path),
-    help="Envoy binary to run instead of the bundled one. Its checksum is not verified. A running Envoy is not replaced.",
+    help="Envoy binary to run instead of the bundled one. Its checksum is not verified.",
 )
 @click.option(
     "--proxy-mode",
