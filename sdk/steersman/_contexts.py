@@ -10,8 +10,6 @@ import atexit
 import base64
 import json
 import os
-import shutil
-import tempfile
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
@@ -242,6 +240,9 @@ def _in_memory(content: bytes) -> Path:
         descriptor = os.memfd_create("kubeconfig")
         os.write(descriptor, content)
         return _DESCRIPTORS / str(descriptor)
+    import shutil  # noqa: PLC0415 - slow to import, and Linux needs neither
+    import tempfile  # noqa: PLC0415
+
     directory = Path(tempfile.mkdtemp(prefix="steer-"))  # only its owner can enter it
     atexit.register(shutil.rmtree, directory, ignore_errors=True)
     (directory / _TEMPORARY_NAME).write_bytes(content)

@@ -1,13 +1,9 @@
-"""Decodes responses as views, models or documents, and guards against writes that would lose fields.
-
-A view (`steersman.types`) declares only some of an object's fields. Its origin is the JSON that it was decoded from,
-which supplies the other fields when the view is written back. Models and documents (dictionaries) are complete.
-"""
+"""Encodes views, models and documents, and guards against writes that would lose fields (see `_decoding`)."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -17,23 +13,6 @@ from steersman.types._origin import Origin
 from steersman.types.meta import KubeObject
 
 Typed = KubeObject | Resource
-T = TypeVar("T")
-
-
-def decode(kind: type[Any] | str, json: bytes, lossless: bool) -> Any:
-    """Decode an object. With `lossless`, a view keeps the JSON, so that it can be written back whole."""
-    if isinstance(kind, str):
-        return msgspec.json.decode(json)
-    return with_origin(kind.decode(json), json) if lossless else kind.decode(json)
-
-
-def decode_all(kind: type[Typed] | str, json: bytes, lossless: bool) -> tuple[Any, ...]:
-    """Decode a JSON array as `decode` does."""
-    if isinstance(kind, str):
-        return tuple(msgspec.json.decode(json))
-    if lossless and issubclass(kind, KubeObject):
-        return tuple(decode(kind, bytes(item), lossless) for item in msgspec.json.decode(json, type=list[msgspec.Raw]))
-    return kind.decode_all(json)
 
 
 def encode_json(value: Any) -> bytes:
@@ -60,11 +39,6 @@ def lacks_origin(obj: object) -> bool:
     if not isinstance(obj, KubeObject) or isinstance(obj._origin, Origin):  # noqa: SLF001
         return False
     return bool(obj.uid or obj.metadata.resource_version)
-
-
-def with_origin(obj: T, json: bytes) -> T:
-    """Return a view that takes its undeclared fields from `json`. Other objects are complete already."""
-    return msgspec.structs.replace(obj, _origin=Origin(json)) if isinstance(obj, KubeObject) else obj
 
 
 def may_drop_items(patch: Any) -> bool:

@@ -18,7 +18,8 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Generic, Self, TypeVar
 
 from steersman._client.watches import RESUME_BACKOFF_S, Backoff  # noqa: F401 - a released name
-from steersman._objects import Typed, decode
+from steersman._decoding import decode
+from steersman._objects import Typed
 from steersman._timeouts import time_limit
 from steersman.client import AsyncClient
 from steersman.clock import Entropy, SystemEntropy

@@ -20,8 +20,8 @@ from pathlib import Path
 from typing import Self
 
 from steersman import config
-from steersman._client.base import adopt_methods, encode, type_of
-from steersman._client.batches import PatchFormat, Propagation
+from steersman._client.base import adopt_methods, type_of
+from steersman._client.batches import PatchFormat, Propagation, encode
 from steersman._client.cluster import Cluster
 from steersman._client.containers import Containers
 from steersman._client.insight import Insight

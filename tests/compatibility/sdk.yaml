@@ -64,7 +64,7 @@ steersman.cache.KubeObject: steersman.types.meta.KubeObject
 steersman.cache.RESUME_BACKOFF_S: value
 steersman.cache.Selector: steersman.selectors.Selector
 steersman.cache.SystemEntropy: steersman.clock.SystemEntropy
-steersman.cache.decode: steersman._objects.decode
+steersman.cache.decode: steersman._decoding.decode
 steersman.cache.renamed_parameters: steersman.deprecation.renamed_parameters
 steersman.cache.time_limit: steersman._timeouts.time_limit
 steersman.cancellation: module

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 
 import click
@@ -15,6 +14,8 @@ class Kustomization(str):
 
     def build(self) -> bytes:
         """Return the manifests. The program prints its own warnings and errors. Raises click.ClickException."""
+        import shutil  # noqa: PLC0415 - slow to import, and every command with -f loads this module
+
         for name, verb in (("kustomize", "build"), ("kubectl", "kustomize")):
             if program := shutil.which(name):
                 result = subprocess.run([program, verb, "--", self], stdout=subprocess.PIPE, check=False)

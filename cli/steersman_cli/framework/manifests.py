@@ -13,13 +13,11 @@ from typing import Any, Final
 import click
 
 from steersman._client.reads import Reads
-from steersman.manifests import flattened, parsed_text
 from steersman.texts import SIZE_LIMIT, decoded, read_text
 from steersman_cli.framework.kustomize import Kustomization
 from steersman_cli.framework.options import F
 from steersman_cli.framework.output import print_warnings
 from steersman_cli.framework.session import Session, Target
-from steersman_common.transport import networkerrors
 
 URL_TIMEOUT_S: Final = 30.0  # how long the server of a manifest URL may take to answer
 INSTALL_CRDS_HINT: Final = "\nensure CRDs are installed first"
@@ -88,7 +86,7 @@ def read_manifests(files: Sequence[str], *, recursive: bool = False, selector: s
         raise click.ClickException(f"no objects passed to {click.get_current_context().command.name}")
     if not selector:
         return manifests
-    from steersman import selectors  # noqa: PLC0415 - loads the views, which most commands do not need
+    from steersman import selectors  # noqa: PLC0415 - only for -f with a selector
 
     labels = selectors.parse(selector)
     return [each for each in manifests if labels.matches((each.document.get("metadata") or {}).get("labels") or {})]
@@ -125,6 +123,8 @@ def _fetched(url: str) -> str:
     from urllib.error import HTTPError  # noqa: PLC0415
     from urllib.request import urlopen  # noqa: PLC0415
 
+    from steersman_common.transport import networkerrors  # noqa: PLC0415
+
     try:
         with urlopen(url, timeout=URL_TIMEOUT_S) as answer:  # noqa: S310 - the caller passes only http and https
             return _decoded(url, answer.read(SIZE_LIMIT + 1))
@@ -155,6 +155,7 @@ def _decoded(source: str, data: bytes) -> str:
 def parse_manifests(source: str, text: str) -> Iterable[Manifest]:
     """The objects in a manifest's text. Raises click.ClickException."""
     from steersman._manifestfiles import check_has_type, is_kustomization  # noqa: PLC0415 - only for commands with -f
+    from steersman.manifests import flattened, parsed_text  # noqa: PLC0415
 
     duplicate_keys: list[str] = []
     with _naming_source(source):

@@ -12,12 +12,7 @@ from collections.abc import (
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
-from steersman._objects import (
-    Typed,
-    decode,
-    decode_all,
-    encode_json,
-)
+from steersman._decoding import decode, decode_all
 from steersman.clock import Entropy, SystemEntropy
 from steersman.document import Document
 from steersman.transport import Transport
@@ -25,6 +20,8 @@ from steersman.v1 import objects_pb2 as pb
 
 if TYPE_CHECKING:
     from typing_extensions import TypeVar
+
+    from steersman._objects import Typed
 
     # In `kind: type[K] | str`, a string leaves K unsolved, so the result is a Document.
     K = TypeVar("K", bound=Typed | Document, default=Document)
@@ -53,11 +50,6 @@ def type_of(kind: Kind) -> pb.Type:
     api_version, _, name = kind.rpartition("/")
     # The server takes an exact Kind first, and otherwise resolves the resource.
     return pb.Type(api_version=api_version, kind=name if api_version and name[:1].isupper() else "", resource=name)
-
-
-def encode(obj: Typed | Document) -> bytes:
-    """Encode an object as JSON."""
-    return obj.encode() if isinstance(obj, Typed) else encode_json(obj)
 
 
 def warn_caller(message: str) -> None:

@@ -8,7 +8,7 @@ from collections.abc import (
 )
 from typing import Any, Literal
 
-from steersman._client.base import ClientBase, Kind, encode, type_of
+from steersman._client.base import ClientBase, Kind, type_of
 from steersman._client.results import WriteResult, write_result
 from steersman._objects import (
     Typed,
@@ -42,6 +42,11 @@ _BATCH_FIELD: dict[type, str] = {
     pb.DeleteRequest: "delete",
     pb.ApplyRequest: "apply",
 }
+
+
+def encode(obj: Typed | Document) -> bytes:
+    """Encode an object as JSON."""
+    return obj.encode() if isinstance(obj, Typed) else encode_json(obj)
 
 
 class Batches(ClientBase):

@@ -16,14 +16,13 @@ from typing import Any, Final, cast
 
 import msgspec
 
-from steersman import selectors
 from steersman._client.base import ClientBase, K, Kind, Labels, type_of
 from steersman._client.iteration import Batched
 from steersman._client.results import ObjectList, WatchEvent
 from steersman._client.watches import resumed_watch, with_simulated_timeout
 from steersman.document import Document
-from steersman.models._base import Resource
 from steersman.transport import DEFAULT_TIMEOUT_S
+from steersman.types.meta import KubeObject
 from steersman.v1 import objects_pb2 as pb
 
 _EVENT_TYPES: Final = {number: name for name, number in pb.WatchEvent.Kind.items()}
@@ -131,10 +130,14 @@ class Reads(ClientBase):
         # A selector that is passed as the namespace would silently match nothing.
         if self.lossless and namespace and "=" in namespace:
             raise ValueError(f"{namespace!r} is not a namespace: to select by labels, pass labels={namespace!r}")
-        return str(selectors.from_labels(labels)) if isinstance(labels, Mapping) else labels
+        if not isinstance(labels, Mapping):
+            return labels
+        from steersman import selectors  # noqa: PLC0415 - commands pass a string, and start sooner without it
+
+        return str(selectors.from_labels(labels))
 
     def _events(self, kind: Kind, events: Iterable[pb.WatchEvent]) -> Iterator[WatchEvent[Any]]:
-        is_model = isinstance(kind, type) and issubclass(kind, Resource)
+        is_model = isinstance(kind, type) and not issubclass(kind, KubeObject)
         decode = cast(Any, kind).decode if is_model else partial(self._decode, kind)
         for event in events:
             obj = event.object

@@ -19,20 +19,19 @@ from typing import Any, Literal, overload
 
 import msgspec
 
-from steersman._client.base import K, Kind, call_back, encode, type_of, warn_caller
-from steersman._client.batches import Batches, PatchFormat, Propagation
+from steersman._client.base import K, Kind, call_back, type_of, warn_caller
+from steersman._client.batches import Batches, PatchFormat, Propagation, encode
 from steersman._client.conflicts import ConflictRetries
 from steersman._client.results import WriteResult, write_result
 from steersman._client.rollouts import has_rollouts
 from steersman._client.waits import UNSET_TIMEOUT, Waits, wait_timeout
+from steersman._decoding import decode, with_origin
 from steersman._manifestfiles import read_objects
 from steersman._objects import (
     Typed,
-    decode,
     dropped_items_warning,
     lacks_origin,
     may_drop_items,
-    with_origin,
 )
 from steersman.document import Document
 from steersman.errors import ApiError

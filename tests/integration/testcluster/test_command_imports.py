@@ -29,6 +29,7 @@ from steersman_cli.__main__ import main
 main()
 """
 SLOW_LIBRARIES = {"asyncio", "google.protobuf", "grpc", "importlib.metadata", "msgspec", "yaml"}
+UNUSED_BY_READS = {"steersman.client", "steersman.models", "steersman.selectors", "steersman.types.apps"}
 
 
 def imports_of(line: str, directory: Path, **variables: str) -> set[str]:
@@ -71,11 +72,11 @@ def test_completion_of_commands_and_flags_imports_no_command(typed: str, tmp_pat
 
 
 @pytest.mark.sample(1)
-@pytest.mark.parametrize(("line", "own_limit"), [("get pods", 75), ("describe pod web", 89), ("logs web", 76)])
+@pytest.mark.parametrize(("line", "own_limit"), [("get pods", 63), ("describe pod web", 74), ("logs web", 68)])
 def test_reading_commands_import_only_the_reading_part_of_the_client(
     line: str, own_limit: int, kubeconfig: Path, tmp_path: Path
 ) -> None:
     modules = imports_of(f"--kubeconfig {kubeconfig} {line}", tmp_path)
 
-    assert not modules & {"steersman.client", "steersman.types.apps"}
-    check_counts(modules, own_limit=own_limit, total_limit=own_limit + 265)
+    assert not modules & UNUSED_BY_READS
+    check_counts(modules, own_limit=own_limit, total_limit=own_limit + 258)

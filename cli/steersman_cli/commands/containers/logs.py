@@ -7,7 +7,6 @@ from typing import Any
 
 import click
 
-from steersman import selectors
 from steersman._client.reads import Reads
 from steersman.errors import ApiError
 from steersman.types.core import Pod, Service
@@ -141,6 +140,8 @@ def _has_restarted(pod: Pod, options: dict[str, Any]) -> bool:
 async def _for_service(client: Reads, search: KeptLogsRequest, subject: Subject) -> KeptLogsRequest:
     """Add a Service's selector to a search, because a Service owns no pods. Raises ApiError, ClickException."""
     if subject is not None and subject[0].info.kind == "Service":
+        from steersman import selectors  # noqa: PLC0415 - only Services need it
+
         service = await client.get(Service, subject[1], search.namespace)
         if not service.spec.selector:
             raise click.ClickException(f"service/{service.name} selects no pods: specify a pod instead")

@@ -8,8 +8,8 @@ from typing import Final
 
 import click
 
-from steersman._client.pods import selected_pods
 from steersman._client.reads import Reads
+from steersman.document import Document
 from steersman.types.core import Pod
 from steersman_cli.framework.session import Session, Target, label_of, namespace_for, targets
 from steersman_cli.framework.units import duration_option
@@ -37,7 +37,7 @@ async def pods_of(session: Session, client: Reads, target: Target, name: str, ti
     loop = asyncio.get_running_loop()
     deadline = loop.time() + timeout
     while True:
-        pods = [await client.get(Pod, name, namespace)] if workload is None else await selected_pods(client, workload)
+        pods = [await client.get(Pod, name, namespace)] if workload is None else await _selected_pods(client, workload)
         has_started = any(pod.status.phase != "Pending" for pod in pods)
         if has_started or loop.time() >= deadline or not await client.pause(POLL_S):
             break
@@ -53,10 +53,16 @@ async def pods_of_cron_job(session: Session, client: Reads, target: Target, name
     pods = []
     for job in await client.list("jobs.batch", namespace):
         if any(owner["uid"] == uid for owner in job["metadata"].get("ownerReferences", ())):
-            pods += await selected_pods(client, job)
+            pods += await _selected_pods(client, job)
     if not pods:
         raise NoPodsError(target, name, uid)
     return sorted(pods, key=lambda pod: pod.metadata.creation_timestamp or "", reverse=True)
+
+
+async def _selected_pods(client: Reads, owner: Document) -> list[Pod]:
+    from steersman._client.pods import selected_pods  # noqa: PLC0415 - loads the models, which a pod's name does not need
+
+    return await selected_pods(client, owner)
 
 
 async def pod_target(session: Session, client: Reads, words: Sequence[str]) -> tuple[Target, str]:

@@ -10,7 +10,8 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from steersman._objects import decode, encode_json
+from steersman._decoding import decode
+from steersman._objects import encode_json
 from steersman.types import ObjectMeta, Pod
 from steersman.types.core import Container
 

@@ -8,14 +8,13 @@ from __future__ import annotations
 import datetime as dt
 from typing import Final
 
-from steersman import selectors
 from steersman._client.reads import Reads
 from steersman.clock import SystemClock
 from steersman.document import Document
 from steersman.errors import ApiError
+from steersman.types.meta import LabelSelector
 from steersman_cli.commands.objects.descriptions.autoscalers import describe_autoscaler
 from steersman_cli.commands.objects.descriptions.claims import describe_claim
-from steersman_cli.commands.objects.descriptions.nodes import describe_node
 from steersman_cli.commands.objects.descriptions.page import Page, age_of, generic_lines, header, label_lines
 from steersman_cli.commands.objects.descriptions.pods import describe_pod
 from steersman_cli.commands.objects.descriptions.workloads import (
@@ -116,6 +115,8 @@ async def description(client: Reads, document: Document, *, show_events: bool = 
         case "Pod":
             describe_pod(page, document, now)
         case "Node":
+            from steersman_cli.commands.objects.descriptions.nodes import describe_node  # noqa: PLC0415 - loads the views
+
             pods = await client.list("v1/Pod", "", fields=f"spec.nodeName={meta['name']}")
             describe_node(page, document, list(pods.items), now)
         case "Deployment":
@@ -158,7 +159,7 @@ def _claims(pod: Document) -> set[str]:
 
 
 def _selector_query(document: Document) -> str:
-    from steersman.types.meta import LabelSelector  # noqa: PLC0415 - only workloads need it
+    from steersman import selectors  # noqa: PLC0415 - only workloads need it
 
     selector = document["spec"].get("selector") or {}
     if document["kind"] == "ReplicationController":
