@@ -160,7 +160,7 @@ class Parts:
             self.sleep,
         )
         self.wake_reporter = WakeReporter(self.data_plane.envoy.awaited_services, self.control.send, self.sleep)
-        self.data_plane.envoy.wake = lambda _route: self.wake_reporter.request_waits()
+        self.data_plane.envoy.wake = self.wake_reporter.request_waits
         self.network_health = NetworkHealth(
             self.config.name,
             self.data_plane.network.self_test,

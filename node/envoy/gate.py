@@ -45,7 +45,7 @@ class Gate(external_processor_pb2_grpc.ExternalProcessorServicer):
     """The gate's server.
 
     Args:
-        wake: is called with the route's name whenever a visitor's request starts to wait.
+        wake: is called whenever a visitor's request starts to wait.
         envoy_memory: returns the bytes that Envoy has allocated.
     """
 
@@ -53,7 +53,7 @@ class Gate(external_processor_pb2_grpc.ExternalProcessorServicer):
         self,
         availability: Availability,
         waiting: WaitingRequests,
-        wake: Callable[[str], None],
+        wake: Callable[[], None],
         clock: Clock,
         envoy_memory: Callable[[], Awaitable[int]],
     ) -> None:
@@ -121,7 +121,7 @@ class Gate(external_processor_pb2_grpc.ExternalProcessorServicer):
             self._streams.watch(route, decision)
         with self._waiting.admitted(route, service, size or 0, is_monitor=is_monitor):
             if not is_monitor:
-                self._wake(route)
+                self._wake()
             try:
                 async with asyncio.timeout(float(metadata[holding.SECONDS_KEY])):
                     return await decision

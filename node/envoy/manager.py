@@ -58,7 +58,7 @@ class EnvoyManager:
         member: returns this node's mesh settings, or None if it is not in the mesh.
         on_mesh: called when `serves_mesh` changes.
         on_ports: called when `open_ports` changes.
-        wake: called with the name of a route whenever a visitor's request starts to wait for its pod.
+        wake: called whenever a visitor's request starts to wait for its pod.
 
     Attributes:
         serves_mesh: whether Envoy takes the connections of the mesh's clients.
@@ -82,7 +82,7 @@ class EnvoyManager:
         member: Callable[[], Member | None] = _do_nothing,
         on_mesh: Callable[[], None] = _do_nothing,
         on_ports: Callable[[], None] = _do_nothing,
-        wake: Callable[[str], None] = lambda _route: None,
+        wake: Callable[[], None] = _do_nothing,
     ) -> None:
         self.wake = wake
         self._waiting = WaitingRequests()

@@ -57,7 +57,7 @@ class ConfigurationServer:
         warn_owner: records an event about the object that a route comes from.
         is_current: returns whether the Envoy with this name is the one that takes new connections.
         waiting: counts the requests that wait for a pod.
-        wake: is called with the name of a route whenever one of its requests starts to wait.
+        wake: is called whenever a visitor's request starts to wait.
         envoy_memory: returns the bytes that Envoy has allocated.
     """
 
@@ -74,7 +74,7 @@ class ConfigurationServer:
         warn_owner: WarnOwner = ignore_warning,
         is_current: Callable[[str], bool] = lambda _name: True,
         waiting: WaitingRequests | None = None,
-        wake: Callable[[str], None] = lambda _route: None,
+        wake: Callable[[], None] = lambda: None,
         envoy_memory: Callable[[], Awaitable[int]] = _no_envoy,
     ) -> None:
         self._waiting = waiting or WaitingRequests()

@@ -38,14 +38,14 @@ class Node:
         ports: where the ports 80 and 443 of an Ingress are reached here.
         events: reasons and messages of the node's events.
         warned: the other objects that got an event.
-        woken: the route of each request that started to wait for a pod.
+        wakes: how many requests have started to wait for a pod.
     """
 
     def __init__(self, folder: Path) -> None:
         self.ports = dict(zip((80, 443), free_ports(2), strict=True))
         self.events: list[tuple[str, str]] = []
         self.warned: list[Mapping[str, str]] = []
-        self.woken: list[str] = []
+        self.wakes = 0
         self.assignments = Assignments()
         self.assignments.synced = True
         self._folder = folder
@@ -63,9 +63,12 @@ class Node:
             tell,
             warn_owner=lambda owner, *_: self.warned.append(owner),
             program=program,
-            wake=self.woken.append,
+            wake=self._count_wake,
         )
         self._task = asyncio.create_task(self.proxy.run())
+
+    def _count_wake(self) -> None:
+        self.wakes += 1
 
     async def stop(self) -> None:
         """End the agent, and leave Envoy alone."""

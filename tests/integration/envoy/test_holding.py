@@ -44,7 +44,7 @@ async def test_request_waits_for_the_first_pod(site: Site) -> None:
     await site.serve(held())
     request = site.send()
     await site.until_waiting(1)
-    assert site.node.woken == [SITE]
+    assert site.node.wakes == 1
     assert site.node.proxy.awaited_services() == {"default/web"}
     assert await site.metric(WAITING_METRIC) == 1
     await site.start_pod()
@@ -191,7 +191,7 @@ async def test_waiting_upload_survives_a_restart_of_the_agent(site: Site) -> Non
     meanwhile = site.send("/meanwhile")
     site.node.start()
     await site.until_waiting(2)
-    assert site.node.woken == [SITE] * 3
+    assert site.node.wakes == 3
     await site.start_pod()
     assert await request == (200, digest(body), None)
     assert (await meanwhile).status == 200
@@ -228,7 +228,7 @@ async def test_only_the_share_of_the_backend_without_pods_waits(site: Site) -> N
     def answered() -> int:
         return sum(request.done() for request in requests)
 
-    await until(lambda: answered() + len(site.node.woken) == len(requests), "each request is answered or waits")
+    await until(lambda: answered() + site.node.wakes == len(requests), "each request is answered or waits")
     early = answered()
     assert 0 < early < len(requests)
     await site.start_pod()

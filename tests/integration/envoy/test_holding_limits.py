@@ -19,7 +19,7 @@ from steersman.types.proxy import ASLEEP, STOPPED
 from steersman_common.network.proxymetrics import REQUESTS_METRIC
 from steersman_common.nodes.inspections import Url
 from tests.integration.envoy.conftest import Node
-from tests.integration.envoy.heldroutes import SITE, Site, digest, held, site_on
+from tests.integration.envoy.heldroutes import Site, digest, held, site_on
 from tests.support.patience import until
 from tests.unit.control.ingress.asking import ingress, rule
 
@@ -41,7 +41,7 @@ async def test_requests_fail_at_once_after_the_limit(site: Site) -> None:
     assert await request == (503, "no healthy upstream: no pod became ready in time", "5")
     await site.until_gate(is_on=False)
     assert await site.send() == (503, "no healthy upstream", "5")
-    assert site.node.woken == [SITE]
+    assert site.node.wakes == 1
     assert await site.refused("timeout") == 1
 
 
@@ -149,7 +149,7 @@ async def test_streams_that_fill_the_memory_are_refused(site: Site, monkeypatch)
         while not await site.refused("memory"):
             assert len(calls) < 30
             calls.append(upload(bytes(4 * MIB)))
-            await until(lambda: len(site.node.woken) == len(calls) + 1)
+            await until(lambda: site.node.wakes == len(calls) + 1)
             await asyncio.wait([asyncio.ensure_future(calls[0].code())], timeout=MEASURE_PERIOD_S)
         assert await calls[0].code() == grpc.StatusCode.UNAVAILABLE
         assert await calls[0].details() == "no healthy upstream: too many uploads are waiting"
@@ -163,7 +163,7 @@ async def test_flood_is_refused_without_calling_the_agent(site: Site, monkeypatc
     monkeypatch.setattr(holding, "GATE_CALLS_PER_S", 1)
     await site.serve(held(name="site.v2"))
     flood = [site.send() for _ in range(50)]
-    await until(lambda: sum(request.done() for request in flood) + len(site.node.woken) == len(flood))
+    await until(lambda: sum(request.done() for request in flood) + site.node.wakes == len(flood))
     refused = [request.result() for request in flood if request.done()]
     assert {(answer.status, answer.retry_after) for answer in refused} == {(503, "5")}
     assert await site.metric(waiting.HOLD_REFUSED_METRIC, ingress="site.v2", reason="rate") == len(refused)
@@ -184,7 +184,7 @@ async def test_refused_visitor_neither_waits_nor_wakes(site: Site, annotations: 
     await site.serve(held(**annotations), workload=ASLEEP)
     answer = await site.send(body=b"order")
     assert (answer.status, answer.retry_after) == (status, None)
-    assert site.node.woken == []
+    assert site.node.wakes == 0
 
 
 @pytest.mark.parametrize("limit", [{"limit_connections": 2}, {"limit_rpm": 1, "limit_burst_multiplier": 1}])
@@ -193,7 +193,7 @@ async def test_limits_of_a_client_apply_before_the_wait(site: Site, limit: dict[
     admitted = [site.send(), site.send()]
     await site.until_waiting(2)
     assert (await site.send()).status == 503
-    assert site.node.woken == [SITE] * 2
+    assert site.node.wakes == 2
     active = await site.node.proxy.process.ask(r"/stats?filter=^cluster\.agent\.upstream_rq_active$")
     assert active == b"cluster.agent.upstream_rq_active: 1\n", "only xDS uses the agent's cluster"
     await site.start_pod()
@@ -204,14 +204,14 @@ async def test_request_of_steer_why_neither_waits_nor_wakes(site: Site) -> None:
     await site.serve(held(), workload=ASLEEP)
     response = await requests.send(Url(scheme="http", host="a.example", port=80), site.node.ports[80])
     assert (response.status, response.proxy_error) == (503, "no healthy upstream")
-    assert site.node.woken == []
+    assert site.node.wakes == 0
 
 
 async def test_proxy_answers_monitors_while_the_application_sleeps(site: Site) -> None:
     await site.serve(held(monitors="/up, /health.txt"), workload=ASLEEP)
     for path in ("/up", "/up?from=monitor", "/health.txt"):
         assert await site.send(path) == (200, "asleep", None)
-    assert site.node.woken == []
+    assert site.node.wakes == 0
     visitors = [site.send("/up/more"), site.send("/health-txt"), site.send("/up", b"a write")]
     await site.until_waiting(3)
     await site.start_pod()
@@ -235,5 +235,5 @@ async def test_monitor_waits_during_a_start_but_neither_wakes_nor_counts(site: S
     await site.until_waiting(1)
     await site.start_pod()
     assert await monitor == await visitor == (200, digest(), None)
-    assert site.node.woken == [SITE]
+    assert site.node.wakes == 1
     assert await site.metric(REQUESTS_METRIC) == 1
