@@ -22,6 +22,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.skipif(not shutil.which("kubectl"), 
 PAGE = (Path(__file__).parents[3] / "docs/guides/steer.md").read_text()
 GUIDE = PAGE.partition("## Differences from kubectl")[2].partition("\n## ")[0]
 DESCRIBED = Path(__file__).with_name("data") / "described.yaml"
+# The entries of the guide that older versions of kubectl lack, with the minor version that first has them.
+NEWER_FLAGS = {"--kuberc": 33, "--show-swap": 34, "api-resources --show-managed-fields": 34}
 
 
 def kubectl(file: Path | str, *words: str) -> subprocess.CompletedProcess[str]:
@@ -59,7 +61,10 @@ def test_the_guide_lists_exactly_the_differences_from_kubectls_help():
         flag = line.rpartition(" ")[2]
         actual.add((category, flag if flag.startswith("--") and flag in listed[category] else line))
 
-    assert actual == {(category, entry) for category, entries in listed.items() for entry in entries}
+    version = json.loads(kubectl(os.devnull, "version", "--client", "-o", "json").stdout)["clientVersion"]
+    minor = int(version["minor"].rstrip("+"))
+    unknown = {("missing", entry) for entry, since in NEWER_FLAGS.items() if minor < since}
+    assert actual == {(category, entry) for category, entries in listed.items() for entry in entries} - unknown
 
 
 @pytest.fixture(scope="module")
