@@ -30,6 +30,7 @@ KINDS: Final = dict.fromkeys(
         *storage.KINDS,
         celrules.BINDINGS,
         controllers.BUDGETS,
+        metrics.AUTOSCALERS,
         "namespaces",
         "services",
         "csinodes",
@@ -341,6 +342,12 @@ CHECKS: Final = {
             addons.other_load_balancers,
             "Nodes stop announcing a Service that has another loadBalancerClass, or an address from an installed MetalLB",
             "make sure that the other controller announces the address",
+        ),
+        Check(
+            metrics.unused_counters,
+            "A declared counter that was never used has the rate 0 instead of no value, so an autoscaler that reads "
+            "one can now scale down",
+            "if the workload needs more pods while it is idle, raise minReplicas with `steer edit OBJECT`",
         ),
     ),
     (0, 9, 0): (

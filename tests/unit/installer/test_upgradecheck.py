@@ -32,6 +32,11 @@ def policy(expression):
     return {"kind": "ValidatingAdmissionPolicy", "metadata": {"name": "policy"}, "spec": spec}
 
 
+def autoscaler(*metric_types):
+    spec = {"maxReplicas": 3, "metrics": [{"type": metric_type} for metric_type in metric_types]}
+    return {"kind": "HorizontalPodAutoscaler", "metadata": {"name": "web"}, "spec": spec}
+
+
 def secured(*tls):
     return {"kind": "Ingress", "metadata": {"name": "tls"}, "spec": {"rules": [{"host": "a.test"}], "tls": list(tls)}}
 
@@ -75,6 +80,10 @@ FULL_SIDECAR = {"podRef": {"uid": "logger"}, "containers": [{"name": "side", "ro
         (old_cluster(announced("example.com/lb")), {"other-load-balancers": "warning"}),
         (old_cluster(announced("example.com/lb", {ANNOUNCED_BY: ""})), {}),
         (old_cluster(announced(loadbalancer.CLASS)), {}),
+        (old_cluster(autoscaler("Resource", "Pods")), {"unused-counters": "warning"}),
+        (old_cluster(autoscaler("Object")), {"unused-counters": "warning"}),
+        (old_cluster(autoscaler("External")), {"unused-counters": "warning"}),
+        (old_cluster(autoscaler("Resource", "ContainerResource")), {}),
         (old_cluster(CONFINED, facts=APPARMOR), {"apparmor": "error"}),
         (old_cluster(CONFINED, facts=APPARMOR + "apparmor_profile=strict"), {"apparmor": "warning"}),
         (old_cluster(CONFINED | {"status": {"phase": "Succeeded"}}), {}),
