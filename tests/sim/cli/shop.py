@@ -80,7 +80,7 @@ class Shop:
         previous = names.get(image.name, image.tag)
         await names.put(history.succeeding(previous, image, lambda _: True) if previous else image)
 
-    async def up(self, version, fault="", *, as_before=False, restart=False, **keys):
+    async def up(self, version, fault="", *, as_before=False, restart=False, timeout_s=20, **keys):
         """`as_before` starts it as version 0.8.0 did. `restart` is for `compose restart`."""
         await self.tag(version)
         project = self.project(version, fault, **keys)
@@ -100,7 +100,7 @@ class Shop:
             self.said += warnings
         options = UpOptions(no_recreate=restart, no_deps=restart)
         await ProjectRunner(self.client, "p", "p", self.said.append).up(
-            conversion, project, ["web"] * restart, 20, options
+            conversion, project, ["web"] * restart, timeout_s, options
         )
 
     async def pods(self):

@@ -5,6 +5,7 @@ import random
 
 import pytest
 
+from steersman_cli.commands.apps.compose import starting
 from steersman_cli.compose import _publication, _rollback, _states
 from steersman_cli.compose.running import ProjectRunner, StartError
 from tests.sim.cli.shop import HOST, Shop, digest, no_invented_digests, release  # noqa: F401
@@ -52,6 +53,16 @@ async def test_a_container_that_exits_within_the_monitor_period_has_failed(world
     with pytest.raises(StartError, match="exited with code 7"):
         await shop.up(2, "late-crash")
     assert await shop.release() == release(1)
+
+
+@pytest.mark.parametrize("command", [starting.up, starting.start])
+@simulated
+async def test_a_wait_timeout_of_zero_means_no_limit(world, command):
+    timeout_s = command.make_context("up", ["--wait-timeout", "0"]).params["wait_timeout"]
+    shop = Shop(world)
+    await shop.up(1, timeout_s=timeout_s)
+    with pytest.raises(StartError, match="runs its previous release again"):
+        await shop.up(2, "crash", timeout_s=timeout_s)
 
 
 async def watched_release(shop, fault="", *, after_s):

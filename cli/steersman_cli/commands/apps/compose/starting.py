@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Sequence
 from contextlib import nullcontext
 from typing import Any, Final
@@ -23,7 +24,7 @@ from steersman_cli.compose.convert import SERVICE, Conversion
 from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
 from steersman_cli.framework.interrupt import sigterm_as_ctrl_c
 from steersman_cli.framework.output import print_line, print_warnings
-from steersman_cli.framework.units import duration_option
+from steersman_cli.framework.units import DURATION
 from steersman_common.pods.compose import PINNED_SINCE
 from steersman_common.process.cancellation import cancel_and_wait
 
@@ -52,8 +53,13 @@ wait_option = click.option(
     is_flag=True,
     help="Return when the services are running and healthy, and fail if one exits or is unhealthy.",
 )
-wait_timeout_option = duration_option(
-    "--wait-timeout", default="5m", text="How long to wait for all services to start."
+wait_timeout_option = click.option(
+    "--wait-timeout",
+    type=DURATION,
+    default="5m",
+    show_default=True,
+    callback=lambda _context, _option, seconds: seconds or math.inf,
+    help="How long to wait for all services to start. 0 means no limit.",
 )
 
 
