@@ -151,3 +151,21 @@ def test_a_repetition_is_judged_by_the_repeated_write(repeated: float, refused: 
     steps = [*(Step("merge", path, {"spec": {"a": value}}) for value in (repeated, refused)), Step("again")]
     differences = compare(steps, {"noop": "writes"}, {"noop": "no-op", "repeated": accepted.describe(steps[0])})
     assert [bool(difference.accepted_as) for difference in differences] == [is_accepted]
+
+
+def test_sequence_ends_when_a_repeated_apply_has_raised_kubernetes_generation() -> None:
+    path = "/apis/$ID.example.test/v1/namespaces/$NS/things/a"
+    steps = [Step("apply", path), Step("again"), Step("get", path)]
+    warning = '299 - "unknown field \\"spec.a.b\\""'
+    kubernetes = Answering(lambda done: {"noop": "writes"} if len(done) == 2 else STORED)
+    steersman = Answering(lambda done: {"noop": "no-op", "message": warning} if len(done) == 2 else STORED)
+    run = run_sequence(replay(steps), kubernetes, steersman)
+    assert (run.steps, unlisted(run.differences)) == (steps[:2], [])
+
+
+@pytest.mark.parametrize(("amounts", "is_accepted"), [({}, True), ({"cpu": "1"}, False)])
+def test_only_an_empty_map_may_leave_the_limits_with_their_owner(amounts: dict, is_accepted: bool) -> None:
+    edit = {"at": ["spec", "limits", 0, "min"], "to": amounts}
+    steps = [Step("edit", "/api/v1/namespaces/$NS/limitranges/a", [edit])]
+    kubernetes, steersman = ({"code": 200, "owners": {name: {"spec/limits": True}}} for name in "ba")
+    assert [bool(difference.accepted_as) for difference in compare(steps, kubernetes, steersman)] == [is_accepted] * 2
