@@ -169,3 +169,35 @@ def test_only_an_empty_map_may_leave_the_limits_with_their_owner(amounts: dict, 
     steps = [Step("edit", "/api/v1/namespaces/$NS/limitranges/a", [edit])]
     kubernetes, steersman = ({"code": 200, "owners": {name: {"spec/limits": True}}} for name in "ba")
     assert [bool(difference.accepted_as) for difference in compare(steps, kubernetes, steersman)] == [is_accepted] * 2
+
+
+@pytest.mark.parametrize(("amount", "is_accepted"), [("0.5", True), ("0.55", False), ("600m", False)])
+def test_only_an_equal_quantity_may_leave_the_limits_with_their_owner(amount: str, is_accepted: bool) -> None:
+    path = "/api/v1/namespaces/$NS/limitranges/a"
+    edit = {"at": ["spec", "limits", 0, "default", "cpu"], "to": amount}
+    steps = [Step("apply", path, {"spec": {"limits": [{"default": {"cpu": "500m"}}]}}), Step("edit", path, [edit])]
+    kubernetes, steersman = ({"code": 200, "owners": {name: {"spec/limits": True}}} for name in "ba")
+    assert [bool(difference.accepted_as) for difference in compare(steps, kubernetes, steersman)] == [is_accepted] * 2
+
+
+@pytest.mark.parametrize("is_changed", [False, True])
+@pytest.mark.parametrize(
+    ("error", "change"),
+    [
+        ('status.a: Invalid value: "object": no such key: a', {"status": {"a": {}}}),
+        ("spec.d: Invalid date-time formatted string 2024-01-02t03:04:05z", {"spec": {"d": "2024-01-02t03:04:05z"}}),
+    ],
+)
+def test_a_rule_error_may_be_skipped_only_for_an_unchanged_value(error: str, change: dict, is_changed: bool) -> None:
+    path = "/apis/$ID.example.test/v1/namespaces/$NS/things/a"
+    definition = Step("merge", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/things.$ID.example.test")
+    steps = [Step("apply", path), definition, Step("merge", path, change if is_changed else {"spec": {"b": True}})]
+    refusal = {"code": 422, "message": f'Thing "a" is invalid: {error} evaluating rule: self == self'}
+    assert bool(unlisted(compare(steps, refusal, STORED))) == is_changed
+
+
+@pytest.mark.parametrize(("key", "is_accepted"), [("replicas", True), ("paused", False)])
+def test_a_policy_may_find_only_the_zero_replicas_that_kubernetes_omits(key: str, is_accepted: bool) -> None:
+    steps = [Step("merge", f"{DEPLOYMENT}/scale", {"spec": {"replicas": 0}})]
+    refusal = {"code": 422, "message": f"ValidatingAdmissionPolicy 'a' denied request: no such key: {key}"}
+    assert [bool(difference.accepted_as) for difference in compare(steps, refusal, STORED)] == [is_accepted]

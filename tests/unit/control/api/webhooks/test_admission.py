@@ -260,6 +260,9 @@ async def test_scaling_is_seen_as_the_update_of_a_scale(api: Any) -> None:
     )
     assert (request["oldObject"]["spec"], request["object"]["spec"]) == ({"replicas": 5}, {"replicas": 7})
     assert (await api.client.get("Deployment", "web"))["spec"]["replicas"] == 3
+    seen = seeing(api, "deployments/scale")
+    await api.client.patch("Deployment", "web", {"spec": {"replicas": 0}}, subresource="scale")
+    assert seen[0]["object"]["spec"] == {"replicas": 0}  # Kubernetes omits it, but existing policies may read it
 
 
 async def test_evicting_is_seen_as_the_creation_of_an_eviction(api: Any) -> None:

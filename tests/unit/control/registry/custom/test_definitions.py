@@ -175,6 +175,20 @@ def test_rules_in_an_unchanged_list_do_not_block_an_update() -> None:
     assert update(kind, {"spec": {"list": [1]}}, {"spec": {"list": [1], "a": 1}})["spec"]["a"] == 1
 
 
+def test_a_rule_that_cannot_be_evaluated_blocks_only_a_change_of_its_value() -> None:
+    number = {"type": "integer"}
+    limits = {
+        "type": "object",
+        "properties": {"min": number, "max": number},
+        "x-kubernetes-validations": [{"rule": "self.min <= self.max"}],
+    }
+    kind, _ = define({"type": "object", "properties": {"limits": limits, "a": number}})
+    stored = {"limits": {"min": 1}}
+    assert update(kind, {"spec": stored}, {"spec": {**stored, "a": 1}})["spec"]["a"] == 1
+    with pytest.raises(ApiError, match="no such key: max"):
+        update(kind, {"spec": stored}, {"spec": {"limits": {"min": 2}}})
+
+
 def test_the_scale_of_an_object_without_replicas_has_a_warning() -> None:
     assert scale_warnings(with_status(), {"spec": {"replicas": 0}}) == []
     assert "spec.replicas is not set" in scale_warnings(with_status(), {"spec": {}})[0]
