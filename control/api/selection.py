@@ -54,6 +54,11 @@ class Selection:
         name, namespace: the one name and namespace that the field selector requires; empty: any.
     """
 
+    name = ""
+    namespace = ""
+    _by_key: tuple[selectors.Requirement, ...] = ()
+    _by_document: tuple[selectors.Requirement, ...] = ()
+
     def __init__(self, resource: Resource, labels: str, field_selector: str) -> None:
         """Parse the selectors. Raises ApiError 400 for a selector that cannot be parsed or names an unknown field."""
         try:
@@ -63,6 +68,8 @@ class Selection:
         self.fields = parsed = fields.parse(resource, field_selector)
         self.label_text, self.field_text = labels, field_selector
         self._resource = resource
+        if not parsed.requirements:
+            return
         equalities = parsed.equalities()
         # Two names match nothing. Kubernetes authorizes such a request by the lower one.
         names = (
@@ -76,10 +83,12 @@ class Selection:
 
     def warnings(self) -> list[str]:
         """Return the warnings for a field selector that Kubernetes would refuse or read differently."""
+        if not self.field_text:
+            return []
         return fields.warnings(self._resource, self.fields, self.field_text)
 
     def __bool__(self) -> bool:
-        return bool(self.labels) or bool(self.fields)
+        return bool(self.labels.requirements or self.fields.requirements)
 
     def matches(self, key: str, value: bytes) -> bool:
         """Return whether a stored object matches the selectors."""
