@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import msgspec
 import yaml
-from aiohttp import web
+from aiohttp import hdrs, web
 from multidict import CIMultiDict
 
 from control.api.audit import note_response
@@ -49,7 +49,7 @@ class Response:
         self, body: bytes, headers: CIMultiDict[str], status: int = 200, *, needs_compression: bool = False
     ) -> None:
         self.body = body
-        headers.setdefault("Cache-Control", CACHE_CONTROL)
+        headers.setdefault(hdrs.CACHE_CONTROL, CACHE_CONTROL)
         self.headers = headers
         self.status = status
         self.needs_compression = needs_compression
@@ -120,7 +120,7 @@ def of_bytes(
 ) -> Response:
     """Build a response from JSON bytes, converted to the requested media type."""
     note_response(body)
-    headers: CIMultiDict[str] = CIMultiDict({"Content-Type": representation.media})
+    headers: CIMultiDict[str] = CIMultiDict({hdrs.CONTENT_TYPE: representation.media})
     if representation.media == YAML_TYPE:
         body = yaml.dump(msgspec.json.decode(body), Dumper=yaml.CSafeDumper, sort_keys=True).encode()
     elif representation.media == PROTOBUF_TYPE:
@@ -157,7 +157,7 @@ def is_pretty(request: Request, query: Mapping[str, str]) -> bool:
     pretty = query.get("pretty")
     if pretty is not None:
         return pretty not in ("0", "false", "False")
-    return request.headers.get("User-Agent", "").startswith(INTERACTIVE_AGENTS)
+    return request.headers.get(hdrs.USER_AGENT, "").startswith(INTERACTIVE_AGENTS)
 
 
 def add_warnings(headers: CIMultiDict[str], warnings: Iterable[str]) -> None:

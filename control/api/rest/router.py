@@ -17,7 +17,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import msgspec
-from aiohttp import web
+from aiohttp import hdrs, web
 from prometheus_client import CollectorRegistry
 
 from control.api.authentication import Authenticator
@@ -287,7 +287,7 @@ async def _serve_resource(handler: Any, verb: str, request: Request, target: Tar
     if verb != "watch":
         query.timeout(parameters)  # an invalid timeout is refused even if the request is answered at once
     representation = representation_of(
-        request.headers.get("Accept", ""),
+        request.headers.get(hdrs.ACCEPT, ""),
         stream=verb == "watch",
         protobuf=target.subresource == "scale" or protobuf.knows(resource.api_version, resource.kind),
     )

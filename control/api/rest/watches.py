@@ -25,7 +25,7 @@ from typing import Any, Final
 from weakref import WeakValueDictionary
 
 import msgspec
-from aiohttp import HttpVersion11, web
+from aiohttp import HttpVersion11, hdrs, web
 
 from control import watchdog
 from control.api.handlers import Handlers
@@ -82,7 +82,8 @@ class WatchHandlers:
         stream = await self._handlers.watching.follow(
             target.resource, target.namespace, target.caller, selection, after=revision, initial=initial
         )
-        metrics.STREAMS.labels("watch").inc()
+        open_watches = metrics.STREAMS.labels("watch")
+        open_watches.inc()
         try:
             async with aclosing(stream):
                 encoder = EventEncoder(target, representation, query, self._reads, options)
@@ -101,7 +102,7 @@ class WatchHandlers:
                     warnings.append(resource.deprecation)
                 return await self._send(connection, options, stream, encoder, warnings)
         finally:
-            metrics.STREAMS.labels("watch").dec()
+            open_watches.dec()
 
     async def _send(
         self,
@@ -111,9 +112,10 @@ class WatchHandlers:
         encoder: EventEncoder,
         warnings: list[str],
     ) -> web.StreamResponse:
-        headers = {"Content-Type": encoder.content_type, "Cache-Control": CACHE_CONTROL}
+        headers = {hdrs.CONTENT_TYPE: encoder.content_type, hdrs.CACHE_CONTROL: CACHE_CONTROL}
         response = web.StreamResponse(headers=headers)
-        responses.add_warnings(response.headers, warnings)
+        if warnings:
+            responses.add_warnings(response.headers, warnings)
         if request.version >= HttpVersion11:
             response.enable_chunked_encoding()
         # The headers confirm to the client that its watch has started, though nothing may happen for hours.

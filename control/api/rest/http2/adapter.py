@@ -10,11 +10,11 @@ import asyncio
 import logging
 from typing import Any, Final
 
-from aiohttp import HttpVersion11
+from aiohttp import HttpVersion11, hdrs
 from aiohttp.abc import AbstractStreamWriter
 from aiohttp.http import RawRequestMessage
 from aiohttp.streams import EMPTY_PAYLOAD
-from multidict import CIMultiDict, CIMultiDictProxy
+from multidict import CIMultiDict, CIMultiDictProxy, istr
 from yarl import URL
 
 from control.api.rest.bodies import BODY_LIMIT
@@ -26,7 +26,13 @@ from control.api.rest.responses import Response
 log = logging.getLogger("control.api")
 
 # These describe an HTTP/1.1 connection, and make an HTTP/2 response malformed.
-CONNECTION_HEADERS: Final = ("Connection", "Keep-Alive", "Proxy-Connection", "Transfer-Encoding", "Upgrade")
+CONNECTION_HEADERS: Final = (
+    hdrs.CONNECTION,
+    hdrs.KEEP_ALIVE,
+    istr("Proxy-Connection"),
+    hdrs.TRANSFER_ENCODING,
+    hdrs.UPGRADE,
+)
 
 
 async def answer(stream: Stream, handle: Handle) -> None:
@@ -50,9 +56,9 @@ async def answer(stream: Stream, handle: Handle) -> None:
 def send(stream: Stream, response: Response) -> None:
     """Write a complete response."""
     headers = response.headers
-    headers["Date"] = current_date(int(asyncio.get_running_loop().time()))
+    headers[hdrs.DATE] = current_date(int(asyncio.get_running_loop().time()))
     if response.status not in BODILESS:
-        headers["Content-Length"] = str(len(response.body))
+        headers[hdrs.CONTENT_LENGTH] = str(len(response.body))
     has_body = bool(response.body) and stream.method != "HEAD"
     stream.respond(response.status, headers, has_body=has_body)
     if has_body:

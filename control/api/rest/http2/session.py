@@ -7,6 +7,7 @@ so its callbacks only record events, and the caller acts on them after the libra
 from __future__ import annotations
 
 import ctypes
+from array import array
 from collections.abc import Mapping, Sequence
 from enum import IntEnum
 from functools import cache
@@ -115,7 +116,7 @@ class Session:
         self._too_large = False
         self.sent_body_bytes = 0
         self._session = ctypes.c_void_p()
-        self._output = ctypes.c_void_p()
+        self._output: Any = ctypes.POINTER(ctypes.c_char)()  # its slices are bytes
         self._output_address = ctypes.addressof(self._output)
         if self._library.nghttp2_session_server_new2(ctypes.byref(self._session), _callbacks(), self, _options()):
             raise MemoryError
@@ -147,7 +148,7 @@ class Session:
         frames = []
         mem_send = self._library.nghttp2_session_mem_send
         while limit > 0 and (length := mem_send(self._session, self._output_address)) > 0:
-            frames.append(ctypes.string_at(self._output, length))
+            frames.append(self._output[:length])
             limit -= length
         return b"".join(frames)
 
@@ -165,12 +166,10 @@ class Session:
         """Return whether the client has room for more of a stream's response."""
         return bool(self._library.nghttp2_session_get_stream_remote_window_size(self._session, stream_id) > 0)
 
-    def respond(self, stream_id: int, fields: Sequence[Field], *, has_body: bool) -> None:
+    def respond(self, stream_id: int, fields: Sequence[tuple[str, str]], *, has_body: bool) -> None:
         """Queue a response's headers. The library copies them, and converts their names to lower case."""
-        parts = list(chain.from_iterable(fields))  # names and values in turns
-        sizes = list(map(len, parts))
-        text = b"".join(parts)
-        addresses = list(accumulate(sizes, initial=ctypes.c_void_p.from_buffer(ctypes.c_char_p(text)).value or 0))
+        text, sizes = _encoded(list(chain.from_iterable(fields)))  # names and values in turns
+        addresses = list(accumulate(sizes, initial=text.buffer_info()[0]))
         entries = map(library.NAME_VALUE.pack, addresses[::2], addresses[1::2], sizes[::2], sizes[1::2], repeat(0))
         provider = _DATA_PROVIDER if has_body else None
         if self._set_priority is not None:
@@ -200,6 +199,15 @@ class Session:
         """Accept no more requests. The client may repeat elsewhere those that have not arrived yet."""
         last = self._library.nghttp2_session_get_last_proc_stream_id(self._session)
         self._library.nghttp2_submit_goaway(self._session, 0, last, code, reason.encode(), len(reason.encode()))
+
+
+def _encoded(parts: list[str]) -> tuple[array[int], list[int]]:
+    """Return the parts in one buffer, and the size of each in bytes."""
+    text = "".join(parts)
+    if text.isascii():
+        return array("B", text.encode()), list(map(len, parts))
+    encoded = [part.encode("utf-8", "surrogateescape") for part in parts]
+    return array("B", b"".join(encoded)), list(map(len, encoded))
 
 
 # The library's callbacks. Their last argument is the Session.

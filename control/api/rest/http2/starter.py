@@ -11,6 +11,8 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
+from aiohttp import hdrs
+
 from control.api.rest.connection import SLOW_REQUEST_S, Handle
 from control.api.rest.http2 import adapter
 from control.api.rest.http2.limits import UNAUTHENTICATED_HANDLERS
@@ -40,7 +42,7 @@ class Starter:
 
     def add(self, stream: Stream) -> None:
         """Queue a request. One with a short body first waits for it, because a complete request costs less."""
-        length = stream.headers.get("Content-Length", "").lstrip("0")  # `int` refuses thousands of digits
+        length = stream.headers.get(hdrs.CONTENT_LENGTH, "").lstrip("0")  # `int` refuses thousands of digits
         if length and int(length) <= INITIAL_WINDOW_BYTES:
             self._waiting_for_body[stream] = self._loop.time() + SLOW_REQUEST_S
             self._body_timer = self._body_timer or self._loop.call_later(SLOW_REQUEST_S, self._start_overdue)

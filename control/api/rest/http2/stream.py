@@ -10,7 +10,7 @@ import asyncio
 from collections import deque
 from typing import Any, Final, Protocol
 
-from aiohttp import StreamReader
+from aiohttp import StreamReader, hdrs
 from multidict import CIMultiDict
 
 from control.api.rest.http2.session import ErrorCode, Field, Headers, Session
@@ -22,6 +22,20 @@ READ_BUFFER_BYTES: Final = 64 << 10  # the client's window closes while about tw
 UPLOAD_WINDOW_BYTES: Final = 1 << 20
 # How long a handler may run after its response is complete. One that streams in answer to HEAD might never return.
 CLEANUP_S: Final = 5.0
+
+_PSEUDO_HEADERS: Final = frozenset((b":authority", b":method", b":path", b":scheme"))  # the library refuses all others
+# Converting a name's case costs more than the rest of its header. These are the names that client-go sends.
+_COMMON_NAMES: Final = {
+    name.lower().encode(): name
+    for name in (
+        hdrs.ACCEPT,
+        hdrs.ACCEPT_ENCODING,
+        hdrs.AUTHORIZATION,
+        hdrs.CONTENT_LENGTH,
+        hdrs.CONTENT_TYPE,
+        hdrs.USER_AGENT,
+    )
+}
 
 
 class Owner(Protocol):
@@ -83,9 +97,7 @@ class Stream:
         self._owner = owner
         self.id = event.stream_id
         self.certificate = owner.certificate
-        self.headers = _headers_of(event.fields)
-        self.method = self.headers.pop(":method", "")
-        self.target = self.headers.pop(":path", "")
+        self.method, self.target, self.headers = _request_of(event.fields)
         self.request: Request | None = None
         self.task: asyncio.Task[None] | None = None
         self.is_complete = False
@@ -204,9 +216,7 @@ class Stream:
         """Send the response's headers. Raises ConnectionResetError."""
         self.require_open()
         self.is_answered = True
-        fields = [(b":status", b"%d" % status)]
-        fields += [(name.encode(), value.encode("utf-8", "surrogateescape")) for name, value in headers.items()]
-        self._owner.session.respond(self.id, fields, has_body=has_body)
+        self._owner.session.respond(self.id, [(":status", str(status)), *headers.items()], has_body=has_body)
         self._owner.flush_soon()
         if not has_body:
             self._ending = True
@@ -298,14 +308,18 @@ class Stream:
         return transport.get_extra_info(name, default) if transport is not None else default
 
 
-def _headers_of(fields: list[Field]) -> CIMultiDict[str]:
-    """Return a request's headers in the form that HTTP/1.1 gives them, because proxies pass them on."""
-    headers = CIMultiDict[str]()
+def _request_of(fields: list[Field]) -> tuple[str, str, CIMultiDict[str]]:
+    """Return a request's method, target and headers as HTTP/1.1 gives them, because proxies pass them on."""
+    pseudo_headers = {}
+    headers: CIMultiDict[str] = CIMultiDict()
     for name, value in fields:
-        headers.add(name.decode().title(), value.strip(b" \t").decode("utf-8", "surrogateescape"))
-    headers.popall(":scheme", None)
-    if (authority := headers.pop(":authority", None)) is not None:
-        headers["Host"] = authority
-    if "Cookie" in headers:
-        headers["Cookie"] = "; ".join(headers.getall("Cookie"))
-    return headers
+        text = value.strip(b" \t").decode("utf-8", "surrogateescape")
+        if name in _PSEUDO_HEADERS:
+            pseudo_headers[name] = text
+        else:
+            headers.add(_COMMON_NAMES.get(name) or name.decode().title(), text)
+    if b":authority" in pseudo_headers:
+        headers[hdrs.HOST] = pseudo_headers[b":authority"]
+    if hdrs.COOKIE in headers:
+        headers[hdrs.COOKIE] = "; ".join(headers.getall(hdrs.COOKIE))
+    return pseudo_headers.get(b":method", ""), pseudo_headers.get(b":path", ""), headers

@@ -55,6 +55,9 @@ class Server:
     async def plain(self, _request):
         return Response(b"plain", CIMultiDict())
 
+    async def accented(self, _request):
+        return Response(b"plain", CIMultiDict({"X-First": "größer", "X-Empty": "", "X-Last": "plain"}))
+
     async def large(self, _request):
         return Response(bytes(8 << 20), CIMultiDict())
 
@@ -148,6 +151,12 @@ async def test_a_streamed_response_has_no_headers_of_http1():
         reply = await client.ask("GET", "/stream")
     assert (reply.body, reply.ended) == (b"first", True)
     assert not {"connection", "keep-alive", "transfer-encoding"} & set(reply.headers)
+
+
+async def test_a_response_header_may_have_characters_of_several_bytes():
+    async with served() as (_, client):
+        reply = await client.ask("GET", "/accented")
+    assert [reply.headers[name] for name in ("x-first", "x-empty", "x-last")] == ["größer", "", "plain"]
 
 
 async def test_a_request_has_the_headers_that_http1_would_give_it():
