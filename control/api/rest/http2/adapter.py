@@ -45,8 +45,9 @@ async def answer(stream: Stream, handle: Handle) -> None:
             send(stream, response)
     except ConnectionError:
         stream.abort()
-    except asyncio.CancelledError:
+    except asyncio.CancelledError as cancellation:
         stream.abort()
+        cancellation.__traceback__ = None  # its frames refer to it, so a closed watch would wait for the collector
         raise
     except Exception:
         log.exception("cannot send the response to %s %s", stream.method, stream.target)

@@ -440,6 +440,19 @@ async def test_the_kernel_probes_a_quiet_client():
         assert accepted.transport.get_extra_info("socket").getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
 
 
+async def test_a_reset_watch_is_freed_without_the_cycle_collector():
+    async with served() as (server, client):
+        reply = await client.watch("/stream")
+        reference = weakref.ref(server.requests.pop().stream())
+        gc.disable()
+        try:
+            client.h2.reset_stream(reply.stream_id)
+            await client.ping()
+            await until(lambda: reference() is None)
+        finally:
+            gc.enable()
+
+
 async def test_a_closed_connection_is_freed():
     async with served() as (server, client):
         await client.watch("/stream")
