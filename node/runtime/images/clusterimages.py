@@ -36,6 +36,7 @@ FIND_S = 10.0  # the lookup timeout for a pull; an election takes a second or tw
 CHECK_S = 3.0  # the lookup timeout for an image that the node already has
 SILENT_S = 30.0  # after a check times out, containers start without checks for this long
 KEEP_S = 10.0  # how long an idle connection stays open; a handshake costs more than ten lookups
+MAX_IDLE = 4  # idle connections; pods that start together look up two names for each image
 SERVED_NAME = "kubernetes"  # the TLS server name, which every member's certificate contains
 
 
@@ -87,23 +88,28 @@ class ClusterImages:
         # By image name; an entry lives while a caller waits for it.
         self._lookups: WeakValueDictionary[str, _Lookup] = WeakValueDictionary()
         self._silent_until: float | None = None
-        self._idle: tuple[Client, asyncio.TimerHandle] | None = None  # the last client that responded, and its timer
+        self._idle: dict[Client, asyncio.TimerHandle] = {}  # the clients that responded, the latest last
 
     def close(self) -> None:
-        """Close the connection that is kept for the next lookup."""
-        if (client := self._take_idle()) is not None:
-            client.close()
+        """Close the connections that are kept for the next lookups."""
+        for client in list(self._idle):
+            self._close_idle(client)
+
+    def _close_idle(self, client: Client) -> None:
+        self._idle.pop(client).cancel()
+        client.close()
 
     def _take_idle(self) -> Client | None:
-        if self._idle is None:
+        if not self._idle:
             return None
-        (client, expiry), self._idle = self._idle, None
+        client, expiry = self._idle.popitem()
         expiry.cancel()
         return client
 
     def _keep_idle(self, client: Client) -> None:
-        self.close()
-        self._idle = client, asyncio.get_running_loop().call_later(KEEP_S, self.close)
+        if len(self._idle) == MAX_IDLE:
+            self._close_idle(next(iter(self._idle)))
+        self._idle[client] = asyncio.get_running_loop().call_later(KEEP_S, self._close_idle, client)
 
     async def find(self, reference: Reference, timeout_s: float | None = None) -> Source | None:
         """Return an image's source, or None if the cluster has no such image.
@@ -139,7 +145,7 @@ class ClusterImages:
         return Source(RemoteImage(reference.repository, readers), top.digest, top=top)
 
     async def _clients(self) -> list[Client]:
-        """Return a client for each member: the idle one first, the others in random order to spread the load."""
+        """Return a client for each member: an idle one first, the others in random order to spread the load."""
         while not (members := self._members()):  # a newly started agent receives the members' addresses shortly
             await asyncio.sleep(0.05)
         tls = self._tls()

@@ -1,11 +1,16 @@
 """Whether an image comes from the cluster's registry or from the public one."""
 
+import asyncio
+from contextlib import closing
+
 import pytest
 
 from control.insight.why.observe.pods.pulls import pull_advice
 from lab.images import ARCHITECTURE
 from node.runtime.images import clusterimages, pull
+from node.runtime.images.reference import parse
 from node.runtime.interface import ERR_IMAGE_NEVER_PULL, ClusterRegistryUnavailable, RuntimeFailure
+from steersman.clock import SystemClock, SystemEntropy
 from steersman_common.images import client
 from steersman_common.images.manifests import STAND_IN
 from tests.integration.registries import Certificates, MockRegistry, index_of, noisy_image
@@ -176,3 +181,13 @@ async def test_lookups_share_a_connection_until_the_certificate_changes(registri
     registries.load(OWN)
     assert await node.is_outdated(registries.name)
     assert len(set(clients)) == 2
+
+
+async def test_concurrent_lookups_keep_their_connections(registries):
+    member, context, clients = registries.members[0], registries.certificates.client(), set()
+    member.habit = lambda exchange: clients.add(exchange.client_address)
+    images = clusterimages.ClusterImages(lambda: [member.address], lambda: context, SystemClock(), SystemEntropy())
+    with closing(images):
+        for _ in range(3):
+            assert await asyncio.gather(images.find(parse("web:1")), images.find(parse("db:1"))) == [None, None]
+    assert len(clients) == 2
