@@ -30,14 +30,16 @@ IGNORED_DIRECTORIES: Final = tuple(
 
 def disk_points(table: Iterable[Sequence[str]], ignored: Sequence[Path]) -> list[Path]:
     """Return the mount points in `mounts.table()` at which a class could keep volumes."""
+    # Each pod has several mounts, and `Path.is_relative_to` is slow.
+    prefixes = tuple(f"{directory}/" for directory in (*IGNORED_DIRECTORIES, *ignored))
     points = []
     for fields in table:
-        point = Path(mountpoints.unescaped(fields[4]))
-        is_volume = point.name.lstrip(".").startswith("pvc-")
-        if fields[fields.index("-", 6) + 1] in IGNORED_TYPES or is_volume or "\n" in str(point):
+        point = mountpoints.unescaped(fields[4])
+        is_volume = point.rpartition("/")[2].lstrip(".").startswith("pvc-")
+        if fields[fields.index("-", 6) + 1] in IGNORED_TYPES or is_volume or "\n" in point:
             continue
-        if not any(point.is_relative_to(directory) for directory in (*IGNORED_DIRECTORIES, *ignored)):
-            points.append(point)
+        if not f"{point}/".startswith(prefixes):
+            points.append(Path(point))
     return points
 
 

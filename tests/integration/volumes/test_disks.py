@@ -167,8 +167,9 @@ def test_a_disk_that_never_had_a_volume_is_missed_once_it_was_seen(disk: Disk) -
 
 def test_the_mounts_of_containers_and_volumes_are_not_recorded() -> None:
     table = {"/mnt/a": "ext4", "/mnt/b": "overlay", "/mnt/a/pvc-1": "ext4", "/run/a": "tmpfs", "/pods/a": "tmpfs"}
+    table |= {"/pods": "ext4", "/pods2": "ext4"}
     fields = [f"1 1 0:1 / {point} rw shared:1 - {kind} x rw".split() for point, kind in table.items()]
-    assert seenmounts.disk_points(fields, [Path("/pods")]) == [Path("/mnt/a")]
+    assert seenmounts.disk_points(fields, [Path("/pods")]) == [Path("/mnt/a"), Path("/pods2")]
 
 
 def test_a_static_volume_is_not_replaced_by_its_empty_mount_point(disk: Disk, host: RemovableDisk) -> None:
