@@ -1,9 +1,10 @@
-"""The command `bench/run instructions`: counts a member's instructions with callgrind, beside earlier commits.
+"""The command `bench/run instructions`: counts the servers' instructions with callgrind, beside earlier commits.
 
 A count hardly depends on the machine's load, so it shows a change of a few percent that timing would hide. It includes
-all threads of the member, but not the kernel's work or cache misses.
+all threads of one server, but not its children, the kernel's work or cache misses. That server is a member, except in
+the row `agent-pod`, which runs real pods on a host of `bench.peers`.
 
-Each row first runs once without counting, so that imports and caches are warm. The timers of the member and of the
+Each row first runs once without counting, so that imports and caches are warm. The timers of the server and of the
 simulated node are slowed down as much as callgrind slows down the code, and periodic work is left out (`slowtimers.py`).
 """
 
@@ -27,8 +28,13 @@ import uvloop
 
 from bench import apiserver
 from bench.apiserver import HOST, Api
+from bench.peers import images
+from bench.peers.host import Host, booted
+from bench.peers.main import prepare_environment
 from bench.peers.rows.api import WATCHED_PATHS
+from bench.peers.rows.row import deployed
 from bench.peers.systems.kubernetes_api import deployment
+from bench.peers.systems.ours import Steersman
 from bench.rest import NAMESPACE as CONFIG_MAPS
 from bench.rest import config_map
 from bench.servers import Connection, request_of, run_load
@@ -40,6 +46,8 @@ SLOWDOWN: Final = 50
 SLOW_TIMERS: Final = ("-P", str(ROOT / "bench/slowtimers.py"), str(SLOWDOWN))
 REQUESTS: Final = 160  # in one round
 PODS: Final = 30
+AGENT_ROW: Final = "agent-pod"
+AGENT_PODS: Final = 10
 DEPLOYMENTS: Final = "/apis/apps/v1/namespaces/default/deployments"
 CURRENT: Final = "this checkout"
 
@@ -126,6 +134,22 @@ ROWS: Final = {
 }
 
 
+def _under_callgrind(checkout: Path, dumps: Path, module: str) -> tuple[str, ...]:
+    """Return the command line of a checkout's server. Counting is off at first."""
+    return (
+        *("env", "PYTHONHASHSEED=0"),
+        *("valgrind", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={dumps}/callgrind"),
+        *(str(checkout / ".venv/bin/python"), *SLOW_TIMERS, module, "run"),
+    )
+
+
+def _take_total(dumps: Path) -> int:
+    (dump,) = dumps.glob("callgrind.*")
+    total = int(dump.read_text().rpartition("\ntotals:")[2])
+    dump.unlink()
+    return total
+
+
 def _callgrind(target: Target, *command: str) -> None:
     subprocess.run(["vgdb", f"--pid={target.pids[0]}", *command], check=True, capture_output=True)
 
@@ -136,21 +160,13 @@ def _count(target: Target, dumps: Path, row: Row, prefix: str) -> float:
     begin()
     row.run(target, prefix, begin)
     _callgrind(target, "dump")
-    (dump,) = dumps.glob("callgrind.*")
-    total = int(dump.read_text().rpartition("\ntotals:")[2])
-    dump.unlink()
-    return total / row.operations
+    return _take_total(dumps) / row.operations
 
 
-def _measure(checkout: Path, names: Sequence[str], rounds: int) -> Iterator[tuple[str, list[float]]]:
+def _measure_member(checkout: Path, names: Sequence[str], rounds: int) -> Iterator[tuple[str, list[float]]]:
     """Yield each row's name, with the instructions of one operation in each round."""
     with tempfile.TemporaryDirectory(prefix="steersman-callgrind-") as directory:
-        command = (
-            *("env", "PYTHONHASHSEED=0"),
-            *("valgrind", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={directory}/callgrind"),
-            *(str(checkout / ".venv/bin/python"), *SLOW_TIMERS),
-            *("control.main", "run", "--node-lease=1h"),
-        )
+        command = (*_under_callgrind(checkout, Path(directory), "control.main"), "--node-lease=1h")
         with running_target(checkout, command) as target, ExitStack() as setups:
             for number in range(BUSY_DOCUMENTS // REQUESTS):  # under load, a member compiles a check of the schema
                 _create(target, f"busy-{number}", lambda: None)
@@ -161,6 +177,53 @@ def _measure(checkout: Path, names: Sequence[str], rounds: int) -> Iterator[tupl
             _callgrind(target, "instrumentation", "on")
             for name in names:
                 yield name, [_count(target, Path(directory), ROWS[name], prefix) for prefix in prefixes[name]]
+
+
+class _CountedAgent(Steersman):
+    """A cluster with this checkout's member, and any checkout's agent under callgrind."""
+
+    def __init__(self, host: Host, checkout: Path) -> None:
+        super().__init__(host)
+        self._checkout = checkout
+
+    def agent_command(self) -> list[str]:
+        return ["env", "TMPDIR=/run", *_under_callgrind(self._checkout, self.host.directory, "node.main")]
+
+    def start_member(self, *flags: str) -> None:
+        super().start_member(*flags, "--node-lease=1h")
+
+    def callgrind(self, *command: str) -> None:
+        """Send a command from inside the host, where the agent is the only process with Valgrind's pipes in /run."""
+        self.host.run("env", "TMPDIR=/run", "vgdb", *command)
+
+
+def _measure_agent(checkout: Path, rounds: int) -> list[float]:
+    """Return an agent's instructions for starting one pod, in each round."""
+    counts = []
+    with (
+        tempfile.TemporaryDirectory(prefix="steersman-callgrind-") as directory,
+        booted(Path(directory, "host")) as host,
+        images.registry(host, Path(directory, "registry"), 0),
+    ):
+        system = _CountedAgent(host, checkout)
+        system.start()
+        with deployed(system, AGENT_PODS):  # also pulls the image
+            pass
+        for _ in range(rounds):
+            system.callgrind("instrumentation", "on")
+            system.callgrind("zero")
+            with deployed(system, AGENT_PODS):
+                system.callgrind("dump")
+                system.callgrind("instrumentation", "off")
+            counts.append(_take_total(host.directory) / AGENT_PODS)
+    return counts
+
+
+def _measure(checkout: Path, names: Sequence[str], rounds: int) -> Iterator[tuple[str, list[float]]]:
+    if member_rows := [name for name in names if name in ROWS]:
+        yield from _measure_member(checkout, member_rows, rounds)
+    if AGENT_ROW in names:
+        yield AGENT_ROW, _measure_agent(checkout, rounds)
 
 
 def _line(version: str, name: str, counts: list[float], current: list[float]) -> str:
@@ -179,11 +242,15 @@ def _line(version: str, name: str, counts: list[float], current: list[float]) ->
     help="Also count this release or commit, which is installed in build/released. Can be repeated.",
 )
 @click.option(
-    "--row", "row_names", multiple=True, type=click.Choice(list(ROWS)), help="Run only this row. Can be repeated."
+    "--row",
+    "row_names",
+    multiple=True,
+    type=click.Choice([*ROWS, AGENT_ROW]),
+    help="Run only this row. Can be repeated.",
 )
 @click.option("--rounds", default=3, show_default=True, help="Measurements of each row.")
 def instructions(versions: Sequence[str], row_names: Sequence[str], rounds: int) -> None:
-    """Count a member's instructions for one operation. Prints the median of the rounds, and their range.
+    """Count a server's instructions for one operation. Prints the median of the rounds, and their range.
 
     \b
     Examples:
@@ -191,8 +258,11 @@ def instructions(versions: Sequence[str], row_names: Sequence[str], rounds: int)
       bench/run instructions --row create --row get
     """
     apiserver.require_programs("go", "valgrind", "vgdb")
-    build_client_go()
-    names = [name for name in ROWS if name in row_names or not row_names]
+    names = [name for name in (*ROWS, AGENT_ROW) if name in row_names] or list(ROWS)
+    if names != [AGENT_ROW]:
+        build_client_go()
+    if AGENT_ROW in names:
+        prepare_environment(())
     checkouts = {CURRENT: ROOT}
     for version in versions:
         checkouts[version] = released_steer(RELEASES.get(version, version)).parents[2]

@@ -36,7 +36,7 @@ PARTS = (
     "clients.programs",
     "clients.speed",
 )
-ONLY_IF_NAMED = ("backups", "churn", "envtest", "fragmentation")
+ONLY_IF_NAMED = ("backups", "churn", "crun", "envtest", "fragmentation")
 USAGE = f"""\
 Usage: bench/run [PART]... [--json]    measure these parts, or all of them
        bench/run peers [--help]        compare with Kubernetes, Nomad and Docker Swarm
@@ -47,6 +47,7 @@ Usage: bench/run [PART]... [--json]    measure these parts, or all of them
        bench/run why-score [--help]    score the answers of steer why on generated faults
        bench/run backups [--json]      back up and restore 5 GB beside plain restic
        bench/run churn [--json]        measure a member's memory for 75 minutes
+       bench/run crun [--json]         start 50 pods with runc and with crun, beside bare containerd
        bench/run envtest [--json]      start a test cluster beside etcd and kube-apiserver
        bench/run fragmentation         compare a replicated volume after half an hour of pgbench
 

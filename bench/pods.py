@@ -95,19 +95,24 @@ async def _deleted(client: AsyncClient, topology: Topology, count: int) -> float
     return CLOCK.monotonic() - begin
 
 
-def _floor_start(topology: Topology, count: int) -> float:
-    script = f"seq {count} | xargs -P 2 -I'{{}}' ctr -n floor run -d {IMAGE} 'f{{}}' sleep 3600"
-    return timed(lambda: on_host(topology, "node-1", script))
+def floor_start_script(count: int, image: str, command: str, runtime: str = "runc") -> str:
+    return f"seq {count} | xargs -P 2 -I'{{}}' ctr -n floor run -d --runc-binary {runtime} {image} 'f{{}}' {command}"
 
 
-def _floor_delete(topology: Topology, count: int) -> float:
-    delete_script = (
+def floor_delete_script(count: int) -> str:
+    delete_one = (
         "ctr -n floor task kill -s KILL $0 && until ctr -n floor task rm $0 2>/dev/null; do :; done; "
         "ctr -n floor container rm $0"
     )
-    return timed(
-        lambda: on_host(topology, "node-1", f"seq {count} | sed s/^/f/ | xargs -P 2 -n 1 sh -c '{delete_script}'")
-    )
+    return f"seq {count} | sed s/^/f/ | xargs -P 2 -n 1 sh -c '{delete_one}'"
+
+
+def _floor_start(topology: Topology, count: int) -> float:
+    return timed(lambda: on_host(topology, "node-1", floor_start_script(count, IMAGE, "sleep 3600")))
+
+
+def _floor_delete(topology: Topology, count: int) -> float:
+    return timed(lambda: on_host(topology, "node-1", floor_delete_script(count)))
 
 
 async def measure(topology: Topology) -> list[Figure]:

@@ -141,12 +141,19 @@ class Host:
     groups: list[Path]
     programs: dict[str, subprocess.Popen[bytes]]
 
+    @property
+    def _enter(self) -> tuple[str, ...]:
+        return "nsenter", f"--target={self.first_pid}", "--all", f"--wdns={self.directory}", "--"
+
+    def run(self, *command: str | Path) -> str:
+        """Run a client in the host's namespaces, and return its output. Raises BenchError."""
+        return run(*self._enter, *command)
+
     def start(self, name: str, *command: str | Path) -> None:
         """Start a server on the host."""
-        enter = ("nsenter", f"--target={self.first_pid}", "--all", f"--wdns={self.directory}", "--")
         with (self.directory / f"{name}.log").open("wb") as log:
             self.programs[name] = subprocess.Popen(
-                ("sh", "-ec", _join(self.groups) + 'exec "$@"', "sh", *enter, *command),
+                ("sh", "-ec", _join(self.groups) + 'exec "$@"', "sh", *self._enter, *command),
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,

@@ -23,7 +23,9 @@ class Steersman(KubernetesApi):
             "steer-node",
             "env",
             *(f"{name}={value}" for name, value in EVICTION.items()),
-            *steersman_servers.command("steer-node", "run", "--name", NAME, "--address", ADDRESS),
+            *self.agent_command(),
+            *("--name", NAME),
+            *("--address", ADDRESS),
             *("--server", f"{ADDRESS}:7443"),
             *("--token-file", token),
             *("--ca-hash", self.authority.hash),
@@ -31,6 +33,9 @@ class Steersman(KubernetesApi):
             *("--containerd", "/run/containerd/containerd.sock"),
         )
         self.wait_until_ready()
+
+    def agent_command(self) -> list[str]:
+        return steersman_servers.command("steer-node", "run")
 
     def start_member(self, *flags: str) -> None:
         self.host.start(
