@@ -27,9 +27,7 @@ from steersman._client.results import ObjectList, WatchEvent, WriteResult
 from steersman._client.thread import LoopThread
 from steersman._client.waits import LONG_WAIT_S, UNSET_TIMEOUT
 from steersman._directreads import read_directly
-from steersman._objects import (
-    Typed,
-)
+from steersman._objects import Typed
 from steersman.answers import Answer, Finding, ProblemRecords
 from steersman.client import AsyncClient
 from steersman.deprecation import renamed_parameters
