@@ -83,7 +83,10 @@ NEEDS = {
         "PATH=.tools/containerd/usr/bin:$PATH containerd --version | grep -v ' v\\?1\\.'",
         "run scripts/setup --dev on Debian, or put containerd 2 on the PATH",
     ),
-    "go": Need("type go gofmt", "put conda-forge's go on the PATH"),
+    "go": Need(
+        'type go gofmt && { [ "$(go env CGO_ENABLED)" = 0 ] || type $(go env CC); }',
+        "put conda-forge's go-nocgo on the PATH, or a Go whose C compiler is there too",
+    ),
     "buf": Need("type buf", "put conda-forge's buf on the PATH"),
     "grpcurl": Need("type grpcurl", "put conda-forge's grpcurl on the PATH"),
     "argocd": Need(
