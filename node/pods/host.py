@@ -127,6 +127,7 @@ class PodHost:
     arrivals: Arrivals = field(default_factory=Arrivals)
     rejections: Rejections = field(default_factory=Rejections)
     pressure: set[str] = field(default_factory=set)  # the pressure conditions that the node has now
+    suspected_pressure: set[str] = field(default_factory=set)  # conditions that are reported, but reject no pod
     shutting_down: bool = False
 
     def has_default(self, annotation: str) -> bool:

@@ -4,6 +4,9 @@ Memory is reclaimed first. A disk first gives up the kept logs of deleted pods, 
 containerd's disk, unused images are removed before any pod is evicted. After an
 eviction, the manager waits for the pod's cleanup and measures again, so that it evicts no more pods than necessary.
 The space of trashed volumes counts as available, although they are not erased for it (`node.volumes.trash`).
+
+A new agent's cached objects may lack the latest trash. Until the control plane has sent its state, a low disk is only
+suspected: the condition is reported, so that a full node keeps its taint, but no pod is rejected or evicted for it.
 """
 
 from __future__ import annotations
@@ -31,6 +34,8 @@ PERIOD_S: Final = 1.0  # the interval between readings of the signals, which are
 # The delay after finding no pod to evict. Attempts are costly, because they walk the pods' directories.
 RETRY_S: Final = 10.0
 CLEANUP_S: Final = 30.0  # how long an evicted pod's cleanup may delay the next eviction, as for the kubelet
+# How long a new agent waits to hear of its trash. The full disk may be what stops the control plane.
+TRASH_WAIT_S: Final = 30.0
 
 Key = tuple[str, int | None, bool]  # signal, device, whether the threshold is hard
 
@@ -51,7 +56,7 @@ class Shortage:
 
 
 class EvictionManager:
-    """Keeps `host.pressure` up to date, and calls `on_change` when it changes."""
+    """Keeps `host.pressure` and `host.suspected_pressure` up to date, and calls `on_change` when they change."""
 
     def __init__(
         self,
@@ -77,6 +82,7 @@ class EvictionManager:
         self._shortages: dict[Key, Shortage] = {}
         self._last_pressure: dict[str, float] = {}  # when each condition last had a shortage
         self._retry_at: dict[Key, float] = {}
+        self._trash_awaited_until = host.clock.monotonic() + TRASH_WAIT_S
 
     async def run(self) -> None:
         """Run until cancelled."""
@@ -98,7 +104,7 @@ class EvictionManager:
     async def _observe(self) -> None:
         readings: Sequence[Reading] = await self._host.in_thread(self._signals.read)
         now, settings = self._host.clock.monotonic(), self._settings
-        shortages = {}
+        shortages, suspected = {}, set()
         for reading in readings:
             for hard, thresholds in ((True, settings.hard), (False, settings.soft)):
                 key = reading.signal, reading.device, hard
@@ -111,14 +117,21 @@ class EvictionManager:
                     await self._observe()
                     return
                 if missing > 0 and (trash := self._trash_on_disk(reading)) < missing:
+                    condition = CONDITIONS[SIGNALS[reading.signal]]
+                    if reading.device is not None and self._awaits_trash():
+                        suspected.add(condition)
+                        continue
                     with_trash = replace(reading, available=reading.available + int(trash))
                     shortages[key] = Shortage(with_trash, threshold, target, hard, before.since if before else now)
-                    self._last_pressure[CONDITIONS[shortages[key].resource]] = now
+                    self._last_pressure[condition] = now
         self._shortages = shortages
         conditions = {name for name, last in self._last_pressure.items() if now - last <= settings.transition_s}
-        if conditions != self._host.pressure:
-            self._host.pressure = conditions
+        if conditions != self._host.pressure or suspected != self._host.suspected_pressure:
+            self._host.pressure, self._host.suspected_pressure = conditions, suspected
             self._on_change()
+
+    def _awaits_trash(self) -> bool:
+        return not self._host.assignments.synced and self._host.clock.monotonic() < self._trash_awaited_until
 
     def _trash_on_disk(self, reading: Reading) -> float:
         if reading.device is None:

@@ -152,7 +152,7 @@ class StatusUpdater:
         It is queued even if a Hello also carries it. Otherwise an older queued report could overwrite it.
         """
         document, changed = status.document(
-            self._host.pressure,
+            self._host.pressure | self._host.suspected_pressure,
             self._images.images,
             problem=self.problem(),
             now=rfc3339(self._host.clock.now()),

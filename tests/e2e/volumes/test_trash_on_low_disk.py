@@ -123,7 +123,8 @@ def test_a_temporary_file_costs_neither_trash_nor_a_pod(lab: Lab) -> None:
     lab.kill_process(NODE, "node")  # a new agent has not counted the trash yet
     lab.apply(pod("new", "trap exit TERM; sleep 999 & wait"))
     lab.wait_ready(NAMESPACE, "new")
-    assert lab.client.get(Node, NODE).condition("DiskPressure").status == "False"
+    # The agent may suspect pressure for a moment. Real pressure would last as long as the file.
+    lab.wait(Node, NODE, lambda node: node.condition("DiskPressure").status == "False")
     assert lab.client.get(Pod, "cache", NAMESPACE).status.phase == "Running"
     lab.on(NODE, f"rm {FILLER}")
     assert restored_rows(lab, volume) == "rows"

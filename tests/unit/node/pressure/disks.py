@@ -19,6 +19,7 @@ class Disk:
         self.device = node.root.stat().st_dev
         self.taken = self.images = 0
         self.trash = 0
+        node.assignments.synced = True
         usage = PodUsage(node.host, Host(), self)
         options = PressureSettings(**({"hard": thresholds("nodefs.available<10%")} | options))
         manager = EvictionManager(

@@ -58,6 +58,30 @@ async def test_trash_counts_as_available_space(node, pod):
     assert worker.stopping
 
 
+async def test_trash_that_a_new_agent_has_not_heard_of_costs_no_pod(node, pod):
+    worker, disk = await writer(node, pod, "web", 4 * MI), Disk(node, transition_s=300)
+    node.assignments.synced, disk.taken = False, 88 * MI
+    await node.time.advance(5)
+    node.assignments.synced, disk.trash = True, 2 * MI
+    assert not (await node.start(pod("new"))).stopping
+    await node.time.advance(2)
+    assert not worker.stopping
+    assert not node.host.pressure
+    assert not node.host.suspected_pressure
+
+
+@pytest.mark.parametrize("is_answered", [True, False])
+async def test_a_new_agent_reports_a_low_disk_at_once_and_evicts_after_a_wait(node, pod, is_answered):
+    worker, disk = await writer(node, pod, "web", 4 * MI), Disk(node)
+    node.assignments.synced, disk.taken = False, 88 * MI
+    await node.time.advance(5)
+    assert node.host.suspected_pressure == {"DiskPressure"}
+    assert not worker.stopping
+    node.assignments.synced = is_answered
+    await node.time.advance(2 if is_answered else 30)
+    assert worker.stopping
+
+
 async def test_a_soft_threshold_waits_for_its_grace_period_and_reclaims_the_minimum(node, pod):
     workers = [await writer(node, pod, name, 2 * MI) for name in "abc"]
     signal = "nodefs.available"

@@ -28,3 +28,16 @@ async def test_a_runtime_outage_makes_the_node_not_ready_after_the_grace_period(
         await node.until(lambda: ("node-1", "NodeReady") in node.recorded, "the recovery is reported")
     finally:
         await node.stop()
+
+
+@pytest.mark.usefixtures("fake_mounts")
+async def test_suspected_pressure_is_reported(tmp_path: Path) -> None:
+    node = Node(tmp_path, Trap())
+    await node.start()
+    try:
+        await node.until(lambda: ("node-1", "NodeReady") in node.recorded, "the node is Ready")
+        node.agent.parts.pod_host.suspected_pressure = {"DiskPressure"}
+        conditions = node.agent.parts.status.node_document()["status"]["conditions"]
+        assert {entry["type"]: entry["status"] for entry in conditions}["DiskPressure"] == "True"
+    finally:
+        await node.stop()
