@@ -184,10 +184,16 @@ def test_a_corrupt_repository_is_repaired(admin: Administrator, shop: Shop, host
 
 
 def test_the_control_plane_starts_from_the_files_of_a_backup(admin: Administrator, shop: Shop, host: Host) -> None:
+    """The claim has got a new volume since the last backup, so the restored state points to an outdated one."""
+    newer = shop.volume()
+    shop.write("newer")
     shop.steer("delete service db -n shop")
     admin.follow(host, runbook("restore-cluster.md", "Restore to a lab, with Ansible or by hand"))
     admin.on(host, "for file in ca.key encryption-keys.json; do sudo cmp {restored,/etc/steersman}/pki/$file; done")
     restore_snapshot(admin, [host], "restored/state.snapshot")
+
+    await_output(admin.site, host, "steer describe pod db-0 -n shop", f"in the orphaned volume {newer}")
+    admin.follow(host, runbook("recover-volumes.md", "Pods wait after a snapshot was restored"))
     shop.await_rows("repaired")
 
 
