@@ -1,11 +1,11 @@
-"""The dashboards match the types in Grafana's own npm package, in the version that `steer monitoring install` runs."""
+"""The dashboards match the types in Grafana's own npm package, in the series that `steer monitoring install` runs."""
 
 import json
 import subprocess
 
 import pytest
 
-from monitoring.images import GRAFANA_IMAGE
+from monitoring.images import GRAFANA_IMAGE, tag
 from tests.check.parts import ROOT
 
 pytestmark = pytest.mark.suite("grafana")
@@ -23,8 +23,8 @@ def without_interval_settings(fields):
 
 
 def test_the_dashboards_match_the_schema(tmp_path):
-    version = GRAFANA_IMAGE.rpartition(":")[2]
-    packages = [f"@grafana/schema@{version}", "typescript@5"]
+    series = tag(GRAFANA_IMAGE).rpartition(".")[0]  # npm does not have every patch release
+    packages = [f"@grafana/schema@{series}", "typescript@5"]
     subprocess.run(["npm", "install", "--prefix", tmp_path, "--no-audit", "--ignore-scripts", *packages], check=True)
     program = TYPES
     for file in ROOT.glob("monitoring/grafana/dashboards/*.json"):
