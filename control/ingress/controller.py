@@ -120,7 +120,7 @@ class IngressController:
         self._service = proxyservice.ProxyService(client.acting_as(ACTOR))
         self._gateway_services = GatewayServices(self._client, self._lookup)
         self._port_users = PortUsers()
-        self._status_writer = StatusWriter(self._client)
+        self._status_writer = StatusWriter(self._client, clock)
         self._ingress_addresses = IngressAddresses(self._client, self._ingresses, clock)
         self._retry = EarliestTimer(self._changed.set)
         self._translations = Translations(self._events, self._changed.set)

@@ -24,8 +24,9 @@ log = logging.getLogger(__name__)
 
 STATUS_NOT_WRITTEN: Final = "StatusNotWritten"
 WRITES_MAX: Final = 200  # status writes per batch
-FIRST_RETRY_S: Final = 1.0  # the delay doubles while writes fail, because each retry translates all objects
+FIRST_RETRY_S: Final = 1.0  # doubles once all failures are reported, because each retry translates all objects
 LONGEST_RETRY_S: Final = 30.0
+REPORT_AFTER_S: Final = 10.0  # well above the time that `GatewayObjects` needs to follow a replaced definition
 
 
 class StatusWrite(NamedTuple):
@@ -113,18 +114,20 @@ def _listed(ingress: Ingress) -> list[_Entry]:
 class StatusWriter:
     """Remembers which objects' statuses could not be written.
 
-    A first failure is not reported, because the object may have been deleted, or its definition changed, a moment ago.
+    A recent failure is not reported, because the object may have been deleted, or its definition changed, a moment ago.
+    Until the caches have followed, any number of writes can fail, in a version or with a schema that no longer exists.
 
     Attributes:
-        reports: a warning for each object whose status could not be written twice in a row.
+        reports: a warning for each object whose status could not be written for `REPORT_AFTER_S`.
         retry_s: when the failed writes should be repeated, or 0 if none failed.
     """
 
-    def __init__(self, client: AsyncClient) -> None:
+    def __init__(self, client: AsyncClient, clock: Clock) -> None:
         self.reports: list[Report] = []
         self.retry_s = 0.0
         self._client = client
-        self._failed: set[str] = set()  # UIDs
+        self._clock = clock
+        self._failing_since: dict[str, float] = {}  # by UID
 
     async def write(self, writes: Sequence[StatusWrite]) -> None:
         """Write all statuses that are out of date. Raises ApiError if the API is unavailable."""
@@ -140,14 +143,15 @@ class StatusWriter:
                     )
                     failures[obj.uid] = Report(obj, STATUS_NOT_WRITTEN, message)
         reported = {report.obj.uid for report in self.reports}
-        self.reports = [report for uid, report in failures.items() if uid in self._failed]
+        now = self._clock.monotonic()
+        self._failing_since = {uid: self._failing_since.get(uid, now) for uid in failures}
+        self.reports = [failures[uid] for uid, since in self._failing_since.items() if now - since >= REPORT_AFTER_S]
         for report in self.reports:
             if report.obj.uid not in reported:
                 log.warning("%s: %s", report.obj.key, report.message)
         if not failures:
             self.retry_s = 0.0
-        elif failures.keys() - self._failed:
+        elif len(self.reports) < len(failures):
             self.retry_s = FIRST_RETRY_S
         else:
             self.retry_s = min(2 * self.retry_s, LONGEST_RETRY_S)
-        self._failed = set(failures)
