@@ -3,7 +3,7 @@
 The leader does this, and not the agent, because only the leader has the newest conditions of other components. It also
 completes the status of a failed or deleted pod, so that the status is the same for agents of every release.
 
-Source: k8s.io/kubernetes/pkg/kubelet/status (mergePodStatus, TerminatePod).
+Source: k8s.io/kubernetes/pkg/kubelet/status (mergePodStatus, TerminatePod, hasPodInitialized).
 """
 
 from __future__ import annotations
@@ -94,9 +94,21 @@ def _with_containers(status: Document, end: Callable[[Document], Document]) -> D
     if init:
         reached = max((index for index, container in enumerate(init) if _has_run(container)), default=0) + 1
         ended["initContainerStatuses"] = [*map(end, init[:reached]), *init[reached:]]
-    if regular and (not init or _exit_code(init[-1]) == 0 or any(map(_has_run, regular))):
+    if regular and _was_initialized(init, regular):
         ended["containerStatuses"] = [end(container) for container in regular]
     return ended
+
+
+def _was_initialized(init: list[Document], regular: list[Document]) -> bool:
+    """Return whether the regular containers were due before the pod began to stop.
+
+    The kubelet reads that from the status before the stop. Agents also report during a stop, in which an init container
+    may exit with any code, so only the regular containers tell: one has run, or waits for something else.
+    """
+    if not init or any(map(_has_run, regular)):
+        return True
+    reasons = {container["state"]["waiting"].get("reason") for container in regular}
+    return _has_run(init[-1]) and reasons != {"PodInitializing"}
 
 
 def _not_waiting(container: Document) -> Document:

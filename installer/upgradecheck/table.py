@@ -360,8 +360,8 @@ CHECKS: Final = {
         ),
         Check(
             workloads.job_exit_codes,
-            "If a pod fails before its container starts, as in an eviction, the container gets the exit code 137. "
-            "These podFailurePolicy rules then match",
+            "If a pod fails before its container starts, as in an eviction, the container gets the exit code 137, "
+            "unless it was waiting for an init container. These podFailurePolicy rules then match",
             "if they should not, correct onExitCodes in the manifest, or put a rule for DisruptionTarget first",
         ),
     ),

@@ -299,7 +299,22 @@ def _container_statuses(pod: Pod, local: PodLocal) -> Document:
     for field, (containers, states) in groups.items():
         for container in containers:
             status = _container_status(container, states.get(container.name), default, max_message)
+            if states is local.containers and _is_start_abandoned(pod, local, status):
+                status["state"] = {"waiting": {"reason": "ContainerCreating"}}
             if devices := local.devices.get(container.name):
                 status["allocatedResourcesStatus"] = resources_status(devices)
             statuses.setdefault(field, []).append(status)
     return statuses
+
+
+def _is_start_abandoned(pod: Pod, local: PodLocal, status: Document) -> bool:
+    """Return whether a regular container of a stopping pod shows PodInitializing, although it was being started.
+
+    Such a container gets another reason, from which the leader knows to end it (see `control.sessions.podstatus`).
+    """
+    is_stopping = pod.deleting or local.ended is not None
+    if not is_stopping or status["state"].get("waiting", {}).get("reason") != "PodInitializing":
+        return False
+    # After a reboot, the regular containers have a state even while the init containers run.
+    init_states = (local.init.get(spec.name) for spec in pod.spec.init_containers if not is_sidecar(spec))
+    return status["name"] in local.containers and all(state is not None and state.succeeded for state in init_states)
