@@ -210,6 +210,8 @@ def chosen(words: Sequence[str]) -> dict[str, list[str]]:
                 targets[name].append(part.directory)
         elif holder := part_of(relative):
             targets[holder.name].append(f"{relative}{separator}{test}")
+        elif relative in on_demand():
+            raise ValueError(f"{file} runs only with its suite: run ./check {on_demand()[relative].suite}")
         else:
             raise ValueError(f"{word} holds no tests: what changed files can break runs with --changed")
     return {name: targets[name] for name in NAMES if name in targets}

@@ -223,3 +223,8 @@ def test_without_privileges_the_rest_runs_and_the_result_is_partial(
     assert not request.needs_machine
     assert plan.main(request) == code
     assert "not run: e2e" in capfd.readouterr().out.rpartition("==>")[2]
+
+
+def test_a_module_that_only_its_suite_runs_is_refused_with_that_suite():
+    with pytest.raises(ValueError, match=r"run \./check gitops"):
+        arguments.chosen([f"{arguments.ROOT}/tests/peers/gitops/test_flux.py"])
