@@ -77,8 +77,9 @@ done
 
 say "Switching between the client, the light and the full installation"
 base="steersman steersman_cli steersman_common steersman_storage"
-servers="$base steersman_root.pth steersman_servers"
-for way in "$client:$base" "$light:$base steersman_servers" "$whole:$servers" "$checkout/sdk:$base" "$checkout:$servers" "$client:$base"; do
+control_plane="steersman steersman_cli steersman_common steersman_servers steersman_storage"
+servers="steersman steersman_cli steersman_common steersman_root.pth steersman_servers steersman_storage"
+for way in "$client:$base" "$light:$control_plane" "$whole:$servers" "$checkout/sdk:$base" "$checkout:$servers" "$client:$base"; do
   install "${way%:*}" --no-compile
   [ "$(packages)" = "${way##*:}" ] || die "unexpected packages after installing ${way%:*}: $(packages)"
   "$steer" version --client
