@@ -127,6 +127,8 @@ async def _report(client: AsyncClient, namespace: str, name: str, timeout_s: flo
         if container.start_error:
             is_pull = waiting is not None and "Image" in (waiting.reason or "")
             raise (PullError if is_pull else InspectionError)(container.start_error)
+        if ended is not None:
+            raise InspectionError(f"the container that reads it has {container.summary}")
         if asyncio.get_running_loop().time() > deadline:
             raise InspectionError(f"no node has read it after {timeout_s:g} s: {container.delay or container.summary}")
         await asyncio.sleep(POLL_S / 2)

@@ -18,6 +18,7 @@ from steersman_common.notfound import ignoring
 from steersman_common.pods import compose, exits, failover
 from steersman_common.pods.containeroptions import HEALTHY, valid_options_of
 from steersman_common.text.shell import shell_command
+from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN
 
 POLL_S: Final = 0.2
 WORKLOADS: Final = ("deployments", "daemonsets", "jobs")
@@ -124,7 +125,8 @@ class Container:
         waiting, ended = self.status.state.waiting, self.status.state.terminated or self.status.last_state.terminated
         if self.state != "running" and ended is not None and ended.reason == "StartError":
             return ended.message or ended.reason
-        if self.pod.status.phase == "Failed" and ended is None:
+        never_ran = ended is None or (ended.reason == CONTAINER_STATUS_UNKNOWN and not self.status.container_id)
+        if self.pod.status.phase == "Failed" and never_ran:
             return self.pod.status.message or "its pod failed"
         # Only an unschedulable pod fails; a scheduled pod waits for its GPU.
         no_gpu = waiting is None and GPU in self.delay

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from control.sessions.podstatus import final_status, merged_status
+from tests.unit.node.pods.containers import reboot
 
 NOW = "2026-01-01T00:00:00Z"
 SETUP = {"name": "setup", "image": "busybox"}
@@ -51,6 +52,15 @@ async def test_an_exit_with_0_during_the_stop_does_not_initialize_the_pod(
     state = await end(worker, document)
     assert worker.status()["initContainerStatuses"][-1]["state"]["terminated"]["exitCode"] == 0
     assert state == WAITING
+
+
+@pytest.mark.xfail(strict=True, reason="after a reboot, the agent cannot tell whether the init container was stopped")
+async def test_an_exit_with_0_during_the_stop_does_not_initialize_a_rebooted_pod(node: Any, pod: Any, end: Any) -> None:
+    exit_container = node.runtime.exit
+    node.runtime.exit = lambda container_id, _code: exit_container(container_id, 0)
+    document = pod(initContainers=[SETUP])
+    await node.start(document)
+    assert await end(await reboot(node), document) == WAITING
 
 
 @pytest.mark.parametrize("init", [SETUP, SIDECAR], ids=["init", "sidecar"])
