@@ -12,6 +12,7 @@ from steersman_common.cluster import versions
 ROOT: Final = Path(__file__).resolve().parents[2]
 # The commit of each version, the newest first.
 RELEASES: Final = {
+    "0.9.0": "3e8cc26d1",
     "0.8.0": "96dc7685",
     "0.7.0": "4fc744590",
     "0.6.0": "108bb344",
