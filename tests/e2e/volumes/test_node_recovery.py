@@ -120,8 +120,8 @@ def test_the_advice_for_a_running_node_and_for_a_cluster_without_a_schedule(clus
     start_database(lab, "default")
     lab.steer("uncordon", DEAD)
     refusal = lab.run("node", "recover", "node-1", "--yes").stderr
-    follow(lab, refusal, "noderecovery.planning: steer drain {} --ignore-daemonsets")
-    follow(lab, refusal, "noderecovery.planning: steer volume move --from {}")
+    follow(lab, refusal, "noderecovery.liveness: steer drain {} --ignore-daemonsets")
+    follow(lab, refusal, "noderecovery.liveness: steer volume move --from {}")
     lab.wait_count("default", "", 1)
     container = {"name": "c", "image": BUSYBOX, "command": ["sleep", "86400"]}
     on_dead_node = {"nodeSelector": {"kubernetes.io/hostname": DEAD}, "tolerations": [{"operator": "Exists"}]}
@@ -136,7 +136,7 @@ def test_the_advice_for_a_running_node_and_for_a_cluster_without_a_schedule(clus
     assert plan.returncode == 1
     warning, problem = plan.stderr.split("error:")
     deletion = follow(lab, problem, "noderecovery.repository: steer delete node {}")
-    assert advised(warning, "noderecovery.planning: steer delete node {}") == deletion
+    assert advised(warning, "noderecovery.sideeffects: steer delete node {}") == deletion
     follow(lab, problem, "noderecovery.repository: steer backup restore --claim {}", *flags)
     eventually(lambda: [pod.spec.node_name for pod in lab.ready_pods("default")] == ["node-1"], "the pod has moved")
     assert lab.in_pod("default", "db-0", "cat /data/rows").split() == ["saved"]

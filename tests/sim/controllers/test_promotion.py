@@ -16,6 +16,7 @@ from steersman.v1 import cluster_pb2 as pb
 from steersman_common.volumes import failover, local
 from steersman_storage.backup.noderecovery import description, planning
 from steersman_storage.backup.noderecovery.execution import Executor
+from steersman_storage.backup.noderecovery.plans import Recovery
 from steersman_storage.backup.noderecovery.repository import Repository
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.volumes import datacheck
@@ -69,10 +70,10 @@ class Site:
         self.disks[node] = None
         await self.world.advance(60, step=5)
 
-    async def plan(self, node: str = "n1", **request: Any) -> planning.Recovery:
+    async def plan(self, node: str = "n1", **request: Any) -> Recovery:
         return await planning.make_plan(client_of(self.world), NO_SCHEDULE, pb.RecoverNodeRequest(node=node, **request))
 
-    async def carry_out(self, recovery: planning.Recovery) -> pb.NodeRecoveryPlan:
+    async def carry_out(self, recovery: Recovery) -> pb.NodeRecoveryPlan:
         request = pb.RecoverNodeRequest(node=recovery.node)
         await Executor(client_of(self.world), recovery, NO_SCHEDULE, request, Mock()).run()
         await self.world.advance(MAX_BACKOFF_S, step=MAX_BACKOFF_S / 4)
@@ -191,4 +192,4 @@ async def test_the_death_of_a_copys_node_names_the_unprotected_claims(site):
     await site.switch_off("n2")
     (warning,) = (await site.plan("n2")).warnings
     assert "default/data-db-0" in warning
-    assert advised(warning, "noderecovery.planning: steer delete node {}") == ["delete", "node", "n2"]
+    assert advised(warning, "noderecovery.sideeffects: steer delete node {}") == ["delete", "node", "n2"]

@@ -9,7 +9,7 @@ from steersman.types import Pod
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.savedobjects import controller_of
 from steersman_common.nodes.recovery import BLOCKED, DELETE, DONE, KEEP, REPLACE, RESTORE, START_EMPTY
-from steersman_storage.backup.noderecovery.planning import GroupPlan, Recovery, volume_of
+from steersman_storage.backup.noderecovery.plans import GroupPlan, Recovery, volume_of
 from steersman_storage.backup.noderecovery.survey import Claim, marker_of
 from steersman_storage.volumes.companions import claims_of
 

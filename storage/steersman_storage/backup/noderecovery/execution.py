@@ -28,7 +28,9 @@ from steersman_common.volumes.data import State, data_id, volume_state
 from steersman_storage.backup import switching
 from steersman_storage.backup.catalog import DamagedError
 from steersman_storage.backup.claimrestore import RESTORED_TO, VolumeRestorer
-from steersman_storage.backup.noderecovery.planning import GroupPlan, Recovery, check_dead, choose_data
+from steersman_storage.backup.noderecovery import liveness
+from steersman_storage.backup.noderecovery.datachoice import choose_data
+from steersman_storage.backup.noderecovery.plans import GroupPlan, Recovery
 from steersman_storage.backup.noderecovery.repository import Repository
 from steersman_storage.backup.noderecovery.survey import (
     RECOVERY,
@@ -83,7 +85,9 @@ class Executor:
                     plan.block(str(error))
 
     async def _check_dead(self) -> None:
-        check_dead(await or_none(self._client.get(Node, self._node)))
+        node = await or_none(self._client.get(Node, self._node))
+        if sign := liveness.sign_of_life(node):
+            raise BackupError(liveness.refusal(self._node, sign))
 
     async def _check_still_lost(self, plan: GroupPlan) -> None:
         """Raise BackupError if a group's data is available again, and no claim has been switched yet."""

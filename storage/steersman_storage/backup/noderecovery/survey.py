@@ -101,6 +101,10 @@ class Survey:
     warnings: list[str]
     is_known: bool
 
+    @property
+    def claims(self) -> list[Claim]:
+        return [claim for group in self.groups for claim in group.claims]
+
 
 def survey(objects: Objects, node: str) -> Survey:
     volumes = with_unfinished_moves(objects.volumes)

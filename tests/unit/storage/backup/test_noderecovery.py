@@ -17,7 +17,7 @@ from steersman_common.volumes.data import SWAPPING
 from steersman_common.volumes.listing import ORPHANED, Listing, Volume
 from steersman_storage.backup.catalog import Manifest, Part, SavedVolume
 from steersman_storage.backup.claimrestore import RESTORED_TO
-from steersman_storage.backup.noderecovery import description, placing, planning
+from steersman_storage.backup.noderecovery import description, placing, planning, sideeffects
 from steersman_storage.backup.noderecovery.repository import Repository, Sources
 from steersman_storage.backup.noderecovery.survey import RECOVERY, Objects, survey
 from steersman_storage.backup.restic import BackupError, Restic
@@ -98,7 +98,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
 
     monkeypatch.setattr(planning, "read_objects", read_objects)
     monkeypatch.setattr(planning, "list_volumes", list_volumes)
-    monkeypatch.setattr(planning, "newer_data", lambda *_: ())
+    monkeypatch.setattr(sideeffects, "newer_data", lambda *_: ())
     monkeypatch.setattr(placing.nodepages, "read", read_page)
     return cluster
 
