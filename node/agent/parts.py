@@ -210,6 +210,7 @@ class Parts:
             self.sleep,
             copy_failed,
             self.room,
+            config.cgroup_parent,
         )
         self.failover_sender = Sender(
             config.name,

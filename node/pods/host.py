@@ -25,6 +25,8 @@ from node.runtime.interface import Runtime
 from node.runtime.oci import apparmor, selinux
 from node.state.assignments import Assignments
 from node.state.tokens import ServiceAccountTokens
+from node.volumes import freezing
+from node.volumes.pauses import Pauses
 from node.volumes.volumes import Volumes
 from steersman.clock import Clock
 from steersman.types.core import ContainerPort
@@ -121,6 +123,7 @@ class PodHost:
     tokens: ServiceAccountTokens | None = None  # None disables service account tokens
     devices: DeviceAllocator | None = None  # None disables device allocation
     in_thread: InThread = field(default=in_thread)
+    pauses: Pauses = freezing.PAUSES
     allocations: Allocations = field(default_factory=Allocations)
     ports: HostPorts = field(default_factory=HostPorts)
     owners: Owners = field(default_factory=Owners)

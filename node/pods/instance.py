@@ -9,8 +9,9 @@ from __future__ import annotations
 import asyncio
 import logging
 from dataclasses import replace
+from functools import partial
 
-from node.pods import plan, probes
+from node.pods import paused, plan, probes
 from node.pods.context import ContainerContext
 from node.pods.killing import ContainerKiller
 from node.pods.loopback import LoopbackFallback
@@ -97,7 +98,8 @@ class RunningInstance:
             local.ready = False  # until it has succeeded
             self.changed()
             return
-        self._prober = Prober(resolved_probes(self._host, spec), local, self._target, self._host, self, self._age())
+        resolved = resolved_probes(self._host, spec)
+        self._prober = Prober(self._pod.pod.uid, resolved, local, self._target, self._host, self, self._age())
         self._prober.start(is_stopping=self._is_stopping())
         self.changed()
 
@@ -110,9 +112,10 @@ class RunningInstance:
         assert spec.lifecycle is not None
         hook = spec.lifecycle.post_start
         assert hook is not None
+        notify = partial(probes.notify, hook, self._target, self._warn)
         if hook.sleep is not None:
             await self._host.sleep(max(0.0, hook.sleep.get("seconds", 0) - self._age()))
-        elif not (outcome := await probes.notify(hook, self._target, self._warn)).ok:
+        elif not (outcome := await paused.run_hook(self._host, self._pod.pod.uid, notify)).ok:
             self._warn("FailedPostStartHook", f"PostStartHook failed: {outcome.message}")
             self.stop(None, f"FailedPostStartHook: Stopping container {spec.name}")
             return False
@@ -148,6 +151,8 @@ class RunningInstance:
         await pod.turns.wait_for(self._is_stopping)
         if self._prober is not None:
             self._prober.stopping()
+        while self._host.pauses.is_paused(pod.pod.uid) and not pod.stopping:
+            await self._host.sleep(paused.POLL_S)
         if pod.stopping:
             # After a network partition, a node learns of a pod's deletion and of its replacement at the same time.
             # It must route clients to the replacement before it stops the pod.

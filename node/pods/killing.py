@@ -10,10 +10,11 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable
+from functools import partial
 
 from msgspec.structs import astuple
 
-from node.pods import plan, probes
+from node.pods import paused, plan, probes
 from node.pods.context import ContainerContext
 from node.runtime import interface as rt
 from steersman.types.core import LifecycleHandler
@@ -78,6 +79,8 @@ class ContainerKiller:
                 case "wait":
                     await _first_of(pod.turns.changed.wait(), self._host.sleep(step.until - now()))
                 case "kill":
+                    if pod.stopping:
+                        paused.kill_if_frozen(self._host, pod.pod.uid)
                     await self._host.runtime.stop(self._target.container_id, 0.0)
                     return
 
@@ -92,7 +95,8 @@ class ContainerKiller:
 
     async def _run_hook(self, handler: LifecycleHandler) -> None:
         """Run the preStop hook. As under the kubelet, a hook that is overdue continues until the container exits."""
-        hook = asyncio.ensure_future(probes.notify(handler, self._target, self._warn))
+        notify = partial(probes.notify, handler, self._target, self._warn)
+        hook = asyncio.ensure_future(paused.run_hook(self._host, self._pod.pod.uid, notify))
         try:
             await _first_of(asyncio.shield(hook), self._wait_for_exit())
             result = hook.result() if hook.done() else probes.ProbeResult(False, "it did not finish in time")

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from dataclasses import replace
 
-from node.pods import healthcheck, plan, sharing
+from node.pods import healthcheck, paused, plan, sharing
 from node.pods.context import ContainerContext, PodContext, Stopping
 from node.pods.owners import Owner
 from node.pods.spec import container_spec
@@ -52,6 +54,19 @@ async def start_instance(
             await host.in_thread(host.volumes.start_pins.release, worker.pod.pod.uid, spec.name)
 
 
+@asynccontextmanager
+async def _turn_to_start(pod: PodContext) -> AsyncIterator[None]:
+    """Wait until the node can start another container, and the pod is not paused."""
+    host = pod.host
+    while True:
+        async with host.starts:
+            with host.pauses.starting(pod.pod.uid) as may_start:
+                if may_start:
+                    yield
+                    return
+        await pod.unless_stopping(paused.wait_until_resumed(host, pod.pod.uid))
+
+
 async def _start_instance(
     worker: ContainerContext,
     spec: Container,
@@ -93,7 +108,7 @@ async def _start_instance(
     local.probed_at_pod_ip = True
     pod.changed()
     await host.checkpoint.flush()  # the attempt is on disk before the instance exists
-    async with host.starts:
+    async with _turn_to_start(pod):
         if pod.stopping:
             raise Stopping
         began = host.clock.monotonic()

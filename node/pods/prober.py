@@ -5,6 +5,9 @@ A container starts as live, and as not ready if it has a readiness probe. A rest
 
 A probe that fails because of the node is repeated instead of counted: any probe while the agent was paused, and one that
 could not run or whose command hung while the disk was stalled.
+
+No probe runs while the agent has paused the pod, and a failure during or just after such a pause never counts. The
+time of a pause is added to an initial delay, and to the start period of a health check.
 """
 
 from __future__ import annotations
@@ -14,7 +17,7 @@ import math
 import zlib
 from typing import Protocol
 
-from node.pods import probes
+from node.pods import paused, probes
 from node.pods.healthcheck import HealthTracker
 from node.pods.host import PodHost
 from steersman.types.core import Container, ExecAction, Probe
@@ -23,6 +26,7 @@ from steersman_common.pods.containeroptions import Healthcheck
 from steersman_common.process.cancellation import cancel_and_wait
 
 STARTUP, READINESS, LIVENESS = "Startup", "Readiness", "Liveness"
+AFTER_PAUSE_S = 1.0  # the delay before a probe is repeated that failed because of a pause
 MAX_REPEATS = 2  # then a failure counts, or a node that stalls all the time would never restart a container
 
 
@@ -65,6 +69,7 @@ class Prober:
 
     def __init__(
         self,
+        pod_uid: str,
         spec: Container,
         local: ContainerLocal,
         target: probes.Target,
@@ -72,6 +77,7 @@ class Prober:
         listener: ProbeListener,
         age: float,
     ) -> None:
+        self._pod_uid = pod_uid
         self._spec = spec
         self._local = local
         self._target = target
@@ -109,7 +115,7 @@ class Prober:
     async def _loop(self, kind: str, probe: Probe) -> None:
         threshold = Threshold(probe)
         if probe.initial_delay_seconds > self._age:
-            await self._host.sleep(probe.initial_delay_seconds - self._age)
+            await self._let_run(probe.initial_delay_seconds - self._age)
         else:
             await self._spread(kind, probe.period_seconds)
         while True:
@@ -122,6 +128,17 @@ class Prober:
                 return
             await self._host.sleep(max(1, probe.period_seconds))
 
+    async def _let_run(self, seconds: float) -> None:
+        """Wait until the pod has had this much time outside of pauses."""
+        while seconds > 0:
+            began = self._host.clock.monotonic()
+            await self._host.sleep(seconds)
+            await paused.wait_until_resumed(self._host, self._pod_uid)
+            paused_s = self._host.pauses.paused_s(self._pod_uid, began)
+            if not paused_s:
+                return
+            seconds -= self._host.clock.monotonic() - began - paused_s
+
     async def _spread(self, kind: str, period_s: float) -> None:
         """After the agent's restart, wait for a part of the period, so that the node's probes do not all run at once."""
         if self._is_adopted:
@@ -131,13 +148,22 @@ class Prober:
     async def _probe(self, kind: str, probe: Probe) -> probes.ProbeResult:
         """Run a probe, and report its result to the listener."""
         for _ in range(1 + MAX_REPEATS):
-            began = self._host.clock.monotonic()
-            outcome = await probes.check(probe, self._target)
+            outcome, began = await self._check_undisturbed(probe)
             elapsed_s = self._host.clock.monotonic() - began
             if outcome.ok or not await self._has_node_stalled(outcome, began):
                 break
         self._listener.probed(kind, outcome, elapsed_s)
         return outcome
+
+    async def _check_undisturbed(self, probe: Probe) -> tuple[probes.ProbeResult, float]:
+        """Return the first result that no pause of the pod explains, and when that probe began."""
+        while True:
+            await paused.wait_until_resumed(self._host, self._pod_uid)
+            began = self._host.clock.monotonic()
+            outcome = await probes.check(probe, self._target)
+            if outcome.ok or not self._host.pauses.has_disturbed(self._pod_uid, began):
+                return outcome, began
+            await self._host.sleep(AFTER_PAUSE_S)
 
     async def _has_node_stalled(self, outcome: probes.ProbeResult, since: float) -> bool:
         """Return whether a stall of the node can explain a failure. Wait for the end of that stall."""
@@ -156,7 +182,8 @@ class Prober:
         await self._spread(READINESS, tracker.pause)
         while True:
             outcome = await self._probe(READINESS, probe)
-            tracker.count(ok=outcome.ok, age=clock() - started_at)
+            paused_s = self._host.pauses.paused_s(self._pod_uid, started_at)
+            tracker.count(ok=outcome.ok, age=clock() - started_at - paused_s)
             if tracker.health != local.health:
                 local.health, local.ready = tracker.health, tracker.health == "Healthy"
                 self._listener.changed()

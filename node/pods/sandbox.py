@@ -12,7 +12,7 @@ from typing import Final
 
 from node.host import sysctls
 from node.host.isolation import in_thread
-from node.pods import admission, readdressing
+from node.pods import admission, paused, readdressing
 from node.pods.bounds import bounds
 from node.pods.context import PodContext, Stopping
 from node.pods.credentials import missing_pull_secrets
@@ -182,6 +182,7 @@ async def tear_down(context: PodContext) -> None:
     """Remove the pod's containers, network, namespaces and volumes, and release its address and resources."""
     host, uid = context.host, context.pod.uid
     await host.checkpoint.flush()
+    paused.kill_if_frozen(host, uid)
     await _remove_containers(context)
     if context.local.netns or context.local.ip:
         await host.network.detach(uid)

@@ -5,6 +5,8 @@
 A target is a mount point, or the freezer file of a cgroup. The process prints "frozen" when all are frozen. It thaws
 them when its standard input closes (as it does when the agent dies), when it gets a signal, or after SECONDS (0: no
 limit). It exits with 0 only in the first case. It imports only the standard library, so that it starts at once.
+
+Several of these processes can freeze one cgroup. Each holds a shared lock on its file, and the last one thaws it.
 """
 
 from __future__ import annotations
@@ -15,12 +17,14 @@ import os
 import signal
 import sys
 import time
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 FIFREEZE, FITHAW = 0xC0045877, 0xC0045878  # linux/fs.h
 CGROUP_V1, CGROUP_V2 = "freezer.state", "cgroup.freeze"
-POLL_S, POLLS = 0.01, 3000  # how often, and how many times, to check whether a cgroup is frozen
+GONE = (errno.ENOENT, errno.ENODEV)  # the pod has just stopped
+POLL_S, POLLS = 0.002, 15000  # how often, and how many times, to check whether a cgroup is frozen
+TOO_LONG = 3  # the exit code after SECONDS
 SIGNALS = (signal.SIGALRM, signal.SIGHUP, signal.SIGINT, signal.SIGTERM)
 
 
@@ -32,8 +36,15 @@ def thaw(target: Path) -> None:
         else:
             _ioctl(target, FITHAW)
     except OSError as error:
-        if error.errno not in (errno.ENOENT, errno.ENODEV, errno.EINVAL):
+        if error.errno not in (*GONE, errno.EINVAL):
             raise
+
+
+def thaw_unless_locked(target: Path) -> None:
+    """Thaw a cgroup, unless another of these processes keeps it frozen. Raises OSError."""
+    with suppress(FileNotFoundError, BlockingIOError), target.open("rb") as file:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        thaw(target)
 
 
 def _freeze_cgroup(target: Path) -> None:
@@ -43,7 +54,9 @@ def _freeze_cgroup(target: Path) -> None:
             target.write_text("FROZEN" if target.name == CGROUP_V1 else "1")
             if frozen in state.read_text():
                 return
-        except FileNotFoundError:  # the pod has just stopped
+        except OSError as error:
+            if error.errno not in GONE:
+                raise
             return
         time.sleep(POLL_S)
     raise OSError(f"the processes of {target.parent} do not stop")
@@ -59,8 +72,10 @@ def _ioctl(mount_point: Path, request: int) -> None:
 
 def _freeze(target: Path, undo: ExitStack) -> None:
     if target.name in (CGROUP_V1, CGROUP_V2):
-        undo.callback(thaw, target)
-        _freeze_cgroup(target)
+        undo.callback(thaw_unless_locked, target)
+        with suppress(FileNotFoundError):
+            fcntl.flock(undo.enter_context(target.open("rb")), fcntl.LOCK_SH)
+            _freeze_cgroup(target)
         return
     try:
         _ioctl(target, FIFREEZE)
@@ -79,11 +94,7 @@ def main(seconds: int, targets: list[Path]) -> None:
 
     def interrupt(number: int, _frame: object) -> None:
         signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
-        sys.exit(
-            f"the copy took longer than the {seconds} s that writes may be frozen"
-            if number == signal.SIGALRM
-            else "interrupted"
-        )
+        sys.exit(TOO_LONG if number == signal.SIGALRM else "interrupted")
 
     signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
     for number in SIGNALS:

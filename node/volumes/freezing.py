@@ -1,25 +1,36 @@
 """Stops writes to volumes while they are copied, by freezing their file systems or their pods.
 
 Nothing stays frozen. A separate process (`freezer`) does the freezing, and thaws when the agent dies or a time limit
-passes. If that process is killed, the agent thaws. If both are killed, the next agent thaws the targets, which it finds
-listed in a file in the directory `notes`.
+passes. If that process is killed, the agent thaws. If both are killed, the next agent thaws all pods, and the file
+systems that are listed in a file in the directory `notes`.
+
+Pauses of one pod may overlap. It runs again when the last one ends. `PAUSES` tells the pods' workers about them.
 """
 
 from __future__ import annotations
 
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
 from node.volumes import freezer
+from node.volumes.pauses import Pauses
 from steersman._files import write_atomically
+from steersman.clock import SystemClock
 
 NOTE_PREFIX: Final = ".frozen-"
 CGROUP_ROOT: Final = Path("/sys/fs/cgroup")
+PAUSES: Final = Pauses(SystemClock())
 _frozen: list[Path] = []  # by this agent
+
+Check = Callable[[], None]
+
+
+class TooLongError(OSError):
+    """The writes have resumed, because their time limit has passed."""
 
 
 def is_frozen(target: Path) -> bool:
@@ -34,46 +45,105 @@ def cgroup_target(cgroup: str) -> Path | None:
     return next(filter(Path.exists, candidates), None)
 
 
+def cgroup_targets(cgroups: Iterable[str]) -> list[Path]:
+    """Return the targets of those cgroups that exist."""
+    return [target for cgroup in sorted(cgroups) if (target := cgroup_target(cgroup))]
+
+
 @contextmanager
-def frozen(targets: Sequence[Path], notes: Path, limit_s: int = 0) -> Iterator[None]:
+def paused(cgroups: Collection[str]) -> Iterator[Check]:
+    """Pause pods, without a time limit. This writes nothing to any disk. See `frozen`."""
+    with _freezing(cgroup_targets(cgroups), cgroups, 0) as check:
+        yield check
+
+
+@contextmanager
+def frozen(targets: Sequence[Path], notes: Path, limit_s: int = 0, cgroups: Collection[str] = ()) -> Iterator[Check]:
     """Freeze mount points and cgroups in the given order, for at most `limit_s` seconds (0: no limit).
 
+    `cgroups` are those of all pods that have to wait, whether they are targets or only write to one. Yields a function
+    that raises OSError once the targets have been thawed.
+
     Raises:
-        OSError: a target cannot be frozen, or was thawed before the block ended.
+        TooLongError: the limit passed before the block ended.
+        OSError: a target cannot be frozen, or was thawed for another reason.
     """
-    if not targets:
-        yield
-        return
-    notes.mkdir(parents=True, exist_ok=True)
-    note = notes / f"{NOTE_PREFIX}{targets[-1].parent.name}-{targets[-1].name}"
-    write_atomically(note, "\n".join(map(str, targets)))
+    with ExitStack() as stack:
+        if mount_points := [target for target in targets if not _is_cgroup(target)]:
+            notes.mkdir(parents=True, exist_ok=True)
+            note = notes / f"{NOTE_PREFIX}{mount_points[-1].parent.name}-{mount_points[-1].name}"
+            write_atomically(note, "\n".join(map(str, mount_points)))
+            stack.callback(note.unlink, missing_ok=True)
+        yield stack.enter_context(_freezing(targets, cgroups, limit_s))
+
+
+@contextmanager
+def _freezing(targets: Sequence[Path], cgroups: Collection[str], limit_s: int) -> Iterator[Check]:
+    freezers: dict[str, Path | None] = {_uid_of(Path(cgroup)): None for cgroup in cgroups}
+    freezers |= {_uid_of(target.parent): target for target in targets if _is_cgroup(target)}
+    with PAUSES.recording(freezers):
+        if not targets:
+            yield lambda: None
+            return
+        with _freezer(targets, limit_s) as check:
+            yield check
+
+
+@contextmanager
+def _freezer(targets: Sequence[Path], limit_s: int) -> Iterator[Check]:
     command = (sys.executable, "-I", "-S", "-B", freezer.__file__, str(limit_s), *map(str, targets))
     pipe = subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, text=True, start_new_session=True) as process:
         assert process.stdout is not None
+
+        def check() -> None:
+            if process.poll() is not None:
+                raise OSError("the volumes have been thawed")
+
         _frozen.extend(targets)
         try:
             if process.stdout.readline():
-                yield
+                yield check
         finally:
             for target in targets:
                 _frozen.remove(target)
             _, reason = process.communicate()
             if process.returncode < 0:
-                _thaw_noted(note)
-            note.unlink(missing_ok=True)
-    if process.returncode:
-        raise OSError(reason.strip() or "the process that froze the volumes was killed")
+                _thaw_abandoned(targets)
+            # These errors replace one from the block, which may have failed only because the writes resumed.
+            if process.returncode == freezer.TOO_LONG:
+                raise TooLongError(f"the copy took longer than the {limit_s} s that writes may be frozen")
+            if process.returncode:
+                raise OSError(reason.strip() or "the process that froze the volumes was killed")
 
 
 def thaw(notes: Path) -> None:
-    """Thaw what an earlier agent froze."""
+    """Thaw the file systems that an earlier agent froze."""
     for note in notes.glob(f"{NOTE_PREFIX}*"):
-        _thaw_noted(note)
+        _thaw_abandoned([Path(line) for line in note.read_text().splitlines()])
         note.unlink()
 
 
-def _thaw_noted(note: Path) -> None:
-    for target in reversed(note.read_text().splitlines()):
+def resume_pods(cgroup_parent: str) -> None:
+    """Thaw the pods that an earlier agent paused."""
+    parent = cgroup_parent.strip("/")
+    patterns = (f"freezer/{parent}/pod*/{freezer.CGROUP_V1}", f"{parent}/pod*/{freezer.CGROUP_V2}")
+    for pattern in patterns:
+        _thaw_abandoned(list(CGROUP_ROOT.glob(pattern)))
+
+
+def _thaw_abandoned(targets: Sequence[Path]) -> None:
+    for target in reversed(targets):
         with suppress(OSError, ValueError):  # a power cut can leave a note full of zeros
-            freezer.thaw(Path(target))
+            if _is_cgroup(target):
+                freezer.thaw_unless_locked(target)
+            else:
+                freezer.thaw(target)
+
+
+def _is_cgroup(target: Path) -> bool:
+    return target.name in (freezer.CGROUP_V1, freezer.CGROUP_V2)
+
+
+def _uid_of(cgroup: Path) -> str:
+    return cgroup.name.removeprefix("pod")

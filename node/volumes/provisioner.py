@@ -49,6 +49,7 @@ class ProvisionedVolumes:
         sleep: Sleep,
         failed: Callable[[PersistentVolume, str], None],
         room: Room,
+        cgroup_parent: str,
     ) -> None:
         self._volumes = volumes
         self._pods = pods
@@ -58,6 +59,7 @@ class ProvisionedVolumes:
         self._sleep = sleep
         self._failed = failed
         self._room = room
+        self._cgroup_parent = cgroup_parent
         self._misfits: dict[str, _Misfit] = {}  # by uid
         self._deleted: set[str] = set()  # uids of deleted volumes
         self._copied: set[str] = set()  # uids of complete clones
@@ -86,6 +88,7 @@ class ProvisionedVolumes:
     async def copy(self) -> None:
         """Create the requested clones, until cancelled."""
         await self._in_thread(freezing.thaw, self._notes)
+        await self._in_thread(freezing.resume_pods, self._cgroup_parent)
         await self._in_thread(staging.sweep, self._notes)
         while True:
             await self._copy_requested.wait()

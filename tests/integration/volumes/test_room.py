@@ -256,7 +256,9 @@ async def test_the_error_of_a_clone_names_no_trash_of_other_namespaces(host: Hos
 async def test_a_clone_is_tried_again_only_when_there_is_more_room(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     host.volumes["clone"], failed = clone_of(host, "directory", 28), Mock()
     monkeypatch.setattr(clones, "create", create := Mock(wraps=clones.create))
-    volumes = ProvisionedVolumes(host.volumes, {}, host.notes, Mock(), in_thread, host.sleep, failed, host.room)
+    volumes = ProvisionedVolumes(
+        host.volumes, {}, host.notes, Mock(), in_thread, host.sleep, failed, host.room, "nowhere"
+    )
     volumes.wake()
     copying = asyncio.create_task(volumes.copy())
     await until(lambda: failed.call_count >= 3, "three rounds have passed")

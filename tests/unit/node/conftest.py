@@ -25,6 +25,7 @@ from node.pods.worker import PodWorker
 from node.runtime.interface import Container
 from node.settings.agent import KEPT_LOGS_BYTES
 from node.state.assignments import Assignments
+from node.volumes.pauses import Pauses
 from node.volumes.volumes import Volumes
 from steersman.clock import ManualClock
 from steersman.types import ConfigMap, Namespace, ObjectMeta, Pod, Secret
@@ -172,6 +173,7 @@ class Node:
             pulls=asyncio.Semaphore(2),
             sleep=self.time.sleep,
             in_thread=at_once,
+            pauses=Pauses(clock),
         )
         self.kept_logs = KeptLogs(
             self.root / "keptlogs",

@@ -88,6 +88,7 @@ async def test_a_copy_is_reported_when_it_is_whole_and_one_that_fails_says_why(t
         asyncio.sleep,
         report,
         Room(lambda _: (0, 0), {}, ManualClock()),
+        "nowhere",
     )
     assert made.names() == [name_on_node("pvc-1")]
     copying = asyncio.create_task(made.copy())
@@ -112,7 +113,7 @@ async def test_a_new_volume_is_reported_while_another_one_is_deleted(
         await asyncio.Event().wait()
 
     made = ProvisionedVolumes(
-        volumes, {}, tmp_path, lambda: reported.append(made.names()), hangs, asyncio.sleep, print, Mock()
+        volumes, {}, tmp_path, lambda: reported.append(made.names()), hangs, asyncio.sleep, print, Mock(), "nowhere"
     )
     running = asyncio.create_task(made.run())
     made.wake()

@@ -1,0 +1,70 @@
+"""Pauses of real cgroups."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from lab import cgroups
+from node.volumes import freezing
+from tests.support.patience import wait_until
+
+
+@pytest.fixture
+def group(tmp_path: Path) -> Iterator[str]:
+    """The cgroup of a pod with one process."""
+    parent = f"steersman-test-{os.getpid()}-{tmp_path.name}"
+    group = f"{parent}/pod{tmp_path.name}"
+    with subprocess.Popen(["sleep", "600"]) as process:
+        for file in cgroups.create(group):
+            file.write_text(str(process.pid))
+        yield group
+        cgroups.signal_all(group)
+    cgroups.remove(parent)
+
+
+def test_overlapping_pauses_end_with_the_last_one(group: str) -> None:
+    with ExitStack() as first:
+        first.enter_context(freezing.paused([group]))
+        with freezing.paused([group]):
+            first.close()
+            assert cgroups.is_frozen(group)
+    assert not cgroups.is_frozen(group)
+
+
+def test_the_time_limit_of_one_pause_does_not_end_another(group: str, tmp_path: Path) -> None:
+    def has_ended() -> bool:
+        try:
+            check()
+        except OSError:
+            return True
+        return False
+
+    with freezing.paused([group]):
+        with (
+            pytest.raises(freezing.TooLongError),
+            freezing.frozen(freezing.cgroup_targets([group]), tmp_path, 1) as check,
+        ):
+            wait_until(has_ended)
+        assert cgroups.is_frozen(group)
+
+
+def test_a_new_agent_resumes_only_the_pods_whose_pause_was_abandoned(group: str) -> None:
+    parent = group.partition("/")[0]
+    with freezing.paused([group]):
+        freezing.resume_pods(parent)
+        assert cgroups.is_frozen(group)
+    cgroups.freeze(group, frozen=True)
+    freezing.resume_pods(parent)
+    assert not cgroups.is_frozen(group)
+
+
+def test_the_workers_learn_of_a_pause_by_the_pods_uid(group: str, tmp_path: Path) -> None:
+    with freezing.paused([group]):
+        assert freezing.PAUSES.freezer_of(tmp_path.name) == freezing.cgroup_target(group)
+    assert not freezing.PAUSES.is_paused(tmp_path.name)
