@@ -48,6 +48,7 @@ TEMPORARY_MOUNTS: Final = Path("/run")  # a mount point there needs no room on a
 EXT4_MAGIC: Final = 0xEF53
 SPARSE_INODES: Final = 8192  # inodes per block group in images from earlier versions: one per four blocks
 MINIMUM_ROOM: Final = 16 * MEBIBYTE  # a sparse image's disk counts as full if it has less free space
+EXT4_OWN_BLOCKS: Final = 4096  # or 2% of a small disk: ext4 counts them as free, but not even root can write to them
 GROUP_BYTES: Final = 8 * BLOCK * BLOCK  # one block of bitmap describes a block group
 LARGEST_PAGE: Final = 64 << 10  # e2fsprogs rounds a file system down to whole pages
 MIN_GROUP_BLOCKS: Final = 53  # resize2fs omits a last block group unless it has this many blocks besides its tables
@@ -277,10 +278,16 @@ def unwritten(image: Path, mount_point: Path) -> int:
     return max(0, shutil.disk_usage(mount_point).used - allocated(image))
 
 
+def _writable_bytes(directory: Path) -> int:
+    """Return what a loop device can still write to a directory's disk. It may use root's share."""
+    disk = os.statvfs(directory)
+    own_blocks = min(EXT4_OWN_BLOCKS, disk.f_blocks // 50) if kernel.type_at(directory) == "ext4" else 0
+    return (disk.f_bfree - own_blocks) * disk.f_frsize
+
+
 def lacks_room(image: Path) -> bool:
     """Whether writes to an image may fail because the disk below it is full. Raises OSError."""
-    disk = os.statvfs(image)
-    free = disk.f_bfree * disk.f_frsize
+    free = _writable_bytes(image.parent)
     return free < MINIMUM_ROOM and free < unallocated(image) + sum(extent.length for extent in shared_extents(image))
 
 
@@ -305,7 +312,9 @@ def has_failed(image: Path) -> bool:
     if not (device := Path(loopdevices.device_of(image)).name):
         return False
     if is_btrfs(image):
-        return any("ro" in options for options in btrfs.mounts_of(f"/dev/{device}").values())
+        if own_mounts := btrfs.mounts_of(f"/dev/{device}").values():
+            return any("ro" in options for options in own_mounts)
+        return loopdevices.is_mounted(image) and _refuses_mounts(image)  # a container's mount is not in our table
     try:
         options = Path("/proc/fs/ext4", device, "options").read_text(encoding="utf-8").split()
         if not FAILED_OPTIONS.isdisjoint(options):
@@ -315,6 +324,17 @@ def has_failed(image: Path) -> bool:
     except OSError as error:
         if error.errno in (errno.ENOENT, errno.ENODEV):  # it is not mounted, or was unmounted just now
             return False
+        raise
+
+
+def _refuses_mounts(image: Path) -> bool:
+    """Whether the kernel refuses another writable mount of a mounted Btrfs image, as it does after an error."""
+    try:
+        with all_subvolumes(image):
+            return False
+    except OSError as error:
+        if error.errno in (errno.EINVAL, errno.EBUSY, errno.EROFS):
+            return True
         raise
 
 

@@ -118,7 +118,7 @@ def make_streams(directory: Path) -> None:
 
 def prepare(image: Path, streams: Path) -> None:
     """Make a disk whose failover copy has snapshot 1."""
-    run("mkfs.ext4", "-q", "-d", str(streams), str(image), "200M")
+    run("mkfs.ext4", "-q", "-b", "4096", "-d", str(streams), str(image), "200M")
     with mounted(image) as disk:
         copies.make_room(volume_on(disk), disk / "notes", Room(lambda _: (0, 0), {}, SystemClock()))
         receive(disk, 1)

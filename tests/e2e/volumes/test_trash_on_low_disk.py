@@ -27,7 +27,7 @@ FILLER = f"{DEFAULT_PARENT}/filler"
 def small_lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     with raised("trash", 1, 1, tmp_path_factory.mktemp("lab"), "--offline", THRESHOLDS) as lab:
         image = f"{DEFAULT_PARENT}.img"
-        lab.on(NODE, f"mkdir -p {DEFAULT_PARENT} && /sbin/mkfs.ext4 -q -m0 {image} {DISK_MIB}m")
+        lab.on(NODE, f"mkdir -p {DEFAULT_PARENT} && /sbin/mkfs.ext4 -q -m0 -b 4096 {image} {DISK_MIB}m")
         lab.on(NODE, f"mount -o loop {image} {DEFAULT_PARENT}")
         for size in ("reserved", "watched"):
             header = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": size}}

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from node.host import mounts
+from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import clones, loopdevices
 from node.volumes.local import LocalPlugin
@@ -90,3 +91,21 @@ def small_disk(disk: Disk, mebibytes: int) -> Path:
     parent.mkdir()
     mounts.mount_tmpfs(parent, f"size={mebibytes}m")
     return parent
+
+
+def ext4_disk(disk: Disk, mebibytes: int = 1024) -> Path:
+    """Mount a disk of the usual shape: ext4 with blocks of 4 KiB. From 800 MiB on, it keeps 16 MiB for itself."""
+    parent, device = disk.folder / "volumes", disk.folder / "disk"
+    parent.mkdir()
+    run("mkfs.ext4", "-q", "-m", "0", "-b", "4096", str(device), f"{mebibytes}M")
+    run("mount", "-o", "loop", str(device), str(parent))
+    device.unlink()
+    return parent
+
+
+def fill_at_once(hog: Path) -> None:
+    """Take all free space of an ext4 disk, without writing most of it."""
+    run("fallocate", "--length", str(free(hog.parent) - MIB), str(hog))
+    with hog.open("ab", buffering=0) as file, pytest.raises(OSError, match="No space left"):  # noqa: PT012
+        while True:
+            file.write(bytes(4096))

@@ -20,7 +20,7 @@ def device_with(disk: Disk, kind: str) -> Path:
     image = disk.folder / "device.img"
     image.touch()
     os.truncate(image, DEVICE_MIB * MIB)
-    run(f"mkfs.{kind}", "-q", str(image))
+    run(f"mkfs.{kind}", "-q", *(["-b", "4096"] if kind == "ext4" else []), str(image))
     return loopdevices.attach(image)
 
 

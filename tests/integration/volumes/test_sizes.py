@@ -101,7 +101,7 @@ def test_a_crashed_file_system_is_recovered_with_its_synced_data(disk: Disk, tmp
 def test_a_new_volume_or_clone_survives_a_power_cut(disk: Disk, size: str, name: str) -> None:
     """A copy of the host's disk lacks the cached writes, as the disk does after a power cut."""
     host, after_cut, volumes = disk.folder / "host.img", disk.folder / "cut.img", disk.folder / "volumes"
-    run("mkfs.ext4", "-q", str(host), "100M")
+    run("mkfs.ext4", "-q", "-b", "4096", str(host), "100M")
     volumes.mkdir()
     run("mount", "-o", "loop", str(host), str(volumes))
     volume = disk.use("16Mi").volume
