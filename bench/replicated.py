@@ -15,7 +15,7 @@ from typing import Final
 from bench.harness import CLOCK, Figure, at_most, timed
 from bench.volumes import new_volume
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, provisioned
+from node.volumes import layouts, provisioned
 from node.volumes.failover import copies, snapshots
 from node.volumes.failover.protocol import Question
 from node.volumes.lineage import Stage
@@ -49,7 +49,7 @@ def _update_copy(volume: PersistentVolume, remote: PersistentVolume) -> None:
     found = snapshots.next_round(volume, question, lambda: Stage.NONE)
     if found is None or not found.is_new:
         return
-    with diskimage.all_subvolumes(provisioned.image_of(volume)) as top:
+    with layouts.BtrfsImage(provisioned.path_of(volume)).all_subvolumes() as top:
         parent = ("-p", str(top / found.parent)) if found.parent else ()
         command = ["btrfs", "--quiet", "send", *parent, str(top / str(found.offer.number))]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as sending:

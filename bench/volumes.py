@@ -13,7 +13,7 @@ from typing import Final
 from bench.harness import CLOCK, Figure
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import erasure, provisioned
+from node.volumes import erasure, preparation, provisioned
 
 ROUNDS: Final = 5  # the rounds alternate, because a shared disk's speed changes within seconds
 CHUNK: Final = 1 << 20
@@ -72,7 +72,7 @@ def new_volume(size: str, annotations: Mapping[str, str]) -> Iterator[Persistent
         }
         metadata = {"name": "pvc-1", "annotations": dict(annotations)}
         volume = PersistentVolume.from_dict({"metadata": metadata, "spec": spec})
-        provisioned.prepare(volume, folder / "notes", lambda _: 0)
+        preparation.prepare(volume, folder / "notes", lambda _: 0)
         try:
             yield volume
         finally:

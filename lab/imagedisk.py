@@ -11,7 +11,7 @@ from typing import Final
 
 from lab.topology import LabError
 from node.checks import storage
-from node.volumes import diskimage, loopdevices
+from node.volumes import layouts, loopdevices
 from steersman_cli.machine import packages
 
 FILE: Final = "containerd.img"
@@ -36,7 +36,7 @@ def attach(host_directory: Path) -> str:
         if not image.exists():
             if not is_used(host_directory):
                 return ""
-            diskimage.create(image, min(MAX_BYTES, shutil.disk_usage(host_directory).total), formatted=True)
+            layouts.Ext4Image(image.with_suffix("")).create(min(MAX_BYTES, shutil.disk_usage(host_directory).total))
         return str(loopdevices.attach(image, cancel_detach=True))
     except OSError as error:
         raise LabError(

@@ -68,7 +68,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.state.tokens import ServiceAccountTokens
 from node.status.nodestatus import Observer, allocatable
 from node.status.updater import StatusUpdater
-from node.volumes import diskimage, handmade, pathusers, seenmounts
+from node.volumes import handmade, layouts, pathusers, seenmounts
 from node.volumes.csi.manager import CSIManager
 from node.volumes.failover.receiver import Receiver
 from node.volumes.failover.sender import Sender
@@ -434,7 +434,7 @@ class Parts:
             spare=self.room.for_restore,
             stored=lambda parents: volumes_on_disk(self.volumes.notes, parents, self.trash.paths()),
             failover_copies=self.failover_receiver.on_disk,
-            btrfs_obstacle=diskimage.btrfs_obstacle,
+            btrfs_obstacle=layouts.BtrfsImage.unsupported_reason,
             hand_made=lambda: handmade.with_data(list(self.assignments.volumes.values())),
             unreadable=partial(unreadable_directories, self.volumes.notes),
         )

@@ -19,7 +19,7 @@ from node.settings.agent import MAX_PODS
 from node.settings.pressure import MEMORY, STORAGE, PressureSettings
 from node.settings.registration import Registration
 from node.status.features import feature_fields
-from node.volumes import diskimage
+from node.volumes import layouts
 from steersman import quantity
 from steersman.document import Document
 from steersman.version import KUBERNETES_VERSION, VERSION
@@ -78,7 +78,7 @@ class Observer:
             os_image=release.get("PRETTY_NAME", "Linux").strip('"'),
             architecture={"x86_64": "amd64", "aarch64": "arm64"}.get(machine, machine),
             swap=meminfo.get("SwapTotal", 0),
-            has_btrfs=not diskimage.btrfs_obstacle(),
+            has_btrfs=not layouts.BtrfsImage.unsupported_reason(),
             in_user_namespace=read_text("/proc/self/uid_map").split() not in ([], INITIAL_UID_MAP),
         )
 

@@ -36,6 +36,7 @@ import msgspec
 
 from node.host import mounts
 from node.host.commands import run
+from node.volumes.diskimage import MEBIBYTE
 from steersman._files import write_atomically
 from steersman.clock import SystemEntropy
 from steersman_common.volumes.mountpoints import unescaped
@@ -47,7 +48,6 @@ SECTOR_BYTES: Final = 4096
 MKFS_ATTEMPTS: Final = 3
 TOP_FLAGS: Final = mounts.MS_NOATIME | mounts.MS_NODEV | mounts.MS_NOSUID | mounts.MS_NOEXEC
 STREAM_END: Final = bytes.fromhex("00000000 1500 506cc99d")  # the last command of `btrfs send`: length, type, checksum
-MEBIBYTE: Final = 1 << 20
 IMAGE_FACTOR: Final = 3.25  # with a quarter for metadata
 OVERHEAD_BYTES: Final = 64 * MEBIBYTE
 MIN_RESIZE_BYTES: Final = 256 * MEBIBYTE  # the kernel refuses to resize a file system to less

@@ -11,7 +11,7 @@ from node.volumes.hostpath import HostPathPlugin
 from node.volumes.local import LocalPlugin
 from node.volumes.nfs import NfsPlugin
 from node.volumes.plugin import VolumePlugin, VolumeUse
-from node.volumes.provisioned import KeepFree, ReservationObstacle
+from node.volumes.reservations import KeepFree, ReservationObstacle
 from steersman.types.core import Pod, Volume
 from steersman_common.kubelet.claims import source_of, volume_of
 from steersman_common.kubelet.sources import ConfigError

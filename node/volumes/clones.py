@@ -18,17 +18,27 @@ import os
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from msgspec.structs import replace
-
 from node.host import mounts as kernel
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, filecopy, freezing, loopdevices, provisioned, quota, shared, staging
+from node.volumes import (
+    diskimage,
+    disks,
+    filecopy,
+    freezing,
+    layouts,
+    loopdevices,
+    provisioned,
+    quota,
+    reservations,
+    shared,
+    staging,
+)
 from node.volumes.interface import make_directory
 from node.volumes.room import Allowance, Room
 from steersman._files import sync_directory
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import failover
-from steersman_common.volumes.local import COPY_OF, SIZE, WATCHED, is_local
+from steersman_common.volumes.local import COPY_OF, IMAGE, SIZE, WATCHED, is_local
 from steersman_common.volumes.room import NoRoomError
 
 
@@ -43,7 +53,7 @@ def create(volume: PersistentVolume, notes: Path, room: Room, volumes: Iterable[
     with provisioned.lock_at(original), provisioned.volume_lock(volume):
         if provisioned.expected_layout(volume, notes):
             return  # it was already copied; if that copy is lost, the source's newer data must not replace it
-        if not path.exists() and not provisioned.image_of(volume).exists():
+        if not layouts.unopened_at(path).data.exists():
             sources = [other for other in volumes if is_local(other) and provisioned.path_of(other) == original]
             _check_source(original, notes, sources)
             provisioned.check_disk(volume, notes)
@@ -60,7 +70,7 @@ def create(volume: PersistentVolume, notes: Path, room: Room, volumes: Iterable[
 
 def _check_source(original: Path, notes: Path, sources: Sequence[PersistentVolume]) -> None:
     """Raise ConfigError unless the source's data is here. The empty mount point of a lost image does not count."""
-    exists = staging.image_at(original).exists() or original.is_dir()
+    exists = layouts.unopened_at(original).data.exists()
     if not exists or any(provisioned.is_missing(source, notes) for source in sources):
         disks.check(original.parent, notes)
         for source in sources:
@@ -70,7 +80,7 @@ def _check_source(original: Path, notes: Path, sources: Sequence[PersistentVolum
 
 def _is_unlimited_like(volume: PersistentVolume, original: Path, sources: Sequence[PersistentVolume]) -> bool:
     """Whether a clone stays in the class of a directory that predates size limits, and may exceed its capacity."""
-    if staging.image_at(original).exists() or quota.project_of(original) or SIZE in volume.metadata.annotations:
+    if layouts.unopened_at(original).kind == IMAGE or quota.project_of(original) or SIZE in volume.metadata.annotations:
         return False
     if failover.is_replicated(volume):
         return False
@@ -90,75 +100,73 @@ def _copy(
     """Fill the temporary volume in the layout of the clone's class, and rename it into place."""
     is_unlimited = _is_unlimited_like(volume, original, sources)
     is_plain = is_unlimited or shared.is_shared(volume) or volume.metadata.annotations.get(SIZE) == WATCHED
-    image = staging.image_at(original)
+    source = layouts.at(original, is_block=provisioned.is_block(volume))
     suits_image = (
         not (is_plain or failover.is_replicated(volume))
-        and image.exists()
-        and diskimage.can_grow_unmounted(image, provisioned.size_of(volume))
+        and isinstance(source, layouts.Ext4Image)
+        and source.can_grow_unmounted(provisioned.size_of(volume))
     )
     if provisioned.is_block(volume) or suits_image:
         may_share = not any(map(provisioned.requires_reservation, (volume, *sources)))
-        _clone_image(volume, original, staging.image_at(temporary), notes, allowance, may_share=may_share)
+        _clone_image(volume, original, temporary, notes, allowance, may_share=may_share)
         return
     with allowance.enforced():
         if is_plain:
             temporary.mkdir()
         else:
-            provisioned.prepare(_empty_volume_at(volume, temporary), notes)
+            layout = layouts.for_new(volume, temporary)
+            layout.create(provisioned.size_of(volume))
+            layout.mount(discard=not reservations.is_wanted(volume))
     _clone_files(volume, original, temporary, notes, allowance)
 
 
-def _empty_volume_at(volume: PersistentVolume, path: Path) -> PersistentVolume:
-    metadata = replace(volume.metadata, name=path.name, annotations=provisioned.layout_annotations(volume))
-    return replace(volume, metadata=metadata, spec={**volume.spec, "local": {"path": str(path)}})
-
-
 def _clone_image(
-    volume: PersistentVolume, original: Path, temporary: Path, notes: Path, allowance: Allowance, *, may_share: bool
+    volume: PersistentVolume, original: Path, place: Path, notes: Path, allowance: Allowance, *, may_share: bool
 ) -> None:
-    image, formatted = staging.image_at(original), not provisioned.is_block(volume)
+    formatted = not provisioned.is_block(volume)
+    copy = layouts.Ext4Image(place) if formatted else layouts.BlockImage(place)
+    image, temporary = diskimage.image_at(original), copy.image
     size = provisioned.size_of(volume)
     is_reserved = provisioned.requires_reservation(volume)
     if is_reserved:
         allowance.check(image.stat().st_size)
     if formatted:
-        diskimage.mount(image, original, 0)
+        layouts.at(original).mount()
     with allowance.enforced():
         with freezing.frozen([original], notes) if formatted else filecopy.flushed(loopdevices.attach(image)):
             filecopy.copy_image(image, temporary, allowance.check, formatted=formatted)
         if not may_share:
             filecopy.separate(temporary, allowance.check, formatted=formatted)
         if is_reserved:
-            allowance.check(diskimage.file_size(size, formatted=formatted) - temporary.stat().st_blocks * 512)
-        _grow(temporary, size, formatted=formatted)
+            allowance.check(copy.grown_size(size) - diskimage.allocated(temporary))
+        _grow(copy, size)
         if is_reserved:
             allowance.reserve(temporary)
         kernel.sync_file(temporary)
-    temporary.rename(provisioned.image_of(volume))
+    temporary.rename(diskimage.image_at(provisioned.path_of(volume)))
 
 
-def _grow(image: Path, size: int, *, formatted: bool) -> None:
+def _grow(copy: layouts.DiskImage, size: int) -> None:
     """Give a copied image the clone's size. Raises NoRoomError, so that the source is not frozen again at once."""
     try:
-        if formatted:
-            diskimage.check_and_grow(image, size)
+        if isinstance(copy, layouts.Ext4Image):
+            copy.check_and_grow(size)
         else:
-            diskimage.extend(image, size, formatted=False)
+            copy.extend(size)
     except OSError as error:
         raise NoRoomError(f"the copy cannot get the requested size: {error}") from None
 
 
 def _clone_files(volume: PersistentVolume, original: Path, temporary: Path, notes: Path, allowance: Allowance) -> None:
-    image, source_image = staging.image_at(temporary), staging.image_at(original)
-    if source_image.exists():
-        diskimage.mount(source_image, original, 0)
+    source, copy = layouts.at(original), layouts.at(temporary)
+    source.mount()
 
     def check_room() -> None:
-        allowance.check(diskimage.unwritten(image, temporary) if image.exists() else 0)
+        allowance.check(copy.unwritten())
 
     try:
         with allowance.enforced():
-            with freezing.frozen([original] if source_image.exists() else [], notes):
+            with freezing.frozen([original] if source.kind == IMAGE else [], notes):
                 filecopy.copy_directory(original, temporary, check_room)
             kernel.sync_file_system(temporary)
     except OSError as error:
@@ -168,12 +176,13 @@ def _clone_files(volume: PersistentVolume, original: Path, temporary: Path, note
         raise NoRoomError(
             f"the source's files do not fit into {capacity}: create the claim with a larger size"
         ) from None
-    if not image.exists():
+    if not isinstance(copy, layouts.DiskImage):
         temporary.rename(provisioned.path_of(volume))
         return
+    image = copy.image
     kernel.unmount(temporary)
     temporary.rmdir()
     if provisioned.requires_reservation(volume):
         allowance.reserve(image)
     kernel.sync_file(image)
-    image.rename(provisioned.image_of(volume))
+    image.rename(diskimage.image_at(provisioned.path_of(volume)))

@@ -5,17 +5,16 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
-from node.host import mounts
 from node.host.commands import run
-from node.volumes import loopdevices, quota
+from node.volumes import layouts, quota
 
 
-def remove(path: Path, image: Path) -> None:
+def remove(path: Path) -> None:
     """Delete a disk image with its mount point or, if there is no image, a directory. Raises OSError."""
-    if image.exists():
-        mounts.unmount(path)
-        loopdevices.detach(image)
-        image.unlink()
+    layout = layouts.unopened_at(path)
+    if isinstance(layout, layouts.DiskImage):
+        layout.release()
+        layout.image.unlink()
         with suppress(FileNotFoundError):
             path.rmdir()
     elif path.exists():

@@ -64,7 +64,7 @@ def erase_unconfirmed(trashed: TrashedVolume, users: Sequence[PathUser]) -> str:
             mounts.unmount(path)
             path.rename(trashfiles.half_erased(path))
             sync_directory(path.parent)
-        deletion.remove(path, staging.image_at(path))
+        deletion.remove(path)
         staging.remove(trashfiles.half_erased(path))
         return ""
 
@@ -78,7 +78,7 @@ def _erase(volume: PersistentVolume, request: Erase) -> str:
     if refusal := decide(request):
         return refusal
     path = provisioned.path_of(volume)
-    deletion.remove(path, staging.image_at(path))
+    deletion.remove(path)
     provisioned.description_of(path).unlink(missing_ok=True)
     log.info("deleted the data of volume %s", volume.name)
     return ""

@@ -1,8 +1,8 @@
-"""Decides whether a volume can be expanded. A volume that cannot keeps working at its present size.
+"""Expands volumes. A volume that cannot grow keeps working at its present size.
 
 A file system cannot shrink, so an expansion that the disk cannot provide is never started. Errors that cannot be
 foreseen are remembered until the next attempt, so that `health` can report them. Reasons contain no measurements of
-free space, because each new text would be a write to the control plane. All functions block.
+free space, because each new text would be a write to the control plane. All functions block, and raise OSError.
 """
 
 from __future__ import annotations
@@ -14,7 +14,12 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from node.volumes import diskimage
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import diskimage, provisioned
+from node.volumes.layouts import DiskImage, FileSystemImage, GrowthError, Layout
+from node.volumes.reservations import KeepFree
+from steersman import quantity
+from steersman_common.volumes.local import ACTUAL_CAPACITY
 
 log = logging.getLogger(__name__)
 
@@ -22,39 +27,66 @@ METADATA_SHARE: Final = 1 / 32768  # of a file system's new size: a generous est
 _errors: dict[Path, tuple[int, str]] = {}  # by image: the size that the last attempt failed to reach, and why
 
 
-def disk_obstacle(parent: Path, size: int) -> str:
-    """Return why no volume in a directory can grow to `size` bytes, or "". Raises OSError."""
-    return f"that is more than the whole file system of {parent}" if size > shutil.disk_usage(parent).total else ""
+def grow(volume: PersistentVolume, keep_free: KeepFree) -> None:
+    """Expand a volume that is in use to its current capacity, if that is possible."""
+    with provisioned.volume_lock(volume):
+        if obstacle(volume, keep_free):
+            return
+        layout = provisioned.layout_of(volume)
+        size = provisioned.size_of(volume)
+        with attempt(layout, size):
+            layout.grow(size)
 
 
-def image_obstacle(image: Path, size: int, *, formatted: bool, keep_free: int | None) -> str:
-    """Return why an image cannot grow to hold `size` bytes, or "". Raises OSError.
-
-    `keep_free` is what the reservation of a reserved image must leave free, and None for a sparse image.
-    """
-    if reason := disk_obstacle(image.parent, size):
-        return reason
-    free = shutil.disk_usage(image).free
-    if keep_free is not None:
-        missing_bytes = diskimage.grown_size(image, size, formatted=formatted) - image.stat().st_blocks * 512
-        if free - missing_bytes < max(keep_free, diskimage.MINIMUM_ROOM):
-            return f"the disk of {image.parent} has too little free space to reserve that size"
-    if formatted and free < diskimage.MINIMUM_ROOM + size * METADATA_SHARE:
-        return f"the disk of {image.parent} is full"
+def obstacle(volume: PersistentVolume, keep_free: KeepFree) -> str:
+    """Return why a volume that is smaller than its capacity must not be expanded now, or ""."""
+    if not _is_too_small(volume):
+        return ""
+    layout = provisioned.layout_of(volume)
+    size = provisioned.size_of(volume)
+    parent = layout.path.parent
+    disk = shutil.disk_usage(parent)
+    if size > disk.total:
+        return f"that is more than the whole file system of {parent}"
+    if isinstance(layout, DiskImage) and provisioned.requires_reservation(volume):
+        missing_bytes = layout.grown_size(size) - diskimage.allocated(layout.image)
+        if disk.free - missing_bytes < max(keep_free(parent), diskimage.MINIMUM_ROOM):
+            return f"the disk of {parent} has too little free space to reserve that size"
+    if isinstance(layout, FileSystemImage) and disk.free < diskimage.MINIMUM_ROOM + size * METADATA_SHARE:
+        return f"the disk of {parent} is full"
     return ""
 
 
+def _is_too_small(volume: PersistentVolume) -> bool:
+    layout = provisioned.layout_of(volume)
+    size = provisioned.size_of(volume)
+    if isinstance(layout, DiskImage):
+        return not layout.holds(size)
+    reported = volume.metadata.annotations.get(ACTUAL_CAPACITY)  # a directory has no size of its own
+    return reported is not None and quantity.units(reported) < size
+
+
 @contextmanager
-def attempt(image: Path, size: int) -> Iterator[None]:
-    """Run a block that may grow an image. If growing fails, remember why instead of raising."""
+def attempt(layout: Layout, size: int) -> Iterator[None]:
+    """Run a block that may grow a volume. If growing fails, remember why instead of raising."""
     try:
         yield
-    except diskimage.GrowthError as error:
-        log.warning("cannot expand %s: %s", image, error)
-        _errors[image] = size, str(error)
+    except GrowthError as error:
+        log.warning("cannot expand %s: %s", layout.data, error)
+        _errors[layout.data] = size, str(error)
 
 
-def last_error(image: Path, size: int) -> str:
-    """Return why an attempt to grow an image to this size has failed, or ""."""
-    failed_size, message = _errors.get(image, (0, ""))
-    return message if failed_size == size else ""
+def problem(volume: PersistentVolume, keep_free: KeepFree) -> str:
+    """Explain why a volume with data did not get the capacity that it asks for, or return ""."""
+    if not _is_too_small(volume):
+        return ""
+    reason = obstacle(volume, keep_free)
+    failed_size, last_error = _errors.get(provisioned.layout_of(volume).data, (0, ""))
+    if not reason and failed_size == provisioned.size_of(volume):
+        reason = last_error
+    if not reason:
+        return ""
+    return (
+        f"The volume cannot be expanded to {volume.spec['capacity']['storage']}: {reason}. It keeps working at its "
+        "present size. Provide more disk space, or lower the claim's request to any size above the present one"
+    )

@@ -15,10 +15,10 @@ from typing import Final
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, inventory, pathusers, provisioned, staging
+from node.volumes import disks, inventory, layouts, pathusers, provisioned
 from steersman.types.core import Pod, Volume
 from steersman_common.volumes import mountpoints
-from steersman_common.volumes.local import DEFAULT_PARENT, SHARED_PATH, is_local
+from steersman_common.volumes.local import DEFAULT_PARENT, IMAGE, SHARED_PATH, is_local
 
 log = logging.getLogger(__name__)
 
@@ -39,7 +39,6 @@ def before_mount(pod: Pod, pod_volume: Volume, volumes: Sequence[PersistentVolum
 
 
 def _take_over(data: Path, user_uid: str) -> None:
-    image = staging.image_at(data)
     with provisioned.lock_at(data):
         if not data.is_dir() or not _was_provisioned(data):
             return
@@ -47,13 +46,13 @@ def _take_over(data: Path, user_uid: str) -> None:
             inventory.record_user(data, user_uid)
         except OSError as error:  # a full disk must not stop the pod
             log.warning("%s is kept from the trash only while a volume or a pod refers to it: %s", data, error)
-        if image.exists() and not data.is_mount() and disks.is_empty(data):
-            diskimage.mount(image, data, 0)  # or the pod would get the empty mount point
+        if not data.is_mount() and disks.is_empty(data):
+            layouts.at(data).mount()  # or the pod would get the empty mount point of an image
 
 
 def _was_provisioned(data: Path) -> bool:
     """Other provisioners name their directories alike. Shared volumes have no description, and a full disk drops it."""
-    has_our_files = provisioned.description_of(data).exists() or staging.image_at(data).exists()
+    has_our_files = provisioned.description_of(data).exists() or layouts.unopened_at(data).kind == IMAGE
     return has_our_files or data.parent in (Path(DEFAULT_PARENT).resolve(), Path(SHARED_PATH))
 
 

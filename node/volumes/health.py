@@ -17,7 +17,18 @@ from typing import Final
 
 from node.host.isolation import InThread, Sleep
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, inventory, lineage, provisioned, shared
+from node.volumes import (
+    diskimage,
+    disks,
+    growth,
+    inventory,
+    layouts,
+    lineage,
+    preparation,
+    provisioned,
+    reservations,
+    shared,
+)
 from node.volumes.failover import copies, snapshots
 from steersman.v1 import node_pb2
 from steersman_common.kubelet.claims import nodes_of
@@ -53,11 +64,11 @@ def recorded(volume: PersistentVolume) -> VolumeState:
 def observe(
     volume: PersistentVolume,
     notes: Path,
-    keep_free: provisioned.KeepFree = provisioned.keep_all,
-    reservation_obstacle: provisioned.ReservationObstacle = provisioned.no_obstacle,
+    keep_free: reservations.KeepFree = reservations.keep_all,
+    reservation_obstacle: reservations.ReservationObstacle = reservations.no_obstacle,
 ) -> VolumeState | None:
     """The state of a volume on this host. None: there is nothing to report, as before its first use. Raises OSError."""
-    path, image = provisioned.path_of(volume), provisioned.image_of(volume)
+    path = provisioned.path_of(volume)
     if shared.is_shared(volume) and not path.parent.is_mount():
         return None  # this node's mount says nothing about the data
     with provisioned.volume_lock(volume):
@@ -70,9 +81,9 @@ def observe(
                 message = f"The failover copy on {local.node_of(volume)} cannot be promoted: {error.strerror or error}"
                 return VolumeState(local.IMAGE, "", local.DATA_MISSING, message, local.DISK_UNAVAILABLE)
         if provisioned.is_missing(volume, notes):
-            layout = provisioned.expected_layout(volume, notes)
+            expected = provisioned.expected_layout(volume, notes)
             return VolumeState(
-                layout, recorded(volume).capacity, local.DATA_MISSING, local.missing_message(volume, path)
+                expected, recorded(volume).capacity, local.DATA_MISSING, local.missing_message(volume, path)
             )
         if not provisioned.has_data(volume, notes):
             return None
@@ -82,24 +93,28 @@ def observe(
         if not shared.is_shared(volume) or has_description:
             inventory.describe(volume, notes)
         requested = str(volume.spec["capacity"]["storage"])
-        message = provisioned.resize_problem(volume, keep_free)
+        layout = provisioned.layout_of(volume)
+        message = growth.problem(volume, keep_free)
+        has_grown = isinstance(layout, layouts.DiskImage) and layout.holds(provisioned.size_of(volume))
+        if has_grown:
+            message = reservations.problem(volume, keep_free)
         reason = local.RESIZE_FAILED if message else ""
-        if not image.exists():
+        if not isinstance(layout, layouts.DiskImage):
             return VolumeState(
                 local.DIRECTORY, recorded(volume).capacity if message else requested, "", message, reason
             )
-        provisioned.reserve(volume, keep_free, reservation_obstacle)
-        capacity = requested if provisioned.has_grown(volume) else _smaller_capacity(volume)
+        reservations.renew(volume, keep_free, reservation_obstacle)
+        capacity = requested if has_grown else recorded(volume).capacity or inventory.image_capacity(layout)
         state = VolumeState(local.IMAGE, capacity, "", message, reason)
         if failover.is_replicated(volume):
             state = replace(state, epoch=_epoch_of(volume))
-        if diskimage.lacks_room(image):
+        if diskimage.lacks_room(layout.image):
             message = (
                 f"The disk that holds {path.parent} on {local.node_of(volume)} is full, so writes may fail. Free "
                 "space on that disk"
             )
             return replace(state, problem=local.DISK_FULL, message=message)
-        if not provisioned.is_block(volume) and diskimage.has_failed(image):
+        if layout.has_failed():
             message = (
                 "The file system became read-only after a write error. Its containers are being restarted to repair it"
             )
@@ -123,12 +138,6 @@ def _without_disk(volume: PersistentVolume, notes: Path, reason: str) -> VolumeS
     return VolumeState(layout, recorded(volume).capacity, local.DATA_MISSING, message, local.DISK_UNAVAILABLE)
 
 
-def _smaller_capacity(volume: PersistentVolume) -> str:
-    return recorded(volume).capacity or inventory.image_capacity(
-        provisioned.image_of(volume), block=provisioned.is_block(volume)
-    )
-
-
 class VolumeMonitor:
     """Checks the node's volumes.
 
@@ -148,9 +157,9 @@ class VolumeMonitor:
         restart_users: Callable[[PersistentVolume], None],
         in_thread: InThread,
         sleep: Sleep,
-        keep_free: provisioned.KeepFree = provisioned.keep_all,
+        keep_free: reservations.KeepFree = reservations.keep_all,
         is_low: Callable[[Path], bool] = lambda _directory: False,
-        reservation_obstacle: provisioned.ReservationObstacle = provisioned.no_obstacle,
+        reservation_obstacle: reservations.ReservationObstacle = reservations.no_obstacle,
         failover_problem: Callable[[PersistentVolume], str] = lambda _volume: "",
     ) -> None:
         self._failover_problem = failover_problem
@@ -257,8 +266,8 @@ class VolumeMonitor:
         The file system can be checked only while it is unmounted. New containers wait for the check.
         """
         try:
-            await self._in_thread(provisioned.prepare, volume, self._notes, self._keep_free, self._reservation_obstacle)
-        except diskimage.InUseError:
+            await self._in_thread(preparation.prepare, volume, self._notes, self._keep_free, self._reservation_obstacle)
+        except layouts.InUseError:
             self._restart_users(volume)
         except (ConfigError, OSError) as error:
             self._repair_errors[volume.uid] = str(error)

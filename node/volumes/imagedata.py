@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import BinaryIO, Final
 
 from node.volumes import diskimage
+from node.volumes.layouts import superblock
 
 CHUNK_BYTES: Final = 4 << 20  # how much is copied between two checks
 ZEROS: Final = bytes(64 << 10)  # the shortest run of zeros that becomes a hole
@@ -49,7 +50,7 @@ def copy(original: Path, image: Path, check: Callable[[], None], *, formatted: b
 
 def _free_ranges(image: Path) -> list[range]:
     """Return the bytes that an image's file system does not use, in order. Returns none if its bitmaps may be wrong."""
-    if not diskimage.is_clean(image):
+    if not superblock.read(image).is_clean:
         return []
     dump = subprocess.run(("dumpe2fs", image), capture_output=True, env={**os.environ, "LC_ALL": "C"}, check=False)
     if dump.returncode:  # for example, a bitmap has a wrong checksum

@@ -17,12 +17,12 @@ from typing import Any, Final
 import msgspec
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, provisioned, shared, staging
+from node.volumes import disks, layouts, provisioned, reservations, shared
 from steersman import quantity
 from steersman._files import write_atomically
 from steersman_common.volumes import failover
 from steersman_common.volumes.data import data_id
-from steersman_common.volumes.local import DEFAULT_PARENT, DIRECTORY, IMAGE, LOSS_ACCEPTED, SIZE
+from steersman_common.volumes.local import DEFAULT_PARENT, DIRECTORY, LOSS_ACCEPTED, SIZE
 
 log = logging.getLogger(__name__)
 
@@ -53,7 +53,7 @@ def describe(volume: PersistentVolume, notes: Path) -> None:
         recorded = provisioned.read_description(path)
         if "lineage" in recorded and LOSS_ACCEPTED not in volume.metadata.annotations:
             description["lineage"] = recorded["lineage"]
-        if provisioned.awaits_first_reservation(volume):
+        if reservations.awaits_first(volume):
             description["size"] = ""
         if recorded != description:
             write_atomically(provisioned.description_of(path), msgspec.json.encode(description))
@@ -91,9 +91,9 @@ def _known_parents(notes: Path) -> list[str]:
         return []
 
 
-def image_capacity(image: Path, *, block: bool) -> str:
+def image_capacity(layout: layouts.DiskImage) -> str:
     """How much an image holds, as a quantity. Raises OSError."""
-    return quantity.render("storage", image.stat().st_size if block else diskimage.capacity(image))
+    return quantity.render("storage", layout.capacity())
 
 
 def directories(notes: Path, class_parents: Iterable[str]) -> list[Path]:
@@ -122,18 +122,18 @@ def volumes_on_disk(notes: Path, class_parents: Iterable[str], trashed: Containe
     for path in sorted(paths):
         with suppress(FileNotFoundError):  # it is being deleted
             volume = {**(provisioned.read_description(path) or _inferred(path)), "path": str(path)}
-            has_image = staging.image_at(path).exists()
-            volume["layout"] = IMAGE if has_image else DIRECTORY
-            volume["inode"] = (staging.image_at(path) if has_image else path).stat().st_ino
-            if not has_image and not any(path.iterdir()):
+            layout = layouts.unopened_at(path)
+            volume["layout"] = layout.kind
+            volume["inode"] = layout.data.stat().st_ino
+            if layout.kind == DIRECTORY and not any(path.iterdir()):
                 volume["empty"] = True
             volumes.append(volume)
     return [volume | {"trashed": True} if volume["path"] in trashed else volume for volume in volumes]
 
 
 def _inferred(path: Path) -> dict[str, Any]:
-    image = staging.image_at(path)
-    if not image.exists():
+    layout = layouts.inferred_at(path)
+    if not isinstance(layout, layouts.DiskImage):
         return {"volumeMode": "Filesystem"}
-    block = not diskimage.is_formatted(image) or not path.is_dir()  # only a file system has a mount point
-    return {"volumeMode": "Block" if block else "Filesystem", "capacity": image_capacity(image, block=block)}
+    mode = "Block" if isinstance(layout, layouts.BlockImage) else "Filesystem"
+    return {"volumeMode": mode, "capacity": image_capacity(layout)}

@@ -7,7 +7,7 @@ import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from node.volumes import devicegrowth, disks, erasure, lineage, provisioned
+from node.volumes import devicegrowth, disks, erasure, growth, lineage, preparation, provisioned, reservations
 from node.volumes.ownership import give_to_pod
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse, of_file_system
 from node.volumes.podmounts import PodMounts
@@ -35,8 +35,8 @@ class LocalPlugin(VolumePlugin):
         self,
         notes: Path,
         mounts: Path,
-        keep_free: provisioned.KeepFree = provisioned.keep_all,
-        reservation_obstacle: provisioned.ReservationObstacle = provisioned.no_obstacle,
+        keep_free: reservations.KeepFree = reservations.keep_all,
+        reservation_obstacle: reservations.ReservationObstacle = reservations.no_obstacle,
     ) -> None:
         self._keep_free = keep_free
         self._reservation_obstacle = reservation_obstacle
@@ -48,7 +48,7 @@ class LocalPlugin(VolumePlugin):
     def set_up(self, use: VolumeUse) -> Path:
         assert use.volume is not None
         if is_local(use.volume):
-            path = provisioned.prepare(use.volume, self._notes, self._keep_free, self._reservation_obstacle)
+            path = preparation.prepare(use.volume, self._notes, self._keep_free, self._reservation_obstacle)
             lineage.before_write(use.volume)
         else:
             path = Path(use.source["path"])
@@ -104,7 +104,7 @@ class LocalPlugin(VolumePlugin):
 
     def refresh(self, use: VolumeUse) -> None:
         if use.volume is not None and is_local(use.volume):
-            provisioned.grow(use.volume, self._keep_free)
+            growth.grow(use.volume, self._keep_free)
         elif not use.is_block and Path(use.source["path"]).is_block_device():
             self._grow_device(use)
 

@@ -12,9 +12,8 @@ from typing import Final
 
 import msgspec
 
-from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import lineage, loopdevices, provisioned, staging
+from node.volumes import layouts, lineage, provisioned
 from steersman._files import write_atomically
 from steersman.clock import SystemEntropy
 from steersman.v1 import node_pb2
@@ -38,12 +37,7 @@ def new_place(volume: PersistentVolume, notes: Path, *, goes_to_trash: bool = Tr
 
 def move_data(path: Path, new: Path) -> None:
     """Rename a volume's directory and image. The caller holds the volume's lock."""
-    mounts.unmount(path)
-    if (image := staging.image_at(path)).exists():
-        loopdevices.detach(image)
-        image.rename(staging.image_at(new))
-    if path.exists():
-        path.rename(new)
+    layouts.unopened_at(path).rename(new)
 
 
 def unreported(notes: Path, known_names: Container[str]) -> list[node_pb2.ReplacedData]:
@@ -57,7 +51,7 @@ def unreported(notes: Path, known_names: Container[str]) -> list[node_pb2.Replac
             continue
         path = provisioned.path_of(volume).with_name(f"pvc-{uid}")
         with provisioned.volume_lock(volume):
-            if path.name in known_names or not (path.exists() or staging.image_at(path).exists()):
+            if path.name in known_names or not layouts.unopened_at(path).data.exists():
                 note.unlink()
             else:
                 claim_uid = (volume.spec.get("claimRef") or {}).get("uid", "")

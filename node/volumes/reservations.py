@@ -1,4 +1,6 @@
-"""Keeps reserved volumes from causing evictions, and from costing the trash, which is never erased for them.
+"""Allocates the disk space of images in advance, so that their writes cannot fail on a full disk.
+
+`Reservation` says which images get their space. None may cause evictions or cost the trash, which is never erased for it.
 
 A new reservation waits if it would take its disk below the floor (`room.Levels`). An empty volume's pod waits with it,
 and a sparse volume with data keeps working. The floor does not stop a volume with data that was reserved before, which
@@ -10,22 +12,150 @@ full (`room.Levels.margin`), because the trash would be erased then.
 
 from __future__ import annotations
 
+import logging
 import shutil
-from collections.abc import Mapping, Sequence
+import sys
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from enum import Enum, auto
+from pathlib import Path
 from typing import Final
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, provisioned, trashfiles
+from node.volumes import diskimage, extents, provisioned, trashfiles
+from node.volumes.layouts import BtrfsImage, DiskImage
 from node.volumes.room import Room
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.text.shell import shell_command
+from steersman_common.volumes import failover
+from steersman_common.volumes.local import SIZE
 from steersman_common.volumes.room import mebibytes
 from steersman_common.volumes.trash import IN_THE_WAY, NAMESPACE_UID, TrashedVolume
 
+log = logging.getLogger(__name__)
+
+OPTIONAL_UP_TO: Final = 1 << 30  # bytes: larger images are sparse, because claims often ask for far more than they use
+OPTIONAL_LEAVES: Final = 0.2  # the fraction of the disk that optional reservations leave free
 # How many margins a new volume leaves free, so that the next writes of other pods cost no trash either. A volume with
 # data leaves one.
 NEW_VOLUME_MARGINS: Final = 2
 NAMED_VOLUMES: Final = 3  # an event's message is limited to 1024 characters
+
+KeepFree = Callable[[Path], int]  # the bytes that an optional reservation leaves free on a directory's disk
+ReservationObstacle = Callable[[PersistentVolume], str]  # why a volume must not reserve its image now, or ""
+
+
+def no_obstacle(_volume: PersistentVolume) -> str:
+    """The `ReservationObstacle` that lets a volume reserve the whole disk."""
+    return ""
+
+
+def keep_all(_directory: Path) -> int:
+    """The `KeepFree` that allows no optional reservation."""
+    return sys.maxsize
+
+
+class Reservation(Enum):
+    """What a mounted volume needs. The last three are for `size: reserved`."""
+
+    NONE = auto()  # a directory, or an image that stays sparse
+    OPTIONAL = auto()  # a small image, which is reserved while its disk has plenty of room
+    REQUIRED = auto()  # its pods wait for the space
+    PENDING = auto()  # it had data before it asked for a reservation, so its pods run while it waits
+    IMPOSSIBLE = auto()  # it has data, and is larger than its disk: versions up to 0.6.0 expanded an image to any size
+
+
+def reservation_of(volume: PersistentVolume) -> Reservation:
+    """Raises OSError."""
+    layout = provisioned.layout_of(volume)
+    if not isinstance(layout, DiskImage) or not is_wanted(volume):
+        return Reservation.NONE
+    if not provisioned.requires_reservation(volume):
+        return Reservation.OPTIONAL
+    if not layout.has_content():
+        return Reservation.REQUIRED
+    if layout.image.stat().st_size > shutil.disk_usage(layout.image).total:
+        return Reservation.IMPOSSIBLE
+    return Reservation.PENDING if awaits_first(volume) else Reservation.REQUIRED
+
+
+def is_wanted(volume: PersistentVolume) -> bool:
+    """Whether a volume's image should have all of its space, and so must not discard any."""
+    is_small = provisioned.size_of(volume) <= OPTIONAL_UP_TO and failover.REPLICATED not in volume.metadata.annotations
+    return provisioned.requires_reservation(volume) or is_small
+
+
+def awaits_first(volume: PersistentVolume) -> bool:
+    """Whether an image was sparse before its volume asked for a reservation, and has not got one yet. Raises OSError."""
+    if not provisioned.requires_reservation(volume):
+        return False
+    layout = provisioned.layout_of(volume)
+    is_sparse = isinstance(layout, DiskImage) and diskimage.unallocated(layout.image) > 0
+    return is_sparse and provisioned.read_description(layout.path).get("size") == ""
+
+
+def reserve_for_pod(volume: PersistentVolume, keep_free: KeepFree, obstacle: ReservationObstacle) -> None:
+    """Like `renew`, but raise ConfigError or OSError if a pod must wait for the space."""
+    if reservation_of(volume) is not Reservation.REQUIRED:
+        renew(volume, keep_free, obstacle)
+    elif reason := obstacle(volume):
+        raise ConfigError(reason)
+    else:
+        diskimage.reserve(provisioned.layout_of(volume).data)
+
+
+def renew(volume: PersistentVolume, keep_free: KeepFree, obstacle: ReservationObstacle) -> None:
+    """Give an image the space that it should have, as far as the disk can spare it.
+
+    This must be repeated, because resizing and fstrim make the image sparse again, and a reflink copy shares its blocks.
+    A replicated volume is trimmed when its owner removes `size: reserved`.
+    """
+    try:
+        layout = provisioned.layout_of(volume)
+        if isinstance(layout, BtrfsImage) and failover.REPLICATED in volume.metadata.annotations:
+            layout.follow_reservation(is_reserved=provisioned.requires_reservation(volume))
+        if isinstance(layout, DiskImage) and is_wanted(volume):
+            _allocate(volume, layout.image, keep_free, obstacle)
+    except OSError as error:
+        log.debug("cannot reserve disk space for volume %s: %s", volume.name, error)
+
+
+def _allocate(volume: PersistentVolume, image: Path, keep_free: KeepFree, obstacle: ReservationObstacle) -> None:
+    is_required = provisioned.requires_reservation(volume)
+
+    def fits(size: int) -> bool:
+        disk = shutil.disk_usage(image)
+        return disk.free - size >= max(0 if is_required else OPTIONAL_LEAVES * disk.total, keep_free(image.parent))
+
+    if missing_bytes := diskimage.unallocated(image):
+        may_reserve = not obstacle(volume) if is_required else fits(missing_bytes)
+        if may_reserve:
+            diskimage.reserve(image)
+    shared_extents = diskimage.shared_extents(image)
+    shared_bytes = sum(extent.length for extent in shared_extents)
+    for extent in shared_extents:
+        if not fits(shared_bytes):
+            break
+        extents.unshare(image, extent)
+        shared_bytes -= extent.length
+
+
+def problem(volume: PersistentVolume, keep_free: KeepFree) -> str:
+    """Explain why a volume runs without the reservation that it asks for, or return "". Raises OSError."""
+    reservation = reservation_of(volume)
+    if reservation is Reservation.IMPOSSIBLE:
+        return (
+            f"The volume was expanded to {volume.spec['capacity']['storage']}, which is more than its disk has, so its "
+            "space is not reserved. Move it to a larger disk, or copy its data to a smaller claim"
+        )
+    if reservation is Reservation.PENDING:
+        image = provisioned.layout_of(volume).data
+        if shutil.disk_usage(image).free - diskimage.unallocated(image) < keep_free(image.parent):
+            return (
+                "The volume's space is not reserved, because its node would then evict pods. It keeps working. Free "
+                f"space on the disk of {image.parent}, or remove the annotation {SIZE} from the volume"
+            )
+    return ""
 
 
 class Reservations:
@@ -37,11 +167,12 @@ class Reservations:
 
     def obstacle(self, volume: PersistentVolume) -> str:
         """Say why a volume must not reserve its image now, or return "". Raises OSError."""
-        image = provisioned.image_of(volume)
+        layout = provisioned.layout_of(volume)
+        image = layout.data
         if not (needed := diskimage.unallocated(image)):
             return ""
         levels = self._room.levels(image.parent)
-        is_new = not provisioned.has_content(volume) or provisioned.awaits_first_reservation(volume)
+        is_new = not layout.has_content() or awaits_first(volume)
         floor = levels.floor.size if is_new else 0
         margins = NEW_VOLUME_MARGINS if is_new else 1
         free = shutil.disk_usage(image).free

@@ -12,7 +12,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes.staging import image_at
+from node.volumes import layouts
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Mount
 from steersman_common.kubelet.sources import ConfigError
@@ -49,7 +49,7 @@ def create_if_mounted(volume: PersistentVolume, path: Path) -> None:
 
 def check_no_image(volume: PersistentVolume, path: Path) -> None:
     """Raise ConfigError if the data is in a disk image that is not mounted here, as after a clone by version 0.6.0."""
-    if image_at(path).exists() and not path.is_mount():
+    if isinstance(layouts.unopened_at(path), layouts.DiskImage) and not path.is_mount():
         raise ConfigError(shared_image_message(volume.name, node_of(volume)))
 
 

@@ -24,10 +24,6 @@ _in_use: set[Path] = set()  # the notes of the temporary volumes that this agent
 _locks = KeyedLocks()  # by note
 
 
-def image_at(path: Path) -> Path:
-    return path.with_name(f"{path.name}.img")
-
-
 @contextmanager
 def staged(volume_path: Path, purpose: str, notes: Path) -> Iterator[Path]:
     """Yield an unused path for a temporary volume, and delete the volume when the block ends. Raises OSError."""
@@ -50,7 +46,7 @@ def remove(path: Path) -> None:
     """Delete a temporary volume. Its name starts with a dot, as no real volume's does. Raises OSError."""
     if not path.name.startswith("."):
         raise OSError(f"{path} is not a temporary volume")
-    deletion.remove(path, image_at(path))
+    deletion.remove(path)
 
 
 def sweep(notes: Path, in_directory: Callable[[Path], bool] = lambda _: True) -> bool:
@@ -73,7 +69,7 @@ def _discard(note: Path) -> None:
         if note.name == f"{NOTE_PREFIX}{path.name}":  # a power cut can leave a note incomplete
             disks.check(path.parent, note.parent)
             remove(path)
-            image_at(path.with_name(f".{path.name}")).unlink(missing_ok=True)  # an image that was being formatted
+            remove(path.with_name(f".{path.name}"))  # what was still being created
             note.with_name(path.name).unlink(missing_ok=True)  # the note of its layout
         note.unlink()
     except (ConfigError, OSError) as error:

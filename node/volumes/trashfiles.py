@@ -11,10 +11,8 @@ from contextlib import suppress
 from itertools import chain
 from pathlib import Path
 
-from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import disks, extents, loopdevices, provisioned, shared, staging, trashclones
-from node.volumes.usage import file_size, tree_size
+from node.volumes import diskimage, disks, extents, layouts, provisioned, shared, staging, trashclones
 from steersman_common.gate.erasing import UNKNOWN_USER
 from steersman_common.volumes import local
 from steersman_common.volumes.trash import TrashedVolume
@@ -44,9 +42,7 @@ def release(trashed: TrashedVolume, notes: Path) -> bool:
         if trashed.is_shared or last_user(path) not in trashed.volume_uids:
             return True
         disks.remember(path.parent, notes)
-        if (image := provisioned.image_of(volume)).exists():
-            mounts.unmount(path)
-            loopdevices.detach(image)
+        layouts.unopened_at(path).release()
         staging.remove(half_erased(path))
         return provisioned.has_data(volume, notes)
 
@@ -81,7 +77,7 @@ def usages(volumes: Sequence[TrashedVolume], neighbours: Iterable[Path]) -> list
     by_holders = extents.bytes_by_holders(found)
     if any(extents.OTHERS not in holders for holders in by_holders):
         roots = {*neighbours, *(path.parent for path in paths.values())}
-        measured = [*paths.values(), *map(staging.image_at, paths.values())]
+        measured = [*paths.values(), *map(diskimage.image_at, paths.values())]
         in_snapshots = extents.in_snapshots(Path(volumes[0].path).parent, chain.from_iterable(found.values()))
         found[extents.OTHERS] = [*in_snapshots, *extents.shared_below(roots, device_of(volumes[0]), measured)]
         by_holders = extents.bytes_by_holders(found)
@@ -95,14 +91,10 @@ def paths_on(device: int, volumes: Iterable[PersistentVolume]) -> Iterator[Path]
             path = provisioned.path_of(volume)
             with suppress(OSError):
                 if path.parent.stat().st_dev == device:
-                    yield from (path, staging.image_at(path))
+                    yield from (path, diskimage.image_at(path))
 
 
 def _own_usage(path: Path, shared_extents: list[extents.Extent]) -> tuple[int, int]:
     """Return a volume's usage without its shared blocks, which are added to `shared_extents`."""
     found = shared_extents if extents.can_share(path.parent) else None
-    image = staging.image_at(path)
-    if image.exists():
-        return file_size(image, image.stat(), found), 0
-    size, inodes = tree_size(path, found)
-    return size, inodes - 1
+    return layouts.unopened_at(path).disk_usage(found)

@@ -18,7 +18,7 @@ from typing import Final
 import msgspec
 
 from node.host.isolation import Sleep, in_thread
-from node.volumes import btrfs, diskimage, inventory, provisioned, staging
+from node.volumes import btrfs, inventory, layouts, provisioned
 from steersman._files import write_atomically
 
 log = logging.getLogger(__name__)
@@ -30,7 +30,7 @@ TRIMMED: Final = "trimmed"  # in an orphan's description
 def trim_orphan(path: Path) -> None:
     """Trim a replicated volume's image, unless it has errors. The caller holds its lock. Blocks, and raises OSError."""
     description = provisioned.read_description(path) | {"size": ""}
-    with diskimage.all_subvolumes(staging.image_at(path)) as top:
+    with layouts.BtrfsImage(path).all_subvolumes() as top:
         btrfs.check_error_counts(top)
         # First, or the volume that adopts it would wait for a reservation.
         write_atomically(provisioned.description_of(path), msgspec.json.encode(description), durable=True)
@@ -74,7 +74,7 @@ class OrphanTrimmer:
     def _trim(self, path: Path) -> None:
         try:
             with provisioned.lock_at(path):
-                if self._is_due(path) and diskimage.is_btrfs(staging.image_at(path)):
+                if self._is_due(path) and isinstance(layouts.at(path), layouts.BtrfsImage):
                     trim_orphan(path)
                     log.info("returned the unused space of the orphan %s to its disk", path.name)
         except OSError as error:

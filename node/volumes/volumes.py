@@ -25,7 +25,7 @@ from node.volumes import claims, handmade, hostpath, kubeletpaths, mountpoints, 
 from node.volumes.atomicwriter import DATA, copy_out, write_payload
 from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits, make_directory
 from node.volumes.plugin import NodeIsFullError, NotReadyYetError, VolumePlugin, VolumeUsage
-from node.volumes.provisioned import KeepFree, ReservationObstacle, keep_all, no_obstacle
+from node.volumes.reservations import KeepFree, ReservationObstacle, keep_all, no_obstacle
 from node.volumes.served import MountedVolume, ServedVolumes
 from node.volumes.startpins import StartPins
 from node.volumes.subpath import bind_host_path, bind_mount, opened, unmount_host_path

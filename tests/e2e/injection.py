@@ -15,7 +15,7 @@ from typing import Final
 
 from lab import faults, hosts, network
 from lab.topology import Host, Topology
-from node.volumes import diskimage
+from node.volumes import layouts
 
 DISK_BYTES: Final = 4 << 30  # sparse
 # It thaws when its input closes, and so also when the test is killed.
@@ -33,7 +33,7 @@ def give_hosts_own_disks(topology: Topology) -> None:
             disk = own_disk(topology, host)
             image = disk.with_suffix(".img")
             disk.mkdir()
-            diskimage.create(image, DISK_BYTES, formatted=True)
+            layouts.Ext4Image(image.with_suffix("")).create(DISK_BYTES)
             subprocess.run(["mount", "-o", "loop", image, disk], check=True)
             for name in ("state", "containerd"):
                 directory = disk.with_name(name)

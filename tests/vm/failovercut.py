@@ -18,7 +18,7 @@ from random import Random
 
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, diskimage, provisioned
+from node.volumes import btrfs, diskimage, layouts, provisioned
 from node.volumes.failover import copies
 from node.volumes.failover.protocol import Offer
 from node.volumes.room import Room
@@ -107,8 +107,9 @@ def mounted(image: Path) -> Iterator[Path]:
 
 def make_streams(directory: Path) -> None:
     """Write the stream of snapshot 1, and that of the changes up to snapshot 2."""
-    diskimage.create_btrfs(image := directory / "source.img", 8 * FILE_BYTES, has_data=True)
-    with diskimage.all_subvolumes(image) as top:
+    source = layouts.BtrfsImage(directory / "source")
+    source.create(8 * FILE_BYTES)
+    with source.all_subvolumes() as top:
         for number, parent in ((1, ()), (2, ("-p", str(top / "1")))):
             (top / btrfs.DATA / "rows").write_bytes(rows(number))
             btrfs.sync(top)
@@ -137,12 +138,12 @@ def judge(case: str, image: Path, *, has_ended: bool) -> str:
             number = 2
         if not (case.startswith("promote") and has_ended):
             copies.promote(volume, disk / "notes")
-        with diskimage.all_subvolumes(provisioned.image_of(volume)) as top:
+        with layouts.BtrfsImage(provisioned.path_of(volume)).all_subvolumes() as top:
             if (top / btrfs.DATA / "rows").read_bytes() != rows(number):
                 return f"the volume is not snapshot {number}"
             if btrfs.read_history(top).epoch == EPOCH:
                 return "the volume has its old epoch"
-        run("btrfs", "check", "--force", str(provisioned.image_of(volume)))
+        run("btrfs", "check", "--force", str(diskimage.image_at(provisioned.path_of(volume))))
     return ""
 
 

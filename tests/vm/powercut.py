@@ -24,7 +24,7 @@ from threading import Barrier, Thread
 
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import provisioned
+from node.volumes import preparation
 from steersman_common.volumes.local import SIZE, WATCHED
 from tests.support.patience import wait_until
 
@@ -49,7 +49,7 @@ def recover_and_write(case: str, device: Path, all_recovered: Barrier) -> None:
     run("mount", "-t", host, str(device), str(disk))
     spec = {"capacity": {"storage": SIZES[kind]}, "local": {"path": f"{disk}/volumes/pvc-{device.name}"}}
     metadata = {"name": "pvc-1", "annotations": {SIZE: kind} if kind == WATCHED else {}}
-    directory = provisioned.prepare(
+    directory = preparation.prepare(
         PersistentVolume.from_dict({"metadata": metadata, "spec": spec}), disk / "notes", lambda _: 0
     )
     for option in mount_options:

@@ -24,10 +24,11 @@ from msgspec.structs import replace
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, diskimage, disks, inventory, provisioned, replaced, staging
+from node.volumes import btrfs, diskimage, disks, inventory, layouts, provisioned, replaced, staging
 from node.volumes.failover import streams
 from node.volumes.failover.protocol import Offer
 from node.volumes.interface import make_directory
+from node.volumes.layouts import BtrfsImage
 from node.volumes.room import Allowance, Room
 from steersman._files import sync_directory, write_atomically
 from steersman.clock import SystemEntropy, rfc3339
@@ -50,8 +51,12 @@ def _place(path: Path) -> Path:
     return path.with_name(f".{path.name}{SUFFIX}")
 
 
+def _copy(path: Path) -> BtrfsImage:
+    return BtrfsImage(_place(path))
+
+
 def _image(path: Path) -> Path:
-    return staging.image_at(_place(path))
+    return _copy(path).image
 
 
 def allocated(path: Path) -> int:
@@ -98,8 +103,8 @@ def make_room(volume: PersistentVolume, notes: Path, room: Room, *, is_doubled: 
     with provisioned.lock_at(path):
         if image.exists():
             with suppress(OSError):  # the copy does not depend on it
-                diskimage.follow_reservation(image, is_reserved=is_reserved)
-            if diskimage.holds(image, _place(path), size) and not (is_reserved and diskimage.unallocated(image)):
+                _copy(path).follow_reservation(is_reserved=is_reserved)
+            if _copy(path).holds(size) and not (is_reserved and diskimage.unallocated(image)):
                 return
         disks.check(path.parent, notes)
         make_directory(path.parent, Path(path.anchor))
@@ -113,18 +118,19 @@ def make_room(volume: PersistentVolume, notes: Path, room: Room, *, is_doubled: 
 
 
 def _create_or_grow(path: Path, size: int, allowance: Allowance, *, is_reserved: bool) -> None:
-    image = _image(path)
+    copy = _copy(path)
+    image = copy.image
     if is_reserved:
         allowance.check(btrfs.image_size(size) - (diskimage.allocated(image) if image.exists() else 0))
     if not image.exists():
         _record_file(path).unlink(missing_ok=True)
         sync_directory(path.parent)
-        diskimage.create_btrfs(image, size, has_data=False)
-    diskimage.extend(image, size, formatted=True)
+        copy.create_for_copy(size)
+    copy.extend(size)
     if is_reserved:
         allowance.reserve(image)
-    with diskimage.all_subvolumes(image) as top:
-        diskimage.grow(image, size, top)
+    with copy.all_subvolumes() as top:
+        copy.grow_at(top, size)
 
 
 def receive(
@@ -132,7 +138,7 @@ def receive(
 ) -> Record:
     """Store a snapshot's stream, above the floor of `room`. If this fails, the copy stays as it was."""
     path, name = provisioned.path_of(volume), str(offer.number)
-    with provisioned.lock_at(path), diskimage.all_subvolumes(_image(path)) as top:
+    with provisioned.lock_at(path), _copy(path).all_subvolumes() as top:
         previous = _predecessor(path, offer)
         kept = {str(previous.copy.number)} if previous else set()
         streams.keep_only(top, kept)  # the stream may need the space of leftovers
@@ -154,14 +160,15 @@ def receive_into_new_image(
     """Like `receive`, for a whole snapshot. The new image replaces the old one when the snapshot is complete."""
     path, name = provisioned.path_of(volume), str(offer.number)
     with provisioned.lock_at(path), staging.staged(path, "new-copy", notes) as place:
-        previous, image = _predecessor(path, offer), staging.image_at(place)
-        diskimage.create_btrfs(image, diskimage.capacity(_image(path)), has_data=False)
-        with diskimage.all_subvolumes(image) as top:
-            with streams.within_floor(volume, image, chunks, room) as checked_chunks:
+        previous = _predecessor(path, offer)
+        new = BtrfsImage(place)
+        new.create_for_copy(_copy(path).capacity())
+        with new.all_subvolumes() as top:
+            with streams.within_floor(volume, new.image, chunks, room) as checked_chunks:
                 streams.apply(top, name, checked_chunks)
             if previous:  # the old record must name a whole moment in this image too, until it is replaced
                 btrfs.snapshot(top / name, top / str(previous.copy.number))
-        image.rename(_image(path))
+        new.image.rename(_image(path))
         sync_directory(path.parent)
         return _record(volume, offer, time)
 
@@ -207,9 +214,10 @@ def promote(volume: PersistentVolume, notes: Path) -> None:
     """
     path, annotations = provisioned.path_of(volume), volume.metadata.annotations
     with provisioned.lock_at(path):
-        if provisioned.image_of(volume).exists() and provisioned.read_description(path).get("uid") == volume.uid:
+        has_image = layouts.unopened_at(path).kind == local.IMAGE
+        if has_image and provisioned.read_description(path).get("uid") == volume.uid:
             return
-        if provisioned.image_of(volume).exists() or (path.is_dir() and any(path.iterdir())):
+        if has_image or (path.is_dir() and any(path.iterdir())):
             replaced.move_data(path, replaced.new_place(volume, notes, goes_to_trash=False))
         record = read(path)
         if record is not None and record.copy.epoch == annotations[failover.PROMOTE]:
@@ -252,7 +260,7 @@ def _make_volume(path: Path, record: Record, epoch: str, destination: Path, desc
     name = str(record.copy.number)
     if diskimage.lacks_room(_image(path)):
         raise OSError(errno.ENOSPC, f"the disk of {path.parent} is full. Free space there, and it continues by itself")
-    with diskimage.all_subvolumes(_image(path)) as top:
+    with _copy(path).all_subvolumes() as top:
         btrfs.delete(top, btrfs.subvolumes(top) - {name})
         btrfs.snapshot(top / name, top / btrfs.DATA, read_only=False)
         btrfs.write_history(top, btrfs.History(epoch, record.copy.number))
@@ -262,23 +270,22 @@ def _make_volume(path: Path, record: Record, epoch: str, destination: Path, desc
     content = msgspec.json.encode(description | {"lineage": record.copy.lineage})
     write_atomically(provisioned.description_of(destination), content, durable=True)
     destination.mkdir(exist_ok=True)
-    _image(path).rename(staging.image_at(destination))
+    _image(path).rename(diskimage.image_at(destination))
     sync_directory(path.parent)
     _record_file(path).unlink()
 
 
 def demote(volume: PersistentVolume, old_uid: str) -> None:
     """Turn what a move has left of a volume into its failover copy, if the last snapshot has all of its data."""
-    path, image = provisioned.path_of(volume), provisioned.image_of(volume)
+    path = provisioned.path_of(volume)
     with provisioned.lock_at(path):
         description = provisioned.read_description(path)
-        if (
-            _image(path).exists()
-            or description.get("uid") != old_uid
-            or not (image.exists() and diskimage.is_btrfs(image))
-        ):
+        if _image(path).exists() or description.get("uid") != old_uid:
             return
-        with diskimage.all_subvolumes(image) as top:
+        layout = layouts.at(path)
+        if not isinstance(layout, BtrfsImage):
+            return
+        with layout.all_subvolumes() as top:
             history = btrfs.read_history(top)
             name = str(history.number)
             if history.epoch != volume.metadata.annotations.get(
@@ -297,7 +304,7 @@ def demote(volume: PersistentVolume, old_uid: str) -> None:
         mounts.unmount(path)
         with suppress(FileNotFoundError):
             path.rmdir()
-        image.rename(_image(path))
+        layout.image.rename(_image(path))
         provisioned.description_of(path).unlink()
         sync_directory(path.parent)
 

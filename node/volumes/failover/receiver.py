@@ -18,10 +18,11 @@ import msgspec
 
 from node.host.isolation import Sleep, in_thread
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, provisioned
+from node.volumes import provisioned
 from node.volumes.failover import copies, protocol, streams
 from node.volumes.failover.protocol import Offer, Question
 from node.volumes.failover.silence import Silence
+from node.volumes.layouts.btrfsimage import BtrfsImage, stable_message
 from node.volumes.room import Room
 from steersman.clock import Clock, parse_time, rfc3339
 from steersman.v1 import node_pb2
@@ -81,7 +82,7 @@ class _Rounds:
         try:
             has_news = self._fetch(volume)
         except (ConfigError, OSError, http.client.HTTPException, msgspec.MsgspecError) as error:
-            problem = f"{self._receiver.node}: {diskimage.stable_message(error)}"
+            problem = f"{self._receiver.node}: {stable_message(error)}"
             self._bad_streams += isinstance(error, streams.StreamError)
             self._is_doubled = isinstance(error, streams.ImageFullError)
             if isinstance(error, NoRoomError) and self.latest is None:
@@ -116,7 +117,7 @@ class _Rounds:
     def _fetch(self, volume: PersistentVolume) -> bool:
         """Returns whether the copy has changed."""
         receiver, path = self._receiver, provisioned.path_of(volume)
-        if reason := diskimage.btrfs_obstacle():
+        if reason := BtrfsImage.unsupported_reason():
             raise OSError(f"{reason}: {failover.NEEDS_BTRFS}")
         with self._locked(path):
             old_node, _, old_uid = volume.metadata.annotations.get(local.MOVED_FROM, "").partition("/")

@@ -22,10 +22,11 @@ from prometheus_client import Gauge
 
 from node.host.isolation import Sleep, in_thread
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, diskimage, inventory, provisioned
+from node.volumes import btrfs, inventory, provisioned
 from node.volumes.failover import protocol, snapshots
 from node.volumes.failover.protocol import Question
 from node.volumes.filecopy import ending_with_agent
+from node.volumes.layouts.btrfsimage import BtrfsImage, stable_message, unmount_leftovers
 from node.volumes.lineage import Stage
 from steersman.clock import Clock
 from steersman_common.text.shell import shell_command
@@ -80,7 +81,7 @@ class _Link:
             self.send_problem, self.failed_sends = "", 0
         elif process.returncode > 0:
             is_long = os.strerror(errno.ENAMETOOLONG) in message
-            self.send_problem = LONG_PATH if is_long else f"btrfs send failed: {diskimage.stable_message(message)}"
+            self.send_problem = LONG_PATH if is_long else f"btrfs send failed: {stable_message(message)}"
             self.tries_whole = self.failed_sends % WHOLE_EVERY == 0
             self.failed_sends += 1
 
@@ -141,7 +142,7 @@ class Sender:
                 link.question, link.copied_at = question, None
                 return Response(protocol.DIVERGED, PLAIN, b"")
             except OSError as error:
-                link.own_problem = diskimage.stable_message(error)
+                link.own_problem = stable_message(error)
                 return Response(503, PLAIN, f"{link.own_problem}\n".encode())
             finally:
                 link.is_cleared = False
@@ -183,7 +184,7 @@ class Sender:
 
     async def run(self) -> None:
         """Watch the volumes' free space, and publish the ages of their copies, until cancelled."""
-        await in_thread(lambda: diskimage.unmount_leftovers(inventory.directories(self._notes, ())))
+        await in_thread(lambda: unmount_leftovers(inventory.directories(self._notes, ())))
         checks: dict[str, asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as group:
             while True:
@@ -220,7 +221,7 @@ async def _send(volume: PersistentVolume, found: snapshots.Round, link: _Link) -
     """Yield a snapshot's stream. If this fails, the stream lacks its end marker, so the other node discards it."""
     stack, loop, reader = ExitStack(), asyncio.get_running_loop(), asyncio.StreamReader(CHUNK)
     mounting = asyncio.ensure_future(
-        in_thread(stack.enter_context, diskimage.all_subvolumes(provisioned.image_of(volume)))
+        in_thread(stack.enter_context, BtrfsImage(provisioned.path_of(volume)).all_subvolumes())
     )
     process = transport = None
     try:

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import Final, NamedTuple
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, diskimage, freezing, provisioned
+from node.volumes import btrfs, freezing, provisioned
 from node.volumes.failover.protocol import Offer, Question
+from node.volumes.layouts import BtrfsImage, DiskImage
 from node.volumes.lineage import Stage
 from steersman_common.volumes.lineage import Lineage
 from steersman_common.volumes.listing import lineage_in
@@ -37,23 +37,23 @@ class Round(NamedTuple):
     is_new: bool
 
 
-def _image_of(volume: PersistentVolume) -> Path:
-    image = provisioned.image_of(volume)
-    if not image.exists():
+def _image_of(volume: PersistentVolume) -> BtrfsImage:
+    layout = provisioned.layout_of(volume)
+    if not isinstance(layout, DiskImage):
         raise OSError("the volume's data is missing")
-    if not diskimage.is_btrfs(image):
+    if not isinstance(layout, BtrfsImage):
         raise OSError("the volume's image was not made for the class. Clone the claim into a new claim of that class")
-    return image
+    return layout
 
 
 def epoch_of(volume: PersistentVolume) -> str:
-    with provisioned.volume_lock(volume), diskimage.all_subvolumes(_image_of(volume)) as top:
+    with provisioned.volume_lock(volume), _image_of(volume).all_subvolumes() as top:
         return btrfs.read_history(top).epoch
 
 
 def delete_all(volume: PersistentVolume) -> None:
     """Give the space of all snapshots back to the application. This takes no lock, which a slow step may be holding."""
-    with diskimage.all_subvolumes(_image_of(volume)) as top:
+    with _image_of(volume).all_subvolumes() as top:
         btrfs.delete(top, btrfs.subvolumes(top) - {btrfs.DATA})
 
 
@@ -72,7 +72,7 @@ def _locked_unless_frozen(volume: PersistentVolume) -> Iterator[None]:
 
 def next_round(volume: PersistentVolume, question: Question, stage: Callable[[], Stage]) -> Round | None:
     """Delete the superseded snapshots, and take a new one unless the question `only_reports`. Raises DivergedError."""
-    with _locked_unless_frozen(volume), diskimage.all_subvolumes(_image_of(volume)) as top:
+    with _locked_unless_frozen(volume), _image_of(volume).all_subvolumes() as top:
         history, confirmed = btrfs.read_history(top), str(question.number)
         if question.number and (question.epoch != history.epoch or question.number > history.number):
             raise DivergedError

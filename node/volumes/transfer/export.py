@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, filecopy, freezing, loopdevices, provisioned, shared, staging
+from node.volumes import filecopy, freezing, layouts, loopdevices, provisioned, shared, staging
 from node.volumes.room import Allowance, Room
 from node.volumes.transfer.changes import Layer
 from node.volumes.transfer.volumecopy import VolumeCopy, snapshot_place
@@ -53,18 +53,17 @@ def unused(volumes: Sequence[PersistentVolume], notes: Path) -> Sources:
 
 
 def _source(volume: PersistentVolume, notes: Path) -> Path:
-    path, image = provisioned.path_of(volume), provisioned.image_of(volume)
+    path = provisioned.path_of(volume)
     provisioned.check_disk(volume, notes)
     if failover.PROMOTE in volume.metadata.annotations:
         raise ConfigError(failover.PROMOTING)
     if not provisioned.has_data(volume, notes):
         raise DataMissingError(f"the data of {volume.name} is missing at {path}")
-    if provisioned.is_block(volume):
-        with filecopy.flushed(loopdevices.attach(image)):
-            return image
-    if image.exists() and not path.is_mount():
-        diskimage.mount(image, path, 0)
-    return path
+    layout = provisioned.layout_of(volume)
+    if isinstance(layout, layouts.BlockImage):
+        with filecopy.flushed(loopdevices.attach(layout.image)):
+            return layout.image
+    return path if path.is_mount() else layout.mount()
 
 
 @contextmanager

@@ -8,6 +8,7 @@ other, so it gets this node's kind of size limit whatever kind it had before. Th
 from __future__ import annotations
 
 import dataclasses
+import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -16,7 +17,7 @@ from msgspec.structs import replace
 
 from node.host import mounts as kernel
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, inventory, provisioned, replaced, shared, staging
+from node.volumes import diskimage, disks, inventory, layouts, provisioned, replaced, reservations, shared, staging
 from node.volumes.interface import make_directory
 from node.volumes.room import Allowance, Room
 from steersman._files import sync_directory
@@ -24,7 +25,6 @@ from steersman_common.gate import decide
 from steersman_common.gate.erasing import Overwrite
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.archives import BLOCK_FILE
-from steersman_common.volumes.local import DIRECTORY, IMAGE
 from steersman_common.volumes.room import NoRoomError
 
 
@@ -39,16 +39,17 @@ class Target:
         self.directory = directory
         self.allowance = allowance
         self._is_block, self._size = provisioned.is_block(volume), provisioned.size_of(volume)
+        self._layout = layouts.at(directory)
         self._is_reserved = provisioned.requires_reservation(volume)
-        self._image = directory / BLOCK_FILE if self._is_block else staging.image_at(directory)
+        self._image = directory / BLOCK_FILE if self._is_block else diskimage.image_at(directory)
 
     def check_room(self) -> None:
         """Fail if the disk has no room for the volume, counting the space that it has not taken yet."""
         pending = 0
         if self._image.is_file() and self._is_reserved:
             pending = diskimage.unallocated(self._image)
-        elif self.directory.is_mount():
-            pending = diskimage.unwritten(self._image, self.directory)
+        else:
+            pending = self._layout.unwritten()
         self.allowance.check(pending)
 
     def seal(self) -> Path:
@@ -62,7 +63,8 @@ class Target:
                 kernel.unmount(self.directory)
                 self.directory.rmdir()
             if self._is_reserved and self._image.exists():
-                diskimage.extend(self._image, self._size, formatted=not self._is_block)
+                if self._is_block:
+                    os.truncate(self._image, max(self._image.stat().st_size, diskimage.in_blocks(self._size)))
                 self.allowance.reserve(self._image)
         return self._image if self._image.exists() else self.directory
 
@@ -139,7 +141,9 @@ class Restore:
                     if is_shared or provisioned.is_block(self._volume):
                         path.mkdir(mode=0o700)
                     else:
-                        provisioned.prepare(self._empty_volume_at(path), self._notes)
+                        layout = layouts.for_new(self._volume, path)
+                        layout.create(provisioned.size_of(self._volume))
+                        layout.mount(discard=not reservations.is_wanted(self._volume))
                 yield Target(self._volume, path, allowance)
         except NoRoomError as error:
             if not is_replacing:
@@ -149,27 +153,21 @@ class Restore:
                 "To use another node's disk, restore into a new claim with --into and --to"
             ) from None
 
-    def _empty_volume_at(self, path: Path) -> PersistentVolume:
-        volume = self._volume
-        annotations = provisioned.layout_annotations(volume)  # `Target` reserves
-        metadata = replace(volume.metadata, name=path.name, annotations=annotations)
-        return replace(volume, metadata=metadata, spec={**volume.spec, "local": {"path": str(path)}})
-
     def commit(self, sealed: Path) -> str:
         """Replace the volume's data with the sealed data, and return its layout. Raises ConfigError, OSError."""
         with provisioned.volume_lock(self._volume), staging.staged(self._path, "replaced", self._notes) as discarded:
             self._check()
-            image, old = provisioned.image_of(self._volume), discarded
+            old = discarded
             if self._has_data() and self._renames_orphan:
                 old = replaced.new_place(self._volume, self._notes, goes_to_trash=False)
             elif self._has_data() and self._was_used():
                 old = replaced.new_place(self._volume, self._notes)
                 self.replaced = old.name
             replaced.move_data(self._path, old)
-            sealed.rename(self._path if sealed.is_dir() else image)
+            sealed.rename(self._path if sealed.is_dir() else diskimage.image_at(self._path))
             provisioned.record_layout(self._volume, self._notes)
             if not shared.is_shared(self._volume):
                 # Without a UID, the data is listed as orphaned until a PersistentVolume on this node names it.
                 inventory.describe(replace(self._volume, metadata=replace(self._volume.metadata, uid="")), self._notes)
             sync_directory(self._path.parent)
-            return IMAGE if image.exists() else DIRECTORY
+            return layouts.unopened_at(self._path).kind

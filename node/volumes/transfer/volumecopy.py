@@ -20,25 +20,21 @@ from typing import Final
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import archives, btrfs, diskimage, filecopy, imagedata, loopdevices, provisioned, staging
+from node.volumes import archives, btrfs, diskimage, filecopy, imagedata, layouts, loopdevices, provisioned, staging
 from node.volumes.transfer import changes
 from node.volumes.usage import tree_size
 
 ARCHIVE: Final = "layer.tar"
 
 
-def has_btrfs(volume: PersistentVolume) -> bool:
-    image = provisioned.image_of(volume)
-    return not provisioned.is_block(volume) and image.exists() and diskimage.is_btrfs(image)
-
-
 @contextmanager
 def snapshot_place(volume: PersistentVolume) -> Iterator[Path | None]:
     """Yield the path for a volume's snapshot, which is deleted when the block ends. None: its files must be copied."""
-    if not has_btrfs(volume):
+    layout = provisioned.layout_of(volume)
+    if not isinstance(layout, layouts.BtrfsImage):
         yield None
         return
-    with diskimage.all_subvolumes(provisioned.image_of(volume)) as top:
+    with layout.all_subvolumes() as top:
         try:
             btrfs.delete(top, btrfs.subvolumes(top) & {btrfs.BACKUP})
             is_possible = not (btrfs.has_nested_subvolume(top) or btrfs.is_too_full(top))
@@ -71,18 +67,20 @@ class VolumeCopy:
         self.volume = volume
         self.original = provisioned.path_of(volume)
         # Btrfs takes no snapshot while it is frozen, so such a volume is treated like a directory.
-        self._has_image = provisioned.image_of(volume).exists() and not has_btrfs(volume)
-        self.has_file_system = self._has_image and not provisioned.is_block(volume)
+        layout = provisioned.layout_of(volume)
+        has_btrfs = isinstance(layout, layouts.BtrfsImage)
+        self._has_image = isinstance(layout, layouts.DiskImage) and not has_btrfs
+        self.has_file_system = isinstance(layout, layouts.Ext4Image)
         self._snapshot = snapshot
         self.layer: changes.Layer | None = None
         self.chosen: Container[bytes] | None = None
         self.plain_reason = ""
         self.is_torn = False
-        self._image = provisioned.image_of(volume)
+        self._image = layout.data
         self._place = place
         self._archive = archive_place / ARCHIVE
         self._known = None if provisioned.is_block(volume) else known
-        self._has_reflinks = snapshot is not None or (not has_btrfs(volume) and _supports_reflinks(place))
+        self._has_reflinks = snapshot is not None or (not has_btrfs and _supports_reflinks(place))
         self._needs_own_blocks = (
             provisioned.requires_reservation(volume)
             and self._has_image
@@ -137,7 +135,7 @@ class VolumeCopy:
             elif self._has_image:
                 with filecopy.flushed(loopdevices.attach(self._image)):
                     filecopy.copy_image(
-                        self._image, staging.image_at(self._place), check, formatted=self.has_file_system
+                        self._image, diskimage.image_at(self._place), check, formatted=self.has_file_system
                     )
             else:
                 self._place.mkdir(mode=0o700)
@@ -162,11 +160,11 @@ class VolumeCopy:
         """Stop sharing blocks with a reserved volume. Writes may have resumed."""
         if not (self._needs_own_blocks and self._has_reflinks):
             return
-        image = staging.image_at(self._place)
+        image = diskimage.image_at(self._place)
         if not self.is_archive:
             filecopy.separate(image, check, formatted=self.has_file_system)
             return
-        diskimage.mount(image, self._place, 0, discard=False)
+        layouts.Ext4Image(self._place).mount(discard=False)
         with image.open("r+b") as file:
             self._pack(self._place, check)
             staging.remove(self._place)
@@ -174,16 +172,14 @@ class VolumeCopy:
 
     def open(self) -> Path:
         """Return the archive, the copied directory, or the image of a block volume."""
-        image = staging.image_at(self._place)
+        image = diskimage.image_at(self._place)
         if self._snapshot is not None:
             return self._snapshot
         if self.is_archive:
             return self._archive
         if provisioned.is_block(self.volume):
             return image
-        if image.exists():
-            diskimage.mount(image, self._place, 0, discard=False)
-        return self._place
+        return layouts.at(self._place).mount(discard=False)
 
     def check(self) -> None:
         """Fail if the copy is gone. tar may take a deleted snapshot for an empty one."""

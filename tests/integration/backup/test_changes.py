@@ -286,7 +286,7 @@ async def test_on_a_disk_with_reflinks(
     if size == local.RESERVED:
         volume.document["metadata"]["annotations"][local.SIZE] = size
     volume.shell(FILL)
-    image, shared = provisioned.image_of(PersistentVolume.from_dict(volume.document)), []
+    image, shared = diskimage.image_at(provisioned.path_of(PersistentVolume.from_dict(volume.document))), []
     with (volume.path / "mapped").open("r+b") as file, mmap.mmap(file.fileno(), 0) as page:
         page[0] = 1
         volume.settle()

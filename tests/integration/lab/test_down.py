@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from lab import cgroups, cluster, hosts
-from node.volumes import diskimage
+from node.volumes import layouts
 from tests.support.patience import wait_until
 
 # hosts outlive who started them: nobody holds on to their process objects
@@ -37,7 +37,7 @@ def test_down_deletes_a_lab_whose_process_writes_to_a_frozen_volume(parts: Any, 
     topology, host = parts.topology, parts.registry
     wait_for_boot(parts)
     directory = topology.host_directory(host)
-    diskimage.create(directory / "state" / "volume.img", 16 << 20, formatted=True)
+    layouts.Ext4Image((directory / "state" / "volume.img").with_suffix("")).create(16 << 20)
     subprocess.run(hosts.enter_argv(topology, host, ["sh", "-c", MOUNT_AND_FREEZE]), check=True)
     group = f"{topology.cgroup}/{host.name}/writer"
     hosts.start(hosts.enter_argv(topology, host, ["mkdir", "/var/lib/steersman/volume/new"]), group, directory / "out")

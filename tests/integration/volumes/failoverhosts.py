@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, diskimage, inventory, provisioned, replaced
+from node.volumes import btrfs, diskimage, inventory, layouts, preparation, provisioned, replaced
 from node.volumes.failover import copies, snapshots, streams
 from node.volumes.failover.protocol import Offer, Question
 from node.volumes.lineage import Stage
@@ -49,7 +49,7 @@ class Side:
         return PersistentVolume.from_dict({"metadata": metadata, "spec": spec})
 
     def mount(self, uid: str = "first", size: str = "16Mi") -> Path:
-        path = provisioned.prepare(self.volume(uid, size), self.notes)
+        path = preparation.prepare(self.volume(uid, size), self.notes)
         inventory.describe(self.volume(uid, size), self.notes)
         return path
 
@@ -65,7 +65,7 @@ class Side:
         """Return the file `rows` of the snapshot that the record names."""
         if (record := copies.read(self.path)) is None:
             return None
-        with diskimage.all_subvolumes(self.copy_image) as top:
+        with layouts.BtrfsImage(self.copy_image.with_suffix("")).all_subvolumes() as top:
             return (top / str(record.copy.number) / "rows").read_bytes()
 
     def orphans(self) -> list[bytes]:
@@ -77,7 +77,7 @@ class Side:
                 and path.parent == self.path.parent
                 and not entry.get("empty")
             ):
-                diskimage.mount(path.with_suffix(".img"), path, 0)
+                layouts.at(path).mount()
                 found.append((path / "rows").read_bytes())
         return sorted(found)
 
@@ -95,7 +95,7 @@ def next_stream(source: Side, keeper: Side, *, wants_all: bool = False) -> tuple
     found = snapshots.next_round(source.volume(), question, lambda: Stage.NONE)
     if not found.is_new:
         return found.offer, b""
-    with diskimage.all_subvolumes(provisioned.image_of(source.volume())) as top:
+    with layouts.BtrfsImage(provisioned.path_of(source.volume())).all_subvolumes() as top:
         parent = ["-p", top / found.parent] if found.parent else []
         return found.offer, subprocess.check_output(["btrfs", "-q", "send", *parent, top / str(found.offer.number)])
 

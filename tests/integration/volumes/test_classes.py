@@ -13,6 +13,7 @@ from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, health, provisioned, shared
 from node.volumes.hostpath import HostPathPlugin
+from node.volumes.layouts import ext4
 from node.volumes.plugin import VolumeUse
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import local
@@ -62,7 +63,7 @@ def failed_expansion(disk: Disk, larger: VolumeUse) -> health.VolumeState:
         return state_of(disk, larger).reason
 
     with pytest.MonkeyPatch.context() as patches:
-        patches.setattr(diskimage, "_may_grow_mounted", lambda: False)
+        patches.setattr(ext4, "_may_grow_mounted", lambda: False)
         wait_until(has_tried, "the expansion has failed")
     return state_of(disk, larger)
 
@@ -85,7 +86,7 @@ def test_a_clone_has_the_data_in_the_layout_of_its_class(disk: Disk, source: str
         local.IMAGE if target in ("local", "reserved") else local.DIRECTORY, "32Mi"
     )
     if target == "reserved":
-        assert not diskimage.unallocated(provisioned.image_of(clone.volume))
+        assert not diskimage.unallocated(diskimage.image_at(provisioned.path_of(clone.volume)))
     rows = rows_of(disk, clone)
     assert (rows.read_text(), rows.stat().st_uid, rows.parent.stat().st_mode & 0o777) == ("rows", 70, 0o777)
     assert {path.suffix for path in parent.glob(".*")} <= {".json"}
@@ -158,7 +159,7 @@ def test_a_reserved_volume_that_an_earlier_version_expanded_beyond_its_disk_is_m
     small_disk(disk, 200)
     use = use_of(disk, "block")
     rows_of(disk, use).write_bytes(b"rows")
-    diskimage.grow(provisioned.image_of(use.volume), 1 << 30, None)
+    provisioned.layout_of(use.volume).grow(1 << 30)
     larger = replace(use, volume=use_of(disk, "block", size="1Gi").volume)
     assert first_bytes(rows_of(disk, larger)) == b"rows"
     assert "not reserved" in state_of(disk, larger).message

@@ -15,9 +15,10 @@ from unittest.mock import Mock
 import pytest
 
 from node.host.commands import run
-from node.volumes import btrfs, diskimage, health, lineage, provisioned
+from node.volumes import btrfs, diskimage, growth, health, layouts, lineage, preparation, provisioned
 from node.volumes.failover import copies, snapshots, streams
 from node.volumes.failover.protocol import Question
+from node.volumes.layouts import ext4
 from node.volumes.lineage import Stage
 from node.volumes.transfer import export
 from steersman_common.kubelet.sources import ConfigError
@@ -151,7 +152,7 @@ def test_a_move_swaps_the_roles_although_the_old_node_is_killed(disk: Disk, monk
         rows = append(keeper, b"newer")
         assert 0 < run_round(keeper, source) < len(ROWS) / 4
         assert source.copied_rows() == rows
-        assert not provisioned.image_of(source.volume()).exists()
+        assert not diskimage.image_at(provisioned.path_of(source.volume())).exists()
         if not was_killed:
             break
     assert step > 2
@@ -172,7 +173,7 @@ def test_no_pod_gets_other_data_than_the_promoted_copy(pair: tuple[Side, Side]) 
     (keeper.mount("earlier") / "rows").write_bytes(b"an orphan")
     waiting = keeper.volume("second", annotations={failover.PROMOTE: "another epoch"})
     with pytest.raises(ConfigError, match="is becoming the volume"):
-        provisioned.prepare(waiting, keeper.notes)
+        preparation.prepare(waiting, keeper.notes)
     copies.promote(waiting, keeper.notes)
     assert provisioned.is_missing(waiting, keeper.notes)
     assert (keeper.orphans(), keeper.copied_rows()) == ([b"an orphan"], ROWS)
@@ -187,7 +188,7 @@ def test_a_copy_is_kept_if_its_volume(disk: Disk, pair: tuple[Side, Side], event
         source = Side(disk.folder, "c")
         source.mount()
     else:
-        with diskimage.all_subvolumes(provisioned.image_of(source.volume())) as top:
+        with layouts.BtrfsImage(provisioned.path_of(source.volume())).all_subvolumes() as top:
             btrfs.write_history(top, btrfs.History(epoch(keeper), 1))
     (source.path / "rows").write_bytes(b"older")
     with pytest.raises(snapshots.DivergedError):
@@ -290,18 +291,18 @@ def test_a_copy_has_a_backups_version_once_it_has_that_moment(
 
 def test_both_images_grow(pair: tuple[Side, Side]) -> None:
     source, keeper = pair
-    provisioned.grow(source.volume(size="200Mi"), lambda _: 0)
-    assert provisioned.has_grown(source.volume(size="200Mi"))
+    growth.grow(source.volume(size="200Mi"), lambda _: 0)
+    assert layouts.at(source.path).holds(200 * MIB)
     (source.path / "rows").write_bytes(bytes(150 * MIB))
     run_round(source, keeper, "200Mi")
     assert len(keeper.copied_rows()) == 150 * MIB
-    assert diskimage.capacity(provisioned.image_of(source.volume())) == 200 * MIB
+    assert layouts.at(provisioned.path_of(source.volume())).capacity() == 200 * MIB
 
 
 def test_small_images_grow_by_a_little(pair: tuple[Side, Side]) -> None:
     source, keeper = pair
-    provisioned.grow(source.volume(size="32Mi"), lambda _: 0)
-    assert provisioned.has_grown(source.volume(size="32Mi"))
+    growth.grow(source.volume(size="32Mi"), lambda _: 0)
+    assert layouts.at(source.path).holds(32 * MIB)
     (source.path / "rows").write_bytes(bytes(30 * MIB))
     run_round(source, keeper, "32Mi")
     assert len(keeper.copied_rows()) == 30 * MIB
@@ -335,6 +336,6 @@ def test_an_older_agent_neither_formats_nor_repairs_the_image(
 ) -> None:
     """It takes every image for ext4. Up to 0.7.0, `check_and_grow` comes before any mount."""
     source, _ = pair
-    monkeypatch.setattr(diskimage, "run", lambda *command, **_: pytest.fail(f"it runs {command}"))
-    with pytest.raises(diskimage.GrowthError):
-        diskimage.check_and_grow(provisioned.image_of(source.volume()), 0)
+    monkeypatch.setattr(ext4, "run", lambda *command, **_: pytest.fail(f"it runs {command}"))
+    with pytest.raises(layouts.GrowthError):
+        layouts.Ext4Image(provisioned.path_of(source.volume())).check_and_grow(0)

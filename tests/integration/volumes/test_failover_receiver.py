@@ -14,7 +14,7 @@ import msgspec
 import pytest
 
 from node.host.commands import run
-from node.volumes import btrfs, diskimage
+from node.volumes import btrfs, layouts
 from node.volumes.failover import copies, protocol, receiver
 from node.volumes.failover.protocol import Question
 from steersman.clock import ManualClock
@@ -87,7 +87,9 @@ def node(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> Iterator[VolumeNode]:
 
 def test_changes_that_cannot_be_applied_are_followed_by_a_whole_snapshot(node: VolumeNode) -> None:
     """A snapshot that has been writable is no longer the parent that the stream names."""
-    with diskimage.all_subvolumes(node.keeper.path.with_name(f".{NAME}.failover.img")) as top:
+    with layouts.BtrfsImage(
+        node.keeper.path.with_name(f".{NAME}.failover.img").with_suffix("")
+    ).all_subvolumes() as top:
         run("btrfs", "property", "set", "-f", str(top / "1"), "ro", "false")
     (node.source.path / "rows").write_bytes(b"second")
     rounds = node.rounds()
@@ -122,7 +124,7 @@ def test_a_copy_with_another_sector_size_is_replaced_when_its_streams_fail(node:
     """A host with 4 KiB pages cannot mount such an image, so this one only claims to have larger sectors."""
     old_inode = node.keeper.copy_image.stat().st_ino
     monkeypatch.setattr(btrfs, "sector_size", lambda image: 16384 if image.stat().st_ino == old_inode else 4096)
-    with diskimage.all_subvolumes(node.keeper.copy_image) as top:
+    with layouts.BtrfsImage(node.keeper.copy_image.with_suffix("")).all_subvolumes() as top:
         run("btrfs", "property", "set", "-f", str(top / "1"), "ro", "false")
     rounds = node.rounds()
     (node.source.path / "rows").write_bytes(b"second")

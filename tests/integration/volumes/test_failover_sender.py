@@ -12,7 +12,7 @@ import msgspec
 import pytest
 
 from node.host.commands import run
-from node.volumes import btrfs, diskimage, freezing, provisioned
+from node.volumes import btrfs, freezing, layouts, provisioned
 from node.volumes.failover import copies, protocol, sender
 from node.volumes.failover.sender import Sender
 from node.volumes.lineage import Stage
@@ -44,7 +44,7 @@ class Node:
         return await self.sender.serve(node, urlencode({"volume": NAME, "uid": "first", **query}))
 
     def snapshots(self) -> set[str]:
-        with diskimage.all_subvolumes(provisioned.image_of(self.volume)) as top:
+        with layouts.BtrfsImage(provisioned.path_of(self.volume)).all_subvolumes() as top:
             return btrfs.subvolumes(top) - {btrfs.DATA}
 
     @property
@@ -65,7 +65,7 @@ async def test_a_copy_is_behind_after_a_minute_with_its_reason(disk: Disk) -> No
     node = Node(disk)
     assert (await node.ask()).status == protocol.STREAM
     assert "The first one is being made" in node.problem
-    with diskimage.all_subvolumes(provisioned.image_of(node.volume)) as top:
+    with layouts.BtrfsImage(provisioned.path_of(node.volume)).all_subvolumes() as top:
         copy = {"epoch": btrfs.read_history(top).epoch, "number": 1, "time": TIME}
     await node.ask(**copy, age_s=5, only_reports=True)
     node.clock.advance(55)

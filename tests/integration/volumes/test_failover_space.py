@@ -11,7 +11,7 @@ import pytest
 
 from node.host import mounts
 from node.host.commands import run
-from node.volumes import btrfs, diskimage, health, inventory, lineage, provisioned
+from node.volumes import btrfs, diskimage, health, inventory, lineage, preparation, provisioned
 from node.volumes.failover import copies, snapshots
 from node.volumes.reservations import Reservations
 from node.volumes.room import Room
@@ -133,7 +133,7 @@ def test_a_sparse_volume_with_data_is_reserved_only_above_the_threshold(disk: Di
     room = Room(lambda _: (40 * MIB, 0), {}, ManualClock())
     arguments = (side.volume(), side.notes, room.keep_free, Reservations(room).obstacle)
     (parent / "filler").write_bytes(bytes(60 * MIB))
-    assert (provisioned.prepare(*arguments) / "rows").read_bytes() == b"rows"
+    assert (preparation.prepare(*arguments) / "rows").read_bytes() == b"rows"
     for _ in range(2):
         assert "not reserved" in health.observe(*arguments).message
     assert diskimage.allocated(side.image) < EMPTY_BYTES
@@ -217,7 +217,7 @@ def test_an_orphan_that_is_not_replicated_is_not_touched(disk: Disk) -> None:
     side = Side(disk.folder, "a", is_reserved=True)
     volume = side.volume()
     del volume.metadata.annotations[failover.REPLICATED]
-    mounts.unmount(provisioned.prepare(volume, side.notes))
+    mounts.unmount(preparation.prepare(volume, side.notes))
     inventory.describe(volume, side.notes)
     changed_at = side.image.stat().st_mtime_ns
     scan_twice(side)

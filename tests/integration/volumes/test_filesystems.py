@@ -8,7 +8,8 @@ import pytest
 
 from node.host import mounts
 from node.host.commands import run
-from node.volumes import devicegrowth, diskimage, trashfiles
+from node.volumes import devicegrowth, trashfiles
+from node.volumes.layouts import ext4
 from node.volumes.local import LocalPlugin
 from node.volumes.trashclones import apportioned
 from steersman_common.volumes.trash import TrashedVolume
@@ -29,7 +30,7 @@ def total_mib(place: Path) -> int:
 
 @pytest.mark.parametrize("kind", ["ext4", "xfs", "btrfs"])
 def test_the_file_system_of_a_device_grows_when_its_volume_is_raised(disk: Disk, kind: str) -> None:
-    if kind == "ext4" and not diskimage._may_grow_mounted():
+    if kind == "ext4" and not ext4._may_grow_mounted():
         pytest.skip("expanding a mounted ext4 file system needs CAP_SYS_RESOURCE")
     device = device_with(disk, kind)
     small = disk.use(f"{DEVICE_MIB}Mi", made=False, path=str(device))

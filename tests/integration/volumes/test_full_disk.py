@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from node.host.commands import run
-from node.volumes import diskimage, health, loopdevices, provisioned
+from node.volumes import diskimage, health, layouts, loopdevices, provisioned
 from steersman_common.volumes import failover, local
 from tests.integration.volumes.conftest import MIB, Disk, ext4_disk, fill_at_once
 from tests.integration.volumes.failoverhosts import needs_btrfs
@@ -38,7 +38,7 @@ def test_a_failed_replicated_volume_is_reported_until_its_last_container_has_sto
     hog = ext4_disk(disk) / "hog"
     use = disk.use("2Gi")
     use.volume.metadata.annotations[failover.REPLICATED] = "true"
-    place, image = disk.plugin.set_up(use), provisioned.image_of(use.volume)
+    place, image = disk.plugin.set_up(use), diskimage.image_at(provisioned.path_of(use.volume))
     with (place / "row").open("w") as held_by_container:
         held_by_container.write("kept")
         held_by_container.flush()
@@ -49,7 +49,7 @@ def test_a_failed_replicated_volume_is_reported_until_its_last_container_has_sto
         hog.unlink()
         for _agent in ("removes its mounts", "starts afterwards"):
             assert health.observe(use.volume, disk.notes).problem == local.READ_ONLY
-            with pytest.raises(diskimage.InUseError):
+            with pytest.raises(layouts.InUseError):
                 disk.plugin.set_up(use)
     wait_until(lambda: not loopdevices.is_mounted(image), "the kernel has released the image")
     assert (disk.plugin.set_up(use) / "row").read_text() == "kept"

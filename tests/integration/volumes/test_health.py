@@ -14,7 +14,8 @@ import pytest
 
 from node.host.commands import run
 from node.podspec.surroundings import Surroundings
-from node.volumes import deletion, diskimage, health, inventory, provisioned, shared
+from node.volumes import deletion, diskimage, health, inventory, layouts, provisioned, shared
+from node.volumes.layouts import ext4, superblock
 from node.volumes.local import LocalPlugin
 from node.volumes.plugin import VolumeUse
 from steersman.types import Pod
@@ -34,7 +35,7 @@ def old_image(path: Path, size: int) -> None:
     """An image as earlier versions formatted it."""
     path.parent.mkdir(exist_ok=True)
     path.touch()
-    os.truncate(path, diskimage._with_overhead(size, dense=False))
+    os.truncate(path, superblock.with_overhead(size, dense=False))
     run("mkfs.ext4", "-q", "-m", "0", "-b", "4096", "-i", "16384", "-J", "size=4", str(path))
 
 
@@ -88,7 +89,7 @@ def test_a_clone_whose_data_is_lost_is_not_cloned_again(disk: Disk) -> None:
 
 def test_a_volume_of_an_earlier_version_is_recorded_and_keeps_its_size(disk: Disk) -> None:
     use = disk.use("100Mi", path=str(disk.folder / "volumes" / NAME))
-    image = provisioned.image_of(use.volume)
+    image = diskimage.image_at(provisioned.path_of(use.volume))
     old_image(image, 100 * MIB)
     provisioned.path_of(use.volume).mkdir()
     size = image.stat().st_size
@@ -103,7 +104,7 @@ def test_a_volume_of_an_earlier_version_is_recorded_and_keeps_its_size(disk: Dis
 
 @pytest.mark.parametrize("mode", [0o700, 0o755])
 def test_expansion_keeps_the_root_mode_and_reports_the_capacity_afterwards(disk: Disk, monkeypatch, mode: int) -> None:
-    monkeypatch.setattr(diskimage, "_may_grow_mounted", lambda: False)
+    monkeypatch.setattr(ext4, "_may_grow_mounted", lambda: False)
     place = disk.plugin.set_up(disk.use("16Mi"))
     place.chmod(mode)
     larger = disk.use("64Mi")
@@ -143,13 +144,13 @@ def test_a_reserved_volume_that_does_not_fit_is_refused_and_leaves_the_disk_free
 
 def test_an_old_error_count_does_not_make_a_volume_fail(disk: Disk) -> None:
     image, place = disk.folder / "old.img", disk.folder / "old"
-    diskimage.create(image, 16 * MIB, formatted=True)
+    layouts.Ext4Image(image.with_suffix("")).create(16 * MIB)
     run("debugfs", "-w", "-R", "set_super_value error_count 1", str(image))
-    diskimage.mount(image, place, 16 * MIB)
+    layouts.at(place).mount(16 * MIB)
     try:
-        assert not diskimage.has_failed(image)
+        assert not layouts.at(image.with_suffix("")).has_failed()
     finally:
-        deletion.remove(place, image)
+        deletion.remove(place)
 
 
 def write_fails(place: Path, open_file: TextIO) -> bool:
@@ -174,11 +175,11 @@ class FailedVolume:
     open_file: TextIO
 
 
-@pytest.fixture(params=[diskimage.FAILED_OPTIONS, frozenset()], ids=["this kernel", "as in Linux 6.12"])
+@pytest.fixture(params=[ext4.FAILED_OPTIONS, frozenset()], ids=["this kernel", "as in Linux 6.12"])
 def failed_volume(
     request: pytest.FixtureRequest, disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[FailedVolume]:
-    monkeypatch.setattr(diskimage, "FAILED_OPTIONS", request.param)
+    monkeypatch.setattr(ext4, "FAILED_OPTIONS", request.param)
     hog = small_disk(disk, 64) / "hog"
     use = disk.use("2Gi")
     place = disk.plugin.set_up(use)
@@ -194,8 +195,8 @@ def failed_volume(
 
 
 def wait_until_released(volume: FailedVolume) -> None:
-    image = provisioned.image_of(volume.use.volume)
-    wait_until(lambda: not diskimage.has_failed(image), "the kernel has released the image")
+    image = diskimage.image_at(provisioned.path_of(volume.use.volume))
+    wait_until(lambda: not layouts.at(image.with_suffix("")).has_failed(), "the kernel has released the image")
 
 
 def test_a_failed_volume_is_repaired_only_after_the_disk_has_space_again(
@@ -204,7 +205,7 @@ def test_a_failed_volume_is_repaired_only_after_the_disk_has_space_again(
     with pytest.raises(OSError, match="is full"):
         disk.plugin.set_up(failed_volume.use)
     failed_volume.hog.unlink()
-    with pytest.raises(diskimage.InUseError):  # it has unmounted the volume, but a file is still open
+    with pytest.raises(layouts.InUseError):  # it has unmounted the volume, but a file is still open
         disk.plugin.set_up(failed_volume.use)
     failed_volume.open_file.close()
     wait_until_released(failed_volume)
@@ -217,7 +218,7 @@ def test_a_failed_volume_is_repaired_only_after_its_last_file_is_closed(
     use, place = failed_volume.use, failed_volume.place
     failed_volume.hog.unlink()
     assert state_of(disk, use).problem == local.READ_ONLY
-    with pytest.raises(diskimage.InUseError):
+    with pytest.raises(layouts.InUseError):
         disk.plugin.set_up(use)
     assert disk.plugin.needs_remount(use, place)
 

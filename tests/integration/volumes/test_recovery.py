@@ -14,7 +14,8 @@ import pytest
 
 from node.host import mounts
 from node.host.commands import run
-from node.volumes import btrfs, diskimage, health, loopdevices, provisioned
+from node.volumes import btrfs, diskimage, health, layouts, loopdevices, provisioned
+from node.volumes.layouts import ext4, superblock
 from node.volumes.plugin import VolumeUse
 from node.volumes.transfer import export
 from steersman_common.volumes import local
@@ -62,7 +63,7 @@ def cut_power(place: Path, image: Path) -> None:
 
 def crash(disk: Disk, use: VolumeUse) -> Crashed:
     place = disk.plugin.set_up(use)
-    image = provisioned.image_of(use.volume)
+    image = diskimage.image_at(provisioned.path_of(use.volume))
     for name, text in ROWS.items():
         (place / name).parent.mkdir()
         write_synced(place / name, text)
@@ -85,7 +86,7 @@ def back_up(disk: Disk, use: VolumeUse) -> None:
 
 
 def start_pod_with_attached_device(disk: Disk, use: VolumeUse) -> None:
-    with loopdevices.new_device(provisioned.image_of(use.volume)):
+    with loopdevices.new_device(diskimage.image_at(provisioned.path_of(use.volume))):
         disk.plugin.set_up(use)
 
 
@@ -147,9 +148,9 @@ def test_a_check_does_no_damage_if_the_disk_fills_meanwhile(
     unmount(disk.plugin.set_up(crashed.use), crashed.image)
     run("debugfs", "-w", "-R", "set_super_value error_count 1", str(crashed.image))
     fill_after_next_measurement(crashed.hog, monkeypatch)
-    diskimage.check_and_grow(crashed.image, 0)
+    layouts.Ext4Image(crashed.image.with_suffix("")).check_and_grow(0)
     crashed.hog.unlink()
-    assert diskimage.is_clean(crashed.image)
+    assert superblock.read(crashed.image).is_clean
     run("e2fsck", "-f", "-n", str(crashed.image))
 
 
@@ -189,38 +190,41 @@ def test_a_file_system_is_not_resized_if_the_disk_has_filled_since_the_decision(
         return output
 
     with pytest.MonkeyPatch.context() as patches:
-        patches.setattr(diskimage, "run", check_and_fill)
-        with pytest.raises(diskimage.GrowthError, match="is full"):
-            diskimage.check_and_grow(crashed.image, 4096 * MIB)
+        patches.setattr(ext4, "run", check_and_fill)
+        with pytest.raises(layouts.GrowthError, match="is full"):
+            layouts.Ext4Image(crashed.image.with_suffix("")).check_and_grow(4096 * MIB)
     assert crashed.image.stat().st_size == size
-    assert diskimage.is_clean(crashed.image)
+    assert superblock.read(crashed.image).is_clean
 
 
 @pytest.mark.slow
 def test_a_btrfs_log_is_replayed_only_when_the_disk_has_space(disk: Disk) -> None:
-    if reason := diskimage.btrfs_obstacle():
+    if reason := layouts.BtrfsImage.unsupported_reason():
         pytest.skip(reason)
     parent = small_disk(disk, 64)
     image = parent / "data.img"
     place = parent / "data"
-    diskimage.create_btrfs(image, 100 * MIB, has_data=True)
-    diskimage.mount(image, place, 0)
+    layouts.BtrfsImage(place).create(100 * MIB)
+    layouts.at(place).mount()
     write_synced(place / "first", "starts a transaction")
     btrfs.sync(place)
     write_synced(place / "row", "kept")
     fill(parent / "hog")
-    with diskimage.all_subvolumes(image) as top:  # a mounted file system replays nothing
+    with layouts.BtrfsImage(image.with_suffix("")).all_subvolumes() as top:  # a mounted file system replays nothing
         assert (top / btrfs.DATA / "row").exists()
     (parent / "hog").unlink()
     cut_power(place, image)
     fill(parent / "hog")
 
     with pytest.raises(OSError, match=r"is full.*Free space"):
-        diskimage.mount(image, place, 0)
-    with pytest.raises(OSError, match=r"is full.*Free space"), diskimage.all_subvolumes(image):
+        layouts.at(place).mount()
+    with (
+        pytest.raises(OSError, match=r"is full.*Free space"),
+        layouts.BtrfsImage(image.with_suffix("")).all_subvolumes(),
+    ):
         pass
     (parent / "hog").unlink()
-    diskimage.mount(image, place, 0)
+    layouts.at(place).mount()
     assert (place / "row").read_text() == "kept"
 
 

@@ -111,7 +111,7 @@ def test_a_reservation_is_renewed_after_a_reflink_copy(disk: Disk, reserved: boo
     """Versions up to 0.7.0 cloned like this."""
     host = host_on(disk, "xfs")
     volume = with_rows(host, reserved=reserved)
-    run("cp", "--reflink=always", str(provisioned.image_of(volume)), str(host.parent / "copy"))
+    run("cp", "--reflink=always", str(diskimage.image_at(provisioned.path_of(volume))), str(host.parent / "copy"))
     health.observe(volume, host.notes, host.room.keep_free)
     assert_survives_full_disk(host, volume)
 
@@ -119,7 +119,7 @@ def test_a_reservation_is_renewed_after_a_reflink_copy(disk: Disk, reserved: boo
 def test_shared_blocks_that_do_not_fit_above_the_floor_are_reported_on_a_full_disk(disk: Disk) -> None:
     host = host_on(disk, "xfs")
     volume = with_rows(host)
-    run("cp", "--reflink=always", str(provisioned.image_of(volume)), str(host.parent / "copy"))
+    run("cp", "--reflink=always", str(diskimage.image_at(provisioned.path_of(volume))), str(host.parent / "copy"))
     with full_disk(host, left=THRESHOLD + 8 * MIB):
         health.observe(volume, host.notes, host.room.keep_free)
         assert free(host.parent) > THRESHOLD + 4 * MIB
@@ -135,7 +135,7 @@ def test_a_backup_of_an_unmounted_volume_keeps_its_reservation(disk: Disk) -> No
     host.file_in(volume).unlink()
     run("sync", "--file-system", str(provisioned.path_of(volume)))
     mounts.unmount(provisioned.path_of(volume))  # waits for discards
-    assert diskimage.unallocated(provisioned.image_of(volume)) == 0
+    assert diskimage.unallocated(diskimage.image_at(provisioned.path_of(volume))) == 0
 
 
 @pytest.mark.sample(1)
@@ -189,8 +189,11 @@ def test_a_clone_without_the_deleted_data_passes_e2fsck(disk: Disk) -> None:
     with (directory / "rows").open("rb"):
         (directory / "rows").unlink()
         clone = clone_of(host, original, reserved=False)
-    image = provisioned.image_of(clone)
-    assert imagedata.written_bytes(image) < imagedata.written_bytes(provisioned.image_of(original)) - 8 * MIB
+    image = diskimage.image_at(provisioned.path_of(clone))
+    assert (
+        imagedata.written_bytes(image)
+        < imagedata.written_bytes(diskimage.image_at(provisioned.path_of(original))) - 8 * MIB
+    )
     copy = host.file_in(clone).parent
     assert all((copy / str(n) / "rows").read_bytes() == ROWS[n : n * 1000] for n in range(1, 200, 2))
     mounts.unmount(copy)

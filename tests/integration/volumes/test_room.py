@@ -20,7 +20,7 @@ from node.host.commands import run
 from node.host.isolation import in_thread
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import archives, clones, deletion, filecopy, health, provisioned, staging
+from node.volumes import archives, clones, deletion, diskimage, filecopy, health, preparation, provisioned, staging
 from node.volumes.provisioner import ProvisionedVolumes
 from node.volumes.transfer.streams import VolumeStreams
 from steersman_common.kubelet.sources import ConfigError
@@ -123,7 +123,7 @@ async def test_a_restore_that_needs_the_space_of_the_trash_fails(host: Host, lay
 async def test_a_restored_reserved_volume_needs_no_more_space_later(host: Host, layout: str) -> None:
     volume = host.volume(NAME, layout, "32Mi")
     assert await Transfer(host, volume, "IMPORT").upload(archive_of([MIB], BLOCK_FILE)).refusal() == ""
-    assert provisioned.image_of(volume).stat().st_blocks * 512 >= 32 * MIB
+    assert diskimage.image_at(provisioned.path_of(volume)).stat().st_blocks * 512 >= 32 * MIB
 
 
 async def test_the_restore_of_an_almost_empty_reserved_volume_spares_the_trash(host: Host) -> None:
@@ -270,7 +270,7 @@ async def test_a_clone_is_tried_again_only_when_there_is_more_room(host: Host, m
 
 async def test_the_mount_point_of_a_lost_image_is_not_cloned(host: Host) -> None:
     clone, original = clone_of(host, "image", 1), host.volume("original", "image")
-    deletion.remove(host.parent / "original", provisioned.image_of(original))
+    deletion.remove(host.parent / "original")
     (host.parent / "original").mkdir()
     with pytest.raises(ConfigError, match="no longer exists"):
         clones.create(clone, host.notes, host.room, [original])
@@ -307,7 +307,7 @@ def test_a_copy_ends_with_a_killed_agent(tmp_path: Path, monkeypatch: pytest.Mon
 
 async def test_an_optional_reservation_spares_the_trash(host: Host) -> None:
     volume = sparse_image(host, NAME, "44Mi")
-    provisioned.prepare(volume, host.notes, host.room.keep_free)
+    preparation.prepare(volume, host.notes, host.room.keep_free)
     health.observe(volume, host.notes, host.room.keep_free)
     await assert_trash_stays(host)
 

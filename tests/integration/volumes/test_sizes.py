@@ -14,7 +14,8 @@ import pytest
 
 from node.host import mounts
 from node.host.commands import run
-from node.volumes import diskimage, erasure, loopdevices, provisioned
+from node.volumes import diskimage, erasure, layouts, loopdevices, preparation, provisioned
+from node.volumes.layouts import ext4, superblock
 from steersman._files import write_atomically
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import SIZE, WATCHED
@@ -40,13 +41,13 @@ def test_a_full_claim_is_full_alone_and_can_grow(disk: Disk) -> None:
     larger = disk.use("200Mi")
     disk.plugin.refresh(larger)
     if free(place) < 200 * MIB:  # without CAP_SYS_RESOURCE it waits for a pod that finds the device unused
-        assert not diskimage._may_grow_mounted()
+        assert not ext4._may_grow_mounted()
         wait_until(lambda: free(disk.plugin.set_up(larger)) >= 200 * MIB, "it has grown")
     assert (place / "row").read_text() == "kept"
 
 
 def test_a_mount_namespace_that_copied_the_mount_does_not_keep_it_from_growing(disk: Disk, monkeypatch) -> None:
-    monkeypatch.setattr(diskimage, "_may_grow_mounted", lambda: False)
+    monkeypatch.setattr(ext4, "_may_grow_mounted", lambda: False)
     disk.plugin.set_up(disk.use("16Mi"))
     with subprocess.Popen(["unshare", "--mount", "sh", "-c", "echo; cat"], stdin=PIPE, stdout=PIPE) as stranger:
         assert stranger.stdout.readline() == b"\n"
@@ -79,9 +80,9 @@ def test_a_crashed_file_system_is_recovered_with_its_synced_data(disk: Disk, tmp
     settings.write_text(Path("/etc/mke2fs.conf").read_text().replace("has_journal", "has_journal,fast_commit"))
     monkeypatch.setenv("MKE2FS_CONFIG", str(settings))
     image, place = disk.folder / "pvc-1.img", disk.folder / "pvc-1"
-    diskimage.create(image, 16 * MIB, formatted=True)
+    layouts.Ext4Image(image.with_suffix("")).create(16 * MIB)
     assert b"fast_commit" not in subprocess.check_output(["dumpe2fs", "-h", image])
-    diskimage.mount(image, place, 16 * MIB)
+    layouts.at(place).mount(16 * MIB)
     (place / "old").mkdir()
     run("sync", "--file-system", str(place))
     (place / "old").rmdir()
@@ -90,7 +91,7 @@ def test_a_crashed_file_system_is_recovered_with_its_synced_data(disk: Disk, tmp
         os.fsync(file)
         fcntl.ioctl(file, EXT4_IOC_SHUTDOWN, struct.pack("I", NOLOGFLUSH))
     mounts.unmount(place)
-    diskimage.mount(image, place, 16 * MIB)
+    layouts.at(place).mount(16 * MIB)
     assert (place / "log").read_bytes() == b"committed"
     mounts.unmount(place)
     run("e2fsck", "-f", "-n", str(image))
@@ -107,7 +108,7 @@ def test_a_new_volume_or_clone_survives_a_power_cut(disk: Disk, size: str, name:
     volume = disk.use("16Mi").volume
     assert volume is not None
     volume.metadata.annotations[SIZE] = size
-    place = provisioned.prepare(volume, disk.notes)
+    place = preparation.prepare(volume, disk.notes)
     write_atomically(place / "row", "committed", durable=True)
     if name == "clone":
         volume = disk.copy_of(place, name, "16Mi")
@@ -116,7 +117,7 @@ def test_a_new_volume_or_clone_survives_a_power_cut(disk: Disk, size: str, name:
     mounts.unmount(place)
     mounts.unmount(volumes)
     run("mount", "-o", "loop", str(after_cut), str(volumes))
-    assert (provisioned.prepare(volume, disk.notes) / "row").read_text() == "committed"
+    assert (preparation.prepare(volume, disk.notes) / "row").read_text() == "committed"
 
 
 def test_an_image_is_used_although_its_note_is_empty(disk: Disk) -> None:
@@ -158,7 +159,7 @@ def test_a_copy_holds_what_its_original_held_while_that_is_written_on(disk: Disk
     finally:
         writer.kill()
         writer.wait()
-    found = provisioned.prepare(copy, disk.notes)
+    found = preparation.prepare(copy, disk.notes)
     copied = (found / "rows").read_text().splitlines()
     assert copied
     assert copied == [str(number) for number in range(1, len(copied) + 1)], "nothing is missing or torn"
@@ -199,7 +200,7 @@ def test_a_block_volume_that_is_deleted_frees_its_device_and_no_other(disk: Disk
     use, other = disk.use("4Mi", volumeMode="Block"), disk.folder / "other.img"
     assert use.volume is not None
     disk.plugin.set_up(use)
-    diskimage.create(other, MIB, formatted=False)
+    layouts.BlockImage(other.with_suffix("")).create(MIB)
     loopdevices.attach(other)
 
     def attached() -> list[str]:
@@ -214,7 +215,7 @@ def test_a_block_volume_that_is_deleted_frees_its_device_and_no_other(disk: Disk
 def test_a_block_volume_that_is_used_again_keeps_a_device_that_was_about_to_be_freed(disk: Disk) -> None:
     use = disk.use("4Mi", volumeMode="Block")
     assert use.volume is not None
-    image = provisioned.image_of(use.volume)
+    image = diskimage.image_at(provisioned.path_of(use.volume))
     with disk.plugin.set_up(use).open("rb"):  # as udev does, which delays the detaching
         loopdevices.detach(image)
         device = disk.plugin.set_up(use)
@@ -243,7 +244,7 @@ def test_a_class_may_ask_for_a_plain_directory(disk: Disk) -> None:
 
 def test_a_device_that_a_person_names_gets_a_file_system_once(disk: Disk) -> None:
     image = disk.folder / "own.img"
-    diskimage.create(image, 16 * MIB, formatted=False)
+    layouts.BlockImage(image.with_suffix("")).create(16 * MIB)
     device = str(loopdevices.attach(image))
     use = disk.use("16Mi", made=False, path=device, mountOptions=["noexec"])
     place = disk.plugin.set_up(use)
@@ -257,31 +258,31 @@ def test_a_device_that_a_person_names_gets_a_file_system_once(disk: Disk) -> Non
 def _is_checked_again(image: Path, size: int) -> bool:
     """Whether the next mount of a clean image runs a full check, which resets the image's mount count."""
     run("tune2fs", "-C", "7", str(image))
-    diskimage.check_and_grow(image, size)
+    layouts.Ext4Image(image.with_suffix("")).check_and_grow(size)
     return not re.search(r"Mount count: +7", subprocess.check_output(["dumpe2fs", "-h", image], text=True))
 
 
 @pytest.mark.parametrize("page_bytes", [16 << 10, 64 << 10])
 def test_a_file_system_of_whole_pages_counts_as_grown(tmp_path: Path, page_bytes: int) -> None:
-    image, size = tmp_path / "image", 100 * MIB
-    diskimage.create(image, size, formatted=True)
+    image, size = tmp_path / "volume.img", 100 * MIB
+    layouts.Ext4Image(image.with_suffix("")).create(size)
     file_bytes = image.stat().st_size
     assert file_bytes % page_bytes
     run("resize2fs", str(image), f"{file_bytes // page_bytes * page_bytes >> 10}K")  # as mkfs does with such pages
     os.truncate(image, file_bytes)
     assert not _is_checked_again(image, size)
     assert image.stat().st_size == file_bytes
-    assert diskimage.holds(image, tmp_path / "unmounted", size)
-    assert diskimage.capacity(image) == size
-    assert not diskimage.holds(image, tmp_path / "unmounted", size + MIB)
+    assert layouts.at(image.with_suffix("")).holds(size)
+    assert layouts.at(image.with_suffix("")).capacity() == size
+    assert not layouts.at(image.with_suffix("")).holds(size + MIB)
 
 
 def test_a_file_system_without_its_too_small_last_block_group_counts_as_grown(tmp_path: Path) -> None:
-    image, size = tmp_path / "image", 1024 * MIB
-    diskimage.create(image, 100 * MIB, formatted=True)
-    diskimage.check_and_grow(image, size)
-    assert diskimage._superblock(image).size < image.stat().st_size - MIB
+    image, size = tmp_path / "volume.img", 1024 * MIB
+    layouts.Ext4Image(image.with_suffix("")).create(100 * MIB)
+    layouts.Ext4Image(image.with_suffix("")).check_and_grow(size)
+    assert superblock.read(image).size < image.stat().st_size - MIB
     assert not _is_checked_again(image, size)
-    assert diskimage.holds(image, tmp_path / "unmounted", size)
-    assert diskimage.capacity(image) >= size
-    assert not diskimage.holds(image, tmp_path / "unmounted", size + 16 * MIB)
+    assert layouts.at(image.with_suffix("")).holds(size)
+    assert layouts.at(image.with_suffix("")).capacity() >= size
+    assert not layouts.at(image.with_suffix("")).holds(size + 16 * MIB)

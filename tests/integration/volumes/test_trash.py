@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, erasure, handmade, health, pathusers, provisioned, staging, trashfiles
+from node.volumes import diskimage, erasure, handmade, health, pathusers, preparation, provisioned, staging, trashfiles
 from node.volumes.reservations import Reservations
 from steersman.types import Pod
 from steersman_common.kubelet.sources import ConfigError
@@ -113,7 +113,7 @@ def reserved(host: Host, size: str, namespace: str = "shop") -> PersistentVolume
 
 
 def prepare(host: Host, volume: PersistentVolume) -> None:
-    provisioned.prepare(volume, host.notes, host.room.keep_free, Reservations(host.room).obstacle)
+    preparation.prepare(volume, host.notes, host.room.keep_free, Reservations(host.room).obstacle)
 
 
 @pytest.mark.parametrize("size", ["69Mi", "60Mi"], ids=["does not fit", "would leave the disk full"])
@@ -127,7 +127,7 @@ async def test_a_reservation_waits_until_the_trash_is_gone(host: Host, size: str
     host.trashed["pvc-1"] = replace(trashed, metadata=replace(trashed.metadata, deletion_timestamp="now"))
     await until(lambda: not host.trashed, "the record is gone")
     prepare(host, volume)
-    assert diskimage.unallocated(provisioned.image_of(volume)) == 0
+    assert diskimage.unallocated(diskimage.image_at(provisioned.path_of(volume))) == 0
 
 
 async def test_a_reservation_that_fits_beside_the_trash_does_not_wait(host: Host) -> None:
@@ -159,13 +159,13 @@ async def test_a_new_reservation_waits_until_it_fits_above_the_eviction_threshol
     assert free(host.parent) > 79 * MIB
     (host.parent / "filler").unlink()
     prepare(host, volume)
-    assert diskimage.unallocated(provisioned.image_of(volume)) == 0
+    assert diskimage.unallocated(diskimage.image_at(provisioned.path_of(volume))) == 0
 
 
 async def test_the_eviction_threshold_does_not_stop_a_reserved_volume_with_data(host: Host) -> None:
     volume = reserved(host, "60Mi")
     prepare(host, volume)
-    image = provisioned.image_of(volume)
+    image = diskimage.image_at(provisioned.path_of(volume))
     with image.open("r+b") as file:
         file.write(b"rows")
     run("fallocate", "--punch-hole", "--offset", str(MIB), "--length", str(59 * MIB), str(image))

@@ -11,7 +11,7 @@ from unittest.mock import Mock
 
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import provisioned
+from node.volumes import preparation
 from node.volumes.room import Room
 from node.volumes.transfer.streams import VolumeStreams
 from steersman.clock import ManualClock
@@ -50,7 +50,7 @@ class TransferHost:
         return {"metadata": {"name": name, "annotations": annotations}, "spec": spec}
 
     def mount(self, document: dict[str, Any]) -> Path:
-        return provisioned.prepare(PersistentVolume.from_dict(document), self.notes)
+        return preparation.prepare(PersistentVolume.from_dict(document), self.notes)
 
     async def call(self, mode: Start.Mode, document: dict[str, Any], *frames: Frame, **options: Any) -> list[Frame]:
         peer = Peer(list(frames))

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from node.host.isolation import in_thread
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import health, provisioned, shared
+from node.volumes import health, preparation, provisioned, shared
 from node.volumes.room import Room
 from node.volumes.trash import Trash
 from steersman.clock import ManualClock
@@ -86,7 +86,7 @@ class Host:
     def file_in(self, volume: PersistentVolume) -> Path:
         if shared.is_shared(volume):
             return shared.prepare(volume, provisioned.path_of(volume)) / "rows"
-        place = provisioned.prepare(volume, self.notes)
+        place = preparation.prepare(volume, self.notes)
         return place if provisioned.is_block(volume) else place / "rows"
 
     def deleted(self, name: str, layout: str = "directory", namespace: str = "", mebibytes: int = 10) -> TrashedVolume:

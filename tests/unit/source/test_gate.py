@@ -18,7 +18,7 @@ NOT_ON_USER_DATA = {
     "node.volumes.atomicwriter": "the files of a ConfigMap or Secret",
     "node.volumes.btrfs": "a new, temporary image",
     "node.volumes.filecopy": "an unfinished temporary copy",
-    "node.volumes.diskimage": "a new, temporary image",
+    "node.volumes.layouts.ext4": "a new, temporary image",
     "node.volumes.transfer.volumecopy": "its own probe for reflinks",
     "node.volumes.volumes": "the emptyDir volumes of a deleted pod",
     "steersman_storage.backup.leaderjobs": "its own temporary directory",

@@ -1,5 +1,7 @@
 """The order of versions, which is that of their numbers and not of their text."""
 
+from itertools import pairwise
+
 from steersman.version import VERSION
 from steersman_common.cluster import versions
 from steersman_common.cluster.versions import Build
@@ -8,7 +10,8 @@ from tests.support.releases import RELEASES
 
 def test_builds_are_ordered_by_their_numbers():
     ordered = ["0.2.0", "0.9.0.dev0", "0.9.0", "0.9.1", "0.10.0.dev0", "0.10.0", "0.11.0.dev0", "1.0.0"]
-    assert sorted(reversed(ordered), key=Build.parse) == ordered
+    for older, newer in pairwise(ordered):
+        assert Build.parse(older) < Build.parse(newer)
 
 
 def test_this_build_is_not_older_than_any_release():

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 import pytest
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import erasure, handmade, inventory, pathusers, provisioned, staging
+from node.volumes import erasure, handmade, inventory, pathusers, preparation, staging
 from steersman.types import Pod
 from steersman_common.gate.erasing import PathUser
 from steersman_common.volumes import local
@@ -21,7 +21,7 @@ def deleted_volume(directory):
     volume = PersistentVolume.from_dict(
         {"metadata": {"name": NAME, "uid": "old", "annotations": annotations}, "spec": spec}
     )
-    path = provisioned.prepare(volume, directory / "notes")
+    path = preparation.prepare(volume, directory / "notes")
     inventory.describe(volume, directory / "notes")
     (path / "pgdata").mkdir()
     (path / "pgdata" / "rows").write_text("old")

@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import erasure, loopdevices, provisioned, quota
+from node.volumes import erasure, loopdevices, preparation, quota
 from node.volumes.hostpath import HostPathPlugin
 from node.volumes.plugin import VolumeUse
 from node.volumes.provisioner import ProvisionedVolumes
@@ -48,21 +48,21 @@ def _only_directories(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_pod_does_not_start_empty_where_a_disk_is_missing(tmp_path: Path) -> None:
     volume = made_for_a_claim(tmp_path / "disk" / "pvc-1")
     notes = tmp_path / "notes"
-    found = provisioned.prepare(volume, notes)
+    found = preparation.prepare(volume, notes)
     (found / "row").write_text("kept")
     (tmp_path / "disk").rename(tmp_path / "unmounted")
     with pytest.raises(ConfigError, match=r"pvc-1.* is missing: mount the disk"):
-        provisioned.prepare(volume, notes)
+        preparation.prepare(volume, notes)
     assert not found.exists()
     (tmp_path / "unmounted").rename(tmp_path / "disk")
-    assert (provisioned.prepare(volume, notes) / "row").read_text() == "kept"
+    assert (preparation.prepare(volume, notes) / "row").read_text() == "kept"
 
 
 @pytest.mark.parametrize(("policy", "stays"), [("Delete", False), ("Retain", True)])
 def test_the_policy_says_whether_data_goes_with_its_volume(tmp_path: Path, policy: str, stays: bool) -> None:
     volume = made_for_a_claim(tmp_path / "pvc-1", policy)
     notes = tmp_path / "notes"
-    found = provisioned.prepare(volume, notes)
+    found = preparation.prepare(volume, notes)
     erasure.delete_volume(volume, notes, [])
     assert found.exists() == stays
     assert not (notes / volume.name).exists()
@@ -73,7 +73,7 @@ async def test_a_copy_is_reported_when_it_is_whole_and_one_that_fails_says_why(t
     good = made_for_a_claim(tmp_path / "pvc-2", **{COPY_OF: str(original)})
     bad = made_for_a_claim(tmp_path / "pvc-3", **{COPY_OF: str(tmp_path / "gone")})
     volumes = {one.name: one for one in (made_for_a_claim(original), good, bad)}
-    (provisioned.prepare(volumes["pvc-1"], notes) / "row").write_text("kept")
+    (preparation.prepare(volumes["pvc-1"], notes) / "row").write_text("kept")
     changed, failed = asyncio.Event(), asyncio.Queue[tuple[str, str]]()
 
     def report(volume: PersistentVolume, why: str) -> None:
@@ -127,7 +127,7 @@ async def test_a_new_volume_is_reported_while_another_one_is_deleted(
 def test_a_volume_that_is_being_moved_is_not_mounted(tmp_path: Path) -> None:
     volume = made_for_a_claim(tmp_path / "pvc-1", **{MOVING_TO: "node-2"})
     with pytest.raises(ConfigError, match="being moved to node-2"):
-        provisioned.prepare(volume, tmp_path / "notes")
+        preparation.prepare(volume, tmp_path / "notes")
     assert not (tmp_path / "pvc-1").exists()
 
 

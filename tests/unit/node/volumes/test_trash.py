@@ -13,8 +13,8 @@ import pytest
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
+from node.volumes import diskimage, extents, lineage, provisioned, replaced, trashfiles
 from node.volumes import erasure as erasure_code
-from node.volumes import extents, lineage, provisioned, replaced, staging, trashfiles
 from node.volumes.room import FREEING_S, STALLED_S, Room
 from node.volumes.trash import SETTLE_S, TICK_S, Trash
 from steersman.clock import ManualClock
@@ -293,7 +293,7 @@ async def test_the_trash_waits_for_a_stalled_pull_only_until_the_last_reserve(ho
 async def test_a_reservation_erases_no_trash(host):
     host.delete()
     host.volumes["new"] = host.volume("new", {local.SIZE: local.RESERVED})
-    with provisioned.image_of(host.volumes["new"]).open("wb") as image:
+    with diskimage.image_at(provisioned.path_of(host.volumes["new"])).open("wb") as image:
         image.truncate(501 * MIB)
     await host.tick()
     assert host.names() == ["pvc-1"]
@@ -407,7 +407,7 @@ async def test_a_disk_that_cannot_be_measured_is_reported_and_nothing_is_erased(
 
 
 def test_an_image_frees_its_blocks_but_not_its_holes(tmp_path):
-    image = staging.image_at(tmp_path / "pvc-1")
+    image = diskimage.image_at(tmp_path / "pvc-1")
     image.write_bytes(b"x" * MIB)
     os.truncate(image, 9 * MIB)
     assert trashfiles.usage(Mock(path=str(tmp_path / "pvc-1"))) == (image.stat().st_blocks * 512, 0)

@@ -1,0 +1,95 @@
+"""How a provisioned volume's data is stored on its node. Each layout is one class, and only this module chooses one.
+
+    PARENT/pvc-…        the directory that pods mount
+    PARENT/pvc-….img    the disk image that is mounted there, or that is the device of a block volume
+
+An existing volume keeps its layout, whatever its class would get today, so the files decide (`at`). All functions and
+methods block, and raise OSError.
+"""
+
+from __future__ import annotations
+
+import logging
+from pathlib import Path
+
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import btrfs, diskimage, loopdevices, quota
+from node.volumes.layouts import superblock
+from node.volumes.layouts.block import BlockImage
+from node.volumes.layouts.btrfsimage import BtrfsImage
+from node.volumes.layouts.directory import Directory
+from node.volumes.layouts.ext4 import Ext4Image
+from node.volumes.layouts.image import DiskImage, FileSystemImage
+from node.volumes.layouts.layout import GrowthError, InUseError, Layout
+from steersman_common.kubelet.sources import ConfigError
+from steersman_common.volumes import failover
+from steersman_common.volumes.local import SIZE, WATCHED
+
+__all__ = [
+    "BlockImage",
+    "BtrfsImage",
+    "Directory",
+    "DiskImage",
+    "Ext4Image",
+    "FileSystemImage",
+    "GrowthError",
+    "InUseError",
+    "Layout",
+    "at",
+    "for_new",
+    "inferred_at",
+    "unopened_at",
+]
+
+log = logging.getLogger(__name__)
+
+
+def unopened_at(path: Path) -> Directory | BlockImage:
+    """Return the data at a path, to find, measure, rename or delete it. An image is not read, and passes for raw."""
+    return BlockImage(path) if diskimage.image_at(path).exists() else Directory(path)
+
+
+def at(path: Path, *, is_block: bool = False) -> Layout:
+    """Return the layout of the data at a path. Without an image, that is a directory, which need not exist."""
+    found = unopened_at(path)
+    if is_block or isinstance(found, Directory):
+        return found
+    is_btrfs = btrfs.has_magic(found.image) and not superblock.read(found.image).ext4
+    return BtrfsImage(path) if is_btrfs else Ext4Image(path)
+
+
+def inferred_at(path: Path) -> Layout:
+    """Like `at`, for data whose volume mode is not recorded. Only a file system has a mount point."""
+    found = at(path, is_block=not path.is_dir())
+    if isinstance(found, Ext4Image) and not superblock.read(found.image).ext4:
+        return BlockImage(path)
+    return found
+
+
+def for_new(volume: PersistentVolume, path: Path) -> Layout:
+    """Return the layout in which a volume's data is created at a path. Raises ConfigError if this host has none."""
+    annotations = volume.metadata.annotations
+    if volume.spec.get("volumeMode") == "Block":
+        if reason := loopdevices.unsupported_reason():
+            raise ConfigError(
+                f'persistentvolume "{volume.name}" cannot be created as a block device on this node: {reason}'
+            )
+        return BlockImage(path)
+    if failover.REPLICATED in annotations:
+        if reason := BtrfsImage.unsupported_reason():
+            raise ConfigError(
+                f"a replicated volume cannot be created on this node, because {reason}: {failover.NEEDS_BTRFS}"
+            )
+        return BtrfsImage(path)
+    if annotations.get(SIZE) == WATCHED:
+        return Directory(path)
+    if quota.available(path.parent):
+        return Directory(path, gets_quota=True)
+    if reason := loopdevices.unsupported_reason():
+        log.warning(
+            "the size limit of volume %s is monitored but not enforced: there are no project quotas, and %s",
+            volume.name,
+            reason,
+        )
+        return Directory(path)
+    return Ext4Image(path)

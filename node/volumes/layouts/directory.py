@@ -1,0 +1,56 @@
+"""A volume that is a directory of the host's own file system."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from node.host import mounts
+from node.volumes import quota
+from node.volumes.extents import Extent
+from node.volumes.layouts.layout import Layout
+from node.volumes.usage import tree_size
+from steersman_common.volumes.local import DIRECTORY
+
+
+class Directory(Layout):
+    """Only a project quota limits a directory's size. `gets_quota` says whether `create` sets one."""
+
+    kind = DIRECTORY
+
+    def __init__(self, path: Path, *, gets_quota: bool = False) -> None:
+        super().__init__(path)
+        self._gets_quota = gets_quota
+
+    @property
+    def data(self) -> Path:
+        return self.path
+
+    def create(self, size: int) -> None:
+        temporary = self.path.with_name(f".{self.path.name}")  # renamed into place once its mode and limit are set
+        temporary.mkdir(exist_ok=True)
+        temporary.chmod(0o777)
+        if self._gets_quota:
+            quota.limit(temporary, size)
+        temporary.rename(self.path)
+
+    def mount(self, size: int = 0, *, discard: bool = True) -> Path:  # noqa: ARG002
+        return self.path
+
+    def release(self) -> None:
+        """Nothing was mounted."""
+
+    def grow(self, size: int) -> None:
+        if self.path.exists() and quota.project_of(self.path):
+            quota.limit(self.path, size)
+
+    def rename(self, new_path: Path) -> None:
+        mounts.unmount(self.path)  # an image that was deleted may still be mounted
+        if self.path.exists():
+            self.path.rename(new_path)
+
+    def disk_usage(self, shared: list[Extent] | None = None) -> tuple[int, int]:
+        size, inodes = tree_size(self.path, shared)
+        return size, inodes - 1
+
+    def enforces_size(self) -> bool:
+        return self.path.is_mount() or bool(quota.project_of(self.path))
