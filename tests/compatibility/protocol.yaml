@@ -626,6 +626,8 @@ steersman.v1.NodeRecoveryPlan.Claim.backup: 4 string
 steersman.v1.NodeRecoveryPlan.Claim.backup_time: 5 string
 steersman.v1.NodeRecoveryPlan.Claim.failover_copy: 8 bool
 steersman.v1.NodeRecoveryPlan.Claim.live_reason: 6 string
+steersman.v1.NodeRecoveryPlan.Claim.lost_since: 9 string
+steersman.v1.NodeRecoveryPlan.Claim.lost_until: 10 string
 steersman.v1.NodeRecoveryPlan.Claim.name: 1 string
 steersman.v1.NodeRecoveryPlan.Claim.node: 3 string
 steersman.v1.NodeRecoveryPlan.Claim.problem: 7 string
@@ -642,6 +644,7 @@ steersman.v1.NodeRecoveryPlan.node_exists: 6 bool
 steersman.v1.NodeRecoveryPlan.node_has_returned: 7 bool
 steersman.v1.NodeRecoveryPlan.node_is_running: 9 bool
 steersman.v1.NodeRecoveryPlan.pods: 2 repeated steersman.v1.NodeRecoveryPlan.Pod
+steersman.v1.NodeRecoveryPlan.recovered: 11 repeated steersman.v1.NodeRecoveryPlan.Claim
 steersman.v1.NodeRecoveryPlan.takes_named_backups: 8 bool
 steersman.v1.NodeRecoveryPlan.warnings: 5 repeated string
 steersman.v1.NodeRecoveryPlan.workloads: 4 repeated steersman.v1.NodeRecoveryPlan.Workload

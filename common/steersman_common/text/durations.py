@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from typing import Final
 
@@ -87,6 +88,19 @@ def human_duration(seconds: float) -> str:
     if whole < 8 * YEAR_S:
         return _two_units(whole, YEAR_S, "y", DAY_S, "d")
     return f"{whole // YEAR_S}y"
+
+
+def human_duration_rounded_up(seconds: float) -> str:
+    """Like `human_duration`, for an upper bound.
+
+    >>> [human_duration_rounded_up(s) for s in (4.2, 601, 8 * 3600 + 1)]
+    ['5s', '11m', '9h']
+    """
+    # The smallest unit that `human_duration` shows below each limit.
+    for limit_s, unit_s in ((10 * MINUTE_S, 1), (8 * HOUR_S, MINUTE_S), (8 * DAY_S, HOUR_S), (8 * YEAR_S, DAY_S)):
+        if seconds < limit_s:
+            return human_duration(math.ceil(seconds / unit_s) * unit_s)
+    return human_duration(math.ceil(seconds / YEAR_S) * YEAR_S)
 
 
 def _two_units(seconds: int, large_s: int, large_unit: str, small_s: int, small_unit: str) -> str:

@@ -77,7 +77,7 @@ def test_a_dead_nodes_database_comes_back_and_its_newer_data_is_kept(cluster: La
     lab.command("kill", DEAD)
     lab.wait(Node, DEAD, lambda node: not node.ready)
     assert f"steer node recover {DEAD}" in lab.steer("why")
-    assert "to the node's last contact" in lab.run(*RECOVER, "--dry-run").stdout
+    assert "already off when it became NotReady" in lab.run(*RECOVER, "--dry-run").stdout
 
     with restoring(lab) as command:
         command.kill()

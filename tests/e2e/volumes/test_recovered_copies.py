@@ -114,7 +114,7 @@ def test_a_copy_from_before_an_overwrite_is_taken_only_if_it_is_named(cluster: L
     plan = lab.run(*RECOVER, "--dry-run", "-o", "json")
     assert {claim["backup"] for claim in json.loads(plan.stdout)["claims"]} == {first}
     assert safety in plan.stderr
-    lab.steer(*RECOVER, "--backup", f"wal-db-0={safety}")
+    assert "has lost up to all of its earlier data" in lab.steer(*RECOVER, "--backup", f"wal-db-0={safety}")
     assert rows(lab) == ["ruined", "ruined"]
     assert "on node-1" in lab.steer("backup", "restore", first, "--claim", "data-db-0", "--into", "second")
 

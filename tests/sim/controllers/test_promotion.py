@@ -5,95 +5,20 @@ The control plane and the scheduler are real. The test plays the agents' part: i
 
 from __future__ import annotations
 
-from typing import Any
-from unittest.mock import AsyncMock, Mock
-
 import pytest
 
 from steersman.document import annotations_of
-from steersman.types import Node
-from steersman.v1 import cluster_pb2 as pb
 from steersman_common.volumes import failover, local
-from steersman_storage.backup.noderecovery import description, planning
-from steersman_storage.backup.noderecovery.execution import Executor
-from steersman_storage.backup.noderecovery.plans import Recovery
-from steersman_storage.backup.noderecovery.repository import Repository
+from steersman_storage.backup.noderecovery import description
 from steersman_storage.backup.restic import BackupError
-from steersman_storage.volumes import datacheck
-from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES
 from tests.e2e.advice import advised
-from tests.sim.controllers.placing import MAX_BACKOFF_S, answer_for_nodes, client_of, database, put_on, scale, taint
-from tests.sim.controllers.volumes import CLAIM, storage_class
-
-NO_SCHEDULE = Repository(None, "", None, None, None)
-COPY_TIME = "2026-01-01T00:00:00Z"
-
-
-class Site:
-    """Databases on n1. The failover copies of their claims named "data" are on n2."""
-
-    def __init__(self, world: Any) -> None:
-        self.world = world
-        self.disks: dict[str, Any] = {"n2": {"volumes": [], "failoverCopies": []}}
-
-    async def run(self, name: str, *claims: str) -> None:
-        workload = database(name, claims=claims)
-        for template in workload["spec"]["volumeClaimTemplates"]:
-            if template["metadata"]["name"] == "data":
-                template["spec"] = CLAIM | {"storageClassName": failover.CLASS}
-        await self.world.client.patch(Node, "n2", {"spec": {"unschedulable": True}})
-        await self.world.apply(workload)
-        await self.world.advance(MAX_BACKOFF_S, step=MAX_BACKOFF_S / 4)
-        await self.world.client.patch(Node, "n2", {"spec": {"unschedulable": False}})
-        for claim in claims:
-            epoch = {failover.EPOCH: "e1"} if claim == "data" else {}
-            volume = await self.report(f"{claim}-{name}-0", {local.LAYOUT: local.IMAGE} | epoch)
-            if epoch:
-                copy = {"volume": volume["metadata"]["name"], "path": volume["spec"]["local"]["path"]}
-                self.disks["n2"]["failoverCopies"].append(copy | {"epoch": "e1", "number": 1, "time": COPY_TIME})
-
-    async def volume(self, claim: str) -> dict[str, Any]:
-        client = self.world.client
-        return await client.get(VOLUMES, (await client.get(CLAIMS, claim, "default"))["spec"]["volumeName"])
-
-    async def report(self, claim: str, annotations: dict[str, str | None]) -> dict[str, Any]:
-        name = (await self.volume(claim))["metadata"]["name"]
-        await self.world.client.patch(VOLUMES, name, {"metadata": {"annotations": annotations}})
-        await self.world.fixpoint()
-        return await self.volume(claim)
-
-    async def lose(self, claim: str, reason: str | None = None) -> None:
-        await self.report(claim, {local.PROBLEM: local.DATA_MISSING, local.PROBLEM_REASON: reason})
-
-    async def switch_off(self, node: str) -> None:
-        self.world.nodes.alive.discard(node)
-        self.disks[node] = None
-        await self.world.advance(60, step=5)
-
-    async def plan(self, node: str = "n1", **request: Any) -> Recovery:
-        return await planning.make_plan(client_of(self.world), NO_SCHEDULE, pb.RecoverNodeRequest(node=node, **request))
-
-    async def carry_out(self, recovery: Recovery) -> pb.NodeRecoveryPlan:
-        request = pb.RecoverNodeRequest(node=recovery.node)
-        await Executor(client_of(self.world), recovery, NO_SCHEDULE, request, Mock()).run()
-        await self.world.advance(MAX_BACKOFF_S, step=MAX_BACKOFF_S / 4)
-        return description.describe(recovery)
-
-    def nodes(self) -> dict[str, str]:
-        return {pod.name: pod.spec.node_name for pod in self.world.pods()}
+from tests.sim.controllers.placing import put_on, scale, taint
+from tests.sim.controllers.recovering import Site, two_nodes
 
 
 @pytest.fixture
 async def site(world, monkeypatch) -> Site:
-    site = Site(world)
-    answer_for_nodes(monkeypatch, site.disks)
-    monkeypatch.setattr(datacheck, "verify", AsyncMock())  # it waits for the agent
-    for name in ("n1", "n2"):
-        await world.nodes.add(name)
-        await world.client.patch(Node, name, {"status": {"declaredFeatures": [failover.FEATURE]}}, subresource="status")
-    await world.apply(storage_class())
-    await world.fixpoint()
-    return site
+    return await two_nodes(world, monkeypatch)
 
 
 async def test_a_dead_disk_promotes_its_copy_and_leaves_the_nodes_other_pods_alone(site):
@@ -166,25 +91,6 @@ async def test_a_copy_is_promoted_with_a_warning_on_a_node_that_its_pod_cannot_u
     result = await site.carry_out(await site.plan())
     assert annotations_of(await site.volume("data-db-0"))[local.SELECTED_NODE] == "n2"
     assert "the pod default/db-0 cannot be scheduled" in result.warnings[0]
-
-
-async def test_the_last_contact_is_that_of_the_nodes_lease_or_unknown(site):
-    await site.run("db", "data")
-    await site.switch_off("n1")
-    assert (await site.plan()).last_contact == ""
-    renewed = "2026-01-01T00:00:17.000000Z"
-    metadata = {"name": "n1", "namespace": planning.LEASE_NAMESPACE}
-    await site.world.client.create(
-        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": metadata["namespace"]}}
-    )
-    lease = {
-        "apiVersion": "coordination.k8s.io/v1",
-        "kind": "Lease",
-        "metadata": metadata,
-        "spec": {"renewTime": renewed},
-    }
-    await site.world.client.create(lease)
-    assert (await site.plan()).last_contact == renewed
 
 
 async def test_the_death_of_a_copys_node_names_the_unprotected_claims(site):

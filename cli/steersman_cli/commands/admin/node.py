@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -12,10 +12,11 @@ from google.protobuf.json_format import MessageToDict
 
 from steersman import config as configuration
 from steersman.client import AsyncClient
-from steersman.clock import SystemClock, SystemEntropy, parse_time, rfc3339
+from steersman.clock import SystemClock, SystemEntropy
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
 from steersman.v1 import cluster_pb2 as pb
+from steersman_cli.commands.admin import lostwrites
 from steersman_cli.commands.admin.reboots.steps import reboot_step
 from steersman_cli.framework.confirmation import confirm, yes_option
 from steersman_cli.framework.options import dry_run_flag
@@ -44,7 +45,6 @@ Plan = pb.NodeRecoveryPlan
 CALL_TIMEOUT_S: Final = 30.0
 POLL_S: Final = 0.25
 LEADER_WAIT_S: Final = 60.0  # how long the cluster may be without a leader
-CONTACT_PRECISION_S: Final = 5.0  # a node's Lease can be this much older than its last heartbeat
 MAX_RESTARTS: Final = 3  # after changes of leader
 CLAIM_ACTIONS: Final = {
     RESTORE: "restore",
@@ -147,8 +147,11 @@ def recover(
             problems = [*_problems(plan), *session.run(lambda client: _wait(client, plan.workloads, timeout))]
         for line in (*_outcome(plan), *session.run(lambda client: _next_steps(client, name, plan))):
             print_line(line, err=output in DATA_FORMATS)
-    elif not has_work and not problems:
-        print_line(f"Nothing is left to recover from {name}.", err=output in DATA_FORMATS)
+    elif not has_work:
+        for line in _claim_outcomes(plan.recovered):
+            print_line(line, err=output in DATA_FORMATS)
+        if not problems:
+            print_line(f"Nothing is left to recover from {name}.", err=output in DATA_FORMATS)
     if not dry_run and (has_work or not problems):
         print_warnings(session.run(lambda client: _declare_dead(client, name)))
     if output in DATA_FORMATS:
@@ -247,45 +250,45 @@ def _has_work(plan: Plan) -> bool:
 
 
 def _merged(shown: Plan, result: Plan) -> Plan:
-    """Add the claims that an earlier leader, or a recovery that was already running, has finished."""
+    """Add the claims that an earlier leader, or a recovery that was already running, has finished.
+
+    Their loss comes from the cluster, and not from the plan that was shown: an older copy may have replaced a damaged one.
+    """
     names = {claim.name for claim in result.claims}
+    recovered = {claim.name: claim for claim in result.recovered}
     for claim in shown.claims:
         if claim.name not in names:
-            result.claims.add(name=claim.name, action=DONE)
+            result.claims.append(recovered.pop(claim.name, Plan.Claim(name=claim.name, action=DONE)))
+    result.ClearField("recovered")
+    result.recovered.extend(recovered.values())
     if not any(claim.action == BLOCKED for claim in result.claims):
         uids = {workload.uid for workload in result.workloads}
         result.workloads.extend(workload for workload in shown.workloads if workload.uid not in uids)
     return result
 
 
-def _lost_writes(plan: Plan, claim: Plan.Claim) -> str:
-    """Return the time from a claim's copy to the node's last contact, or else the copy's time."""
-    if not plan.last_contact:
-        return f"since {claim.backup_time}"
-    seconds = (parse_time(plan.last_contact) - parse_time(claim.backup_time)).total_seconds()
-    return f"about {human_duration(max(seconds, CONTACT_PRECISION_S))}"
-
-
 def _plan_lines(plan: Plan) -> Iterator[str]:
     rows = [["CLAIM", "ACTION", "TO NODE", "BACKUP", "LOST WRITES", "COPY"]]
     for claim in plan.claims:
-        copy = (
-            [_lost_writes(plan, claim), "live" if claim.live_reason else "consistent"]
-            if claim.backup_time
-            else ["-", "-"]
-        )
+        copy = "live" if claim.live_reason else "consistent"
         action = (
             "promote its failover copy"
             if claim.failover_copy and claim.action == RESTORE
             else CLAIM_ACTIONS[claim.action]
         )
-        rows.append([claim.name, action, claim.node or "-", claim.backup or "-", *copy])
+        rows.append(
+            [
+                claim.name,
+                action,
+                claim.node or "-",
+                claim.backup or "-",
+                lostwrites.amount(claim),
+                copy if claim.backup_time else "-",
+            ]
+        )
     if plan.claims:
         yield from (*aligned(rows), "")
-    if plan.last_contact and any(claim.backup_time for claim in plan.claims):
-        contact = rfc3339(parse_time(plan.last_contact))
-        yield f"LOST WRITES is the time from the copy to the node's last contact, at {contact}."
-        yield from ("If the node ran for longer, its later writes are lost too.", "")
+    yield from lostwrites.explanation(plan)
     if plan.pods:
         yield from (*aligned([["POD", "ACTION"], *([pod.name, POD_ACTIONS[pod.action]] for pod in plan.pods)]), "")
     if plan.attachments:
@@ -338,8 +341,8 @@ async def _is_back(client: AsyncClient, workload: Plan.Workload) -> bool:
     return sum(any(owner.uid == workload.uid for owner in pod.metadata.owner_references) for pod in pods) >= expected
 
 
-def _outcome(plan: Plan) -> Iterator[str]:
-    for claim in plan.claims:
+def _claim_outcomes(claims: Iterable[Plan.Claim]) -> Iterator[str]:
+    for claim in claims:
         if claim.action == RESTORE and claim.failover_copy:
             yield f"claim {claim.name} has its failover copy on {claim.node}, from {claim.backup_time}"
         elif claim.action == RESTORE:
@@ -349,6 +352,12 @@ def _outcome(plan: Plan) -> Iterator[str]:
             yield f"claim {claim.name} starts empty{f' on {claim.node}' if claim.node else ''}"
         elif claim.action == DONE:
             yield f"claim {claim.name} was already recovered"
+        if claim.action in (RESTORE, DONE):
+            yield lostwrites.outcome(claim)
+
+
+def _outcome(plan: Plan) -> Iterator[str]:
+    yield from _claim_outcomes((*plan.claims, *plan.recovered))
     for pod in plan.pods:
         if pod.action == DELETE:
             yield f"pod {pod.name} deleted. It has no controller, so create it again yourself"

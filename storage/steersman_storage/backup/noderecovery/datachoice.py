@@ -54,7 +54,14 @@ async def choose_data(
     problems = plan.problems | _unconfirmed(sources, request)
     for key, problem in sources.problems.items():
         problems[key] = f"{problem}. {_advice(key, request.node, sources, has_returned=has_returned)}"
-    return replace(plan, backup=sources.backup, copies=sources.volumes, problems=problems, warnings=sources.warnings)
+    return replace(
+        plan,
+        backup=sources.backup,
+        copies=sources.volumes,
+        diverged=sources.diverged,
+        problems=problems,
+        warnings=sources.warnings,
+    )
 
 
 def _named_backups(claims: Sequence[Claim], request: pb.RecoverNodeRequest) -> list[str]:

@@ -10,7 +10,7 @@ from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.savedobjects import controller_of
 from steersman_common.nodes.recovery import BLOCKED, DELETE, DONE, KEEP, REPLACE, RESTORE, START_EMPTY
 from steersman_storage.backup.noderecovery.plans import GroupPlan, Recovery, volume_of
-from steersman_storage.backup.noderecovery.survey import Claim, marker_of
+from steersman_storage.backup.noderecovery.survey import Claim, Loss, marker_of
 from steersman_storage.volumes.companions import claims_of
 
 Plan = pb.NodeRecoveryPlan
@@ -19,15 +19,21 @@ Plan = pb.NodeRecoveryPlan
 def describe(recovery: Recovery) -> Plan:
     """Return a recovery as the API shows it."""
     blocked = recovery.blocked_claims
+    claims = []
+    for plan in recovery.groups:
+        for claim in plan.group.claims:
+            loss = plan.loss_of(claim, until=plan.switched_at or recovery.planned_at)
+            claims.append(_with_loss(_describe_claim(plan, claim), loss))
     described = Plan(
-        claims=[_describe_claim(plan, claim) for plan in recovery.groups for claim in plan.group.claims],
+        claims=claims,
+        recovered=[_with_loss(_done(claim), marker_of(claim.volume).loss) for claim in recovery.survey.recovered],
         attachments=[volume_of(attachment) for attachment in recovery.attachments(blocked)],
         workloads=_workloads(recovery),
         warnings=dict.fromkeys(recovery.warnings),
         takes_named_backups=True,
         node_has_returned=recovery.is_running and all(plan.group.must_finish for plan in recovery.groups),
         node_is_running=recovery.is_running,
-        last_contact=recovery.last_contact,
+        last_contact=recovery.silent_since or "",
         node_exists=any(node["metadata"]["name"] == recovery.node for node in recovery.objects.nodes),
     )
     for pod in recovery.survey.pods:
@@ -39,7 +45,7 @@ def describe(recovery: Recovery) -> Plan:
 
 def _describe_claim(plan: GroupPlan, claim: Claim) -> Plan.Claim:
     if claim.moved_to and claim.key not in plan.problems:
-        return Plan.Claim(name=claim.key, action=DONE, node=claim.moved_to, backup=marker_of(claim.volume).backup)
+        return _done(claim)
     described = Plan.Claim(name=claim.key, action=START_EMPTY if claim.key in plan.empty else RESTORE, node=plan.node)
     if plan.backup and (saved := plan.copies.get(claim.key)):
         described.backup, described.backup_time = plan.backup.manifest.id, plan.backup.manifest.time
@@ -49,6 +55,17 @@ def _describe_claim(plan: GroupPlan, claim: Claim) -> Plan.Claim:
     if plan.problems:
         described.action, described.node = BLOCKED, ""
         described.problem = plan.problems.get(claim.key, f"a pod uses it together with {min(plan.problems)}")
+    return described
+
+
+def _done(claim: Claim) -> Plan.Claim:
+    return Plan.Claim(name=claim.key, action=DONE, node=claim.moved_to, backup=marker_of(claim.volume).backup)
+
+
+def _with_loss(described: Plan.Claim, loss: Loss | None) -> Plan.Claim:
+    if loss is not None:
+        described.lost_since = loss.since or ""
+        described.lost_until = loss.until
     return described
 
 

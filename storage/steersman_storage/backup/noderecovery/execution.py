@@ -7,12 +7,11 @@ the node returns.
 
 A volume gets data only while it still belongs to the dead node, and then points to its new node in one step. So a repeat
 cannot overwrite what an application has written since. Before the first volume of a group moves, all get the annotation
-RECOVERY, from which a repeat takes the same backup.
+RECOVERY, from which a repeat takes the same backup, and learns what each volume has lost.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from contextlib import AsyncExitStack, suppress
 from dataclasses import replace
 from typing import Final
@@ -20,6 +19,7 @@ from typing import Final
 import msgspec
 
 from steersman.client import AsyncClient
+from steersman.clock import Clock
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
@@ -30,7 +30,7 @@ from steersman_storage.backup.catalog import DamagedError
 from steersman_storage.backup.claimrestore import RESTORED_TO, VolumeRestorer
 from steersman_storage.backup.noderecovery import liveness
 from steersman_storage.backup.noderecovery.datachoice import choose_data
-from steersman_storage.backup.noderecovery.plans import GroupPlan, Recovery
+from steersman_storage.backup.noderecovery.plans import GroupPlan, Recovery, rounded_up_now
 from steersman_storage.backup.noderecovery.repository import Repository
 from steersman_storage.backup.noderecovery.survey import (
     RECOVERY,
@@ -61,6 +61,7 @@ class Executor:
         repository: Repository,
         request: pb.RecoverNodeRequest,
         progress: Progress,
+        clock: Clock,
     ) -> None:
         self._client = client
         self._recovery = recovery
@@ -68,6 +69,7 @@ class Executor:
         self._request = request
         self._node = recovery.node
         self._progress = progress
+        self._clock = clock
         # The claims whose pods must stay on the node until their group is switched.
         self._staying = {claim.key for plan in recovery.groups for claim in plan.group.claims}
         self._detached: set[str] = set()
@@ -129,7 +131,11 @@ class Executor:
             backup = plan.backup.manifest.id if plan.backup else begun_with(plan.group)
             async with switching.holding(self._client, [claim.volume for claim in claims], backup, self._node):
                 await self._check_still_lost(plan)  # a node or disk that returns after this sees the hold
-                await self._mark([claim for claim in claims if not claim.moved_to], backup, [c.key for c in claims])
+                plan.switched_at = switched_at = rounded_up_now(self._clock)
+                group = tuple(claim.key for claim in claims)
+                for claim in claims:
+                    if not claim.moved_to:
+                        await self._mark(claim, Marker(self._node, backup, group, plan.loss_of(claim, switched_at)))
                 self._staying -= keys
                 await self._release_pods(keys)
             try:
@@ -147,7 +153,8 @@ class Executor:
             await switching.release(self._client, claim.volume)
         for claim in claims:
             own_backup = marker_of(claim.volume).backup if claim.moved_to else backup
-            annotations = {RECOVERY: _encoded(Marker(self._node, own_backup)), RESTORED_TO: None}
+            marker = Marker(self._node, own_backup, loss=plan.loss_of(claim, switched_at))
+            annotations = {RECOVERY: _encoded(marker), RESTORED_TO: None}
             await self._client.patch(
                 VOLUMES, claim.volume["metadata"]["name"], {"metadata": {"annotations": annotations}}
             )
@@ -170,6 +177,7 @@ class Executor:
                     has_returned=self._recovery.is_running and plan.group.must_finish,
                 )
                 plan.backup, plan.copies, plan.problems = other.backup, other.copies, other.problems
+                plan.diverged = other.diverged
                 for warning in other.warnings:
                     self._progress.warn(warning)
             except ResticError as error:
@@ -181,11 +189,9 @@ class Executor:
                 return restorer
         return None
 
-    async def _mark(self, claims: Sequence[Claim], backup: str, group: Sequence[str]) -> None:
-        annotations = {RECOVERY: _encoded(Marker(self._node, backup, tuple(group)))}
-        for claim in claims:
-            metadata = {"uid": claim.volume["metadata"]["uid"], "annotations": annotations}
-            await self._client.patch(VOLUMES, claim.volume["metadata"]["name"], {"metadata": metadata})
+    async def _mark(self, claim: Claim, marker: Marker) -> None:
+        metadata = {"uid": claim.volume["metadata"]["uid"], "annotations": {RECOVERY: _encoded(marker)}}
+        await self._client.patch(VOLUMES, claim.volume["metadata"]["name"], {"metadata": metadata})
 
     async def _switch(self, plan: GroupPlan, restorer: VolumeRestorer | None) -> None:
         """Put a group's data in place on its new node, and then point each volume to it."""

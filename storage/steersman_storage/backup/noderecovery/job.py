@@ -8,6 +8,7 @@ from contextlib import ExitStack
 from typing import Final
 
 from steersman.client import AsyncClient
+from steersman.clock import SystemClock
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.job import Report
 from steersman_common.volumes import local
@@ -49,6 +50,7 @@ async def recover(
 ) -> pb.NodeRecoveryPlan:
     """Return the plan of a dry run, or what was done. Raises ApiError, BackupError."""
     request = job.recovery
+    clock = SystemClock()
     with ExitStack() as locks:
         status = job.status if job.HasField("status") else None
         uid = (await client.get("namespaces", "kube-system"))["metadata"]["uid"]
@@ -61,10 +63,10 @@ async def recover(
                     or new["metadata"]["annotations"].get(local.MOVED_FROM, "").startswith(f"{request.node}/")
                 ),
             )
-        recovery = await planning.make_plan(client, repository, request)
+        recovery = await planning.make_plan(client, repository, request, clock)
         if not request.dry_run:
             try:
-                await Executor(client, recovery, repository, request, progress).run()
+                await Executor(client, recovery, repository, request, progress, clock).run()
             finally:
                 locks.close()
                 await asyncio.to_thread(repository.record_damage)

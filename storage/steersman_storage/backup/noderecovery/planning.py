@@ -16,23 +16,23 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import Final
 
 from steersman import quantity
 from steersman.client import AsyncClient
+from steersman.clock import Clock
 from steersman.document import Document, annotations_of
 from steersman.types import KubeObject, Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
-from steersman_common.notfound import ignoring
+from steersman_common.nodes.recovery import outage_of
 from steersman_common.volumes import local
 from steersman_common.volumes.listing import Listing
 from steersman_storage.backup.noderecovery import liveness, promotion, runningnode, sideeffects
 from steersman_storage.backup.noderecovery import survey as surveying
 from steersman_storage.backup.noderecovery.datachoice import choose_data
 from steersman_storage.backup.noderecovery.placing import Placer
-from steersman_storage.backup.noderecovery.plans import GroupPlan, Recovery
+from steersman_storage.backup.noderecovery.plans import GroupPlan, Recovery, rounded_up_now
 from steersman_storage.backup.noderecovery.repository import Repository
 from steersman_storage.backup.noderecovery.survey import Group, Objects, Survey
 from steersman_storage.backup.restic import BackupError
@@ -40,8 +40,6 @@ from steersman_storage.backup.selection import claim_key
 from steersman_storage.volumes.companions import WORKLOADS, ClaimUsers
 from steersman_storage.volumes.listing import list_volumes
 from steersman_storage.volumes.placement import NodeFinder
-
-LEASE_NAMESPACE: Final = "kube-node-lease"
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +60,9 @@ class _Scope:
     silent_node: Node | None
 
 
-async def make_plan(client: AsyncClient, repository: Repository, request: pb.RecoverNodeRequest) -> Recovery:
+async def make_plan(
+    client: AsyncClient, repository: Repository, request: pb.RecoverNodeRequest, clock: Clock
+) -> Recovery:
     """Plan a recovery, and change nothing. Raises ApiError, BackupError."""
     objects = await read_objects(client)
     survey = surveying.survey(objects, request.node)
@@ -82,8 +82,10 @@ async def make_plan(client: AsyncClient, repository: Repository, request: pb.Rec
         node=request.node,
         objects=objects,
         survey=scope.survey,
+        planned_at=rounded_up_now(clock),
         is_running=scope.is_running,
-        last_contact=await _last_contact(client, scope.silent_node) if scope.silent_node else "",
+        # Not the time in the node's Lease, which can be a minute before its last heartbeat.
+        silent_since=outage_of(scope.silent_node) if scope.silent_node else None,
         groups=plans,
         warnings=[*flag_warnings, *_warnings(scope, plans)],
     )
@@ -212,11 +214,3 @@ def _warnings(scope: _Scope, plans: Sequence[GroupPlan]) -> Iterator[str]:
     if scope.silent_node is not None:
         yield from sideeffects.tolerating_pods(scope.survey, scope.request.node)
         yield from sideeffects.unprotected_claims(scope.objects, scope.request.node)
-
-
-async def _last_contact(client: AsyncClient, node: Node) -> str:
-    """Return the time of a dead node's last heartbeat, or "" if it is unknown."""
-    with ignoring("NotFound", "Forbidden"):
-        lease = await client.get("coordination.k8s.io/v1/Lease", node.name, LEASE_NAMESPACE)
-        return str(lease["spec"].get("renewTime", ""))
-    return ""

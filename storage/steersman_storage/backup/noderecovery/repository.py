@@ -47,7 +47,10 @@ READ_ATTEMPTS: Final = 3  # a running prune may delete the files that restic has
 class Sources:
     """The backup that a group of claims is recovered from, and its volumes by claim.
 
-    If `problems` is not empty, nothing can be restored. `is_unreadable` means that the repository may well have the data.
+    Attributes:
+        problems: if there are any, nothing can be restored.
+        is_unreadable: whether the repository may well have the data.
+        diverged: the claims that do not descend from their volume in the backup.
     """
 
     backup: Backup | None = None
@@ -55,6 +58,7 @@ class Sources:
     problems: dict[str, str] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
     is_unreadable: bool = False
+    diverged: set[str] = field(default_factory=set)
 
 
 class Repository:
@@ -198,6 +202,8 @@ def _sources(
     sources = Sources(backup)
     for choice, pick in zip(choices, picks, strict=True):
         sources.volumes[choice.holder.claim] = saved_volume(backup, pick)
+        if pick in choice.diverged:
+            sources.diverged.add(choice.holder.claim)
         sources.warnings += _warnings_about(pick, choice, copies, named=named, begun=begun)
     if sources.warnings and not required:
         first = choices[0]

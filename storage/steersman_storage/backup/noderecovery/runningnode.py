@@ -13,7 +13,7 @@ from steersman.document import annotations_of
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import SWAPPING
-from steersman_storage.backup.noderecovery.survey import Claim, Group, Survey
+from steersman_storage.backup.noderecovery.survey import Claim, Group, Survey, marker_of
 from steersman_storage.volumes.companions import claims_of
 
 
@@ -72,6 +72,10 @@ def _restore_advice(claim: Claim, node: str) -> str:
 
 def advice(survey: Survey, node: str) -> Iterator[str]:
     """Yield what to do instead of a recovery that has no work."""
+    for claim in survey.recovered:  # as after a change of leader, which repeats the command
+        loss = marker_of(claim.volume).loss
+        lost = f"the writes since {loss.since}" if loss and loss.since else "up to all of its data"
+        yield f"The claim {claim.key} was already recovered to {claim.moved_to}, and has lost {lost}"
     for group in survey.groups:
         if moved := [claim.key for claim in group.claims if claim.moved_to]:
             yield (

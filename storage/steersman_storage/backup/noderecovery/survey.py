@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 
 from steersman.document import Document, annotations_of
-from steersman.types import KubeObject, Pod
+from steersman.types import KubeObject, Node, Pod
 from steersman_common.backups.savedobjects import controller_of, is_ephemeral_claim
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import SWAPPING, State, belongs_to, is_provisioned, volume_state
@@ -24,14 +24,32 @@ from steersman_storage.volumes.companions import ClaimUsers, claims_of, is_finis
 from steersman_storage.volumes.rehoming import revival_warnings
 
 RECOVERY: Final = "steersman.io/recovery"  # annotation of a volume: a `Marker`
+EPOCH: Final = "1970-01-01T00:00:00Z"
+
+
+class Loss(msgspec.Struct, frozen=True):
+    """The period whose writes a claim may lack. If `since` is None, it may lack all its data.
+
+    The period ends with the recovery, and not with the node's last heartbeat: a node that has only lost its network
+    keeps writing, and nobody can tell for how long.
+    """
+
+    since: str | None
+    until: str
 
 
 class Marker(msgspec.Struct, frozen=True):
-    """The recovery that moves a volume away from `node`. `group` names its claims, and is empty once all have moved."""
+    """The recovery that moves a volume away from `node`.
+
+    Attributes:
+        group: its claims, until all have moved.
+        loss: lets a later run repeat what this volume has lost. None if that is unknown.
+    """
 
     node: str = ""
     backup: str = ""
     group: tuple[str, ...] = ()
+    loss: Loss | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,12 +112,18 @@ class Group:
 
 @dataclass(frozen=True, slots=True)
 class Survey:
-    """What a dead node leaves behind. `is_known` is False if nothing in the cluster names the node."""
+    """What a dead node leaves behind.
+
+    Attributes:
+        is_known: False if nothing in the cluster names the node.
+        recovered: the claims that a recovery of the node has finished since the node's readiness last changed.
+    """
 
     groups: list[Group]
     pods: list[Document]
     warnings: list[str]
     is_known: bool
+    recovered: list[Claim] = field(default_factory=list)
 
     @property
     def claims(self) -> list[Claim]:
@@ -111,7 +135,9 @@ def survey(objects: Objects, node: str) -> Survey:
     pods = [pod for pod in objects.pods if is_stuck(pod, node)]
     in_use = {key for pod in pods for key in claims_of(pod)}
     homes = {volume.name: volume.node for volume in compare(volumes.values(), objects.nodes, {})}
-    claims, warnings = [], list(_host_path_warnings(pods, node))
+    claims, recovered = [], []
+    warnings = list(_host_path_warnings(pods, node))
+    changed_at = _readiness_changed_at(objects, node)
     for document in sorted(objects.claims, key=claim_key):
         key, volume = claim_key(document), volumes.get(document["spec"].get("volumeName", ""))
         if volume is None or not belongs_to(volume, document) or is_ephemeral_claim(document):
@@ -129,6 +155,8 @@ def survey(objects: Objects, node: str) -> Survey:
             warnings += revival_warnings(volume)
         elif marker.node == node and marker.group:
             claims.append(Claim(key, volume, moved_to=home, is_held=is_held))
+        elif marker.node == node and marker.loss is not None and marker.loss.until >= changed_at:
+            recovered.append(Claim(key, volume, moved_to=home))
         elif key in in_use and "hostPath" in volume["spec"] and not home and not is_provisioned(volume):
             claims.append(Claim(key, volume, is_unpinned=True))
     names = {
@@ -138,7 +166,15 @@ def survey(objects: Objects, node: str) -> Survey:
         *(marker_of(volume).node for volume in volumes.values()),
         *homes.values(),
     }
-    return Survey(_groups(claims, objects), pods, warnings, is_known=bool(claims) or node in names)
+    return Survey(_groups(claims, objects), pods, warnings, is_known=bool(claims) or node in names, recovered=recovered)
+
+
+def _readiness_changed_at(objects: Objects, name: str) -> str:
+    """Return the time that separates a node's present outage from earlier ones, whose markers stay on the volumes."""
+    for node in map(Node.from_dict, objects.nodes):
+        if node.name == name and (ready := node.condition("Ready")) and ready.last_transition_time:
+            return ready.last_transition_time
+    return EPOCH
 
 
 def with_unfinished_moves(documents: Iterable[Document]) -> dict[str, Document]:

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from steersman.clock import SystemClock
 from steersman.types import KubeObject
 from steersman.v1 import cluster_pb2 as pb
 from steersman.v1 import scheduling_pb2
@@ -42,6 +43,7 @@ class Cluster:
         self.listing = Listing([], {"a": "it has no session"})
         self.spare = {"b": 100 * MB, "c": 100 * MB}
         self.sizes: dict[str, int] = {}
+        self.diverged: set[str] = set()
         self.begun_with: list[str] = []
         self.transport = self
 
@@ -60,16 +62,17 @@ class Cluster:
         if missing := [key for key in keys if key not in self.sizes]:
             return Sources(problems=dict.fromkeys(missing, "no backup has its data"))
         saved = {key: SavedVolume(key, key, "a", Part("", "", self.sizes[key], "", 0)) for key in keys}
-        return Sources(SimpleNamespace(manifest=Manifest("b1", "c", "2026-01-01T00:00:00Z", "")), saved)
+        return Sources(
+            SimpleNamespace(manifest=Manifest("b1", "c", "2026-01-01T00:00:00Z", "")), saved, diverged=self.diverged
+        )
 
     async def unary(self, _service, _method, _request, timeout) -> scheduling_pb2.FitResponse:
         return scheduling_pb2.FitResponse(nodes=list(self.spare), refused="Insufficient cpu")
 
-    async def get(self, _kind, _name, _namespace) -> dict:
-        return {"spec": {}}  # the node's Lease
-
     async def plan(self, name: str = "a", repository=None, **request) -> pb.NodeRecoveryPlan:
-        recovery = await planning.make_plan(self, repository or self, pb.RecoverNodeRequest(node=name, **request))
+        recovery = await planning.make_plan(
+            self, repository or self, pb.RecoverNodeRequest(node=name, **request), SystemClock()
+        )
         return description.describe(recovery)
 
     async def actions(self, **request) -> dict[str, str]:
@@ -209,6 +212,15 @@ async def test_a_claim_without_a_copy_blocks_its_pod_until_it_may_start_empty(cl
 async def test_a_recovered_claim_does_not_start_empty_when_the_command_is_repeated(cluster):
     cluster.add_claim("cache", on="b")
     assert await cluster.actions(start_empty=["shop/cache"]) == {}
+
+
+async def test_only_an_ancestors_time_bounds_the_loss(cluster):
+    for name in ("ancestor", "diverged", "empty"):
+        cluster.add_claim(name)
+    cluster.diverged.add("shop/diverged")
+    plan = await cluster.plan(start_empty=["shop/empty"])
+    lost_since = {claim.name: claim.lost_since for claim in plan.claims if claim.lost_until}
+    assert lost_since == {"shop/ancestor": "2026-01-01T00:00:00Z", "shop/diverged": "", "shop/empty": ""}
 
 
 async def test_a_backup_that_the_user_has_not_seen_is_not_restored(cluster):
