@@ -361,6 +361,13 @@ def _only_if_given(context: click.Context, option: click.Parameter, value: int) 
     "[default: 0, or 30 with --profile hardened]",
 )
 @click.option(
+    "--in-lab",
+    is_flag=True,
+    envvar="STEERSMAN_IN_LAB",
+    hidden=True,
+    help="This member belongs to a lab, whose claims need no backup.",
+)
+@click.option(
     "--admission-control-config-file",
     type=click.Path(path_type=Path),
     help="File with an AdmissionConfiguration that sets PodSecurity defaults and exemptions.",

@@ -156,6 +156,7 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
             "control",
             *argv,
             *topology.control_flags,
+            STEERSMAN_IN_LAB="1",  # a variable, which an older member ignores
             HOME=restrictions.DATA_DIRECTORY,
             STEERSMAN_LAB_NODE_PATHS=" ".join(NODE_PATHS),  # a variable, which an older member ignores
         )

@@ -132,6 +132,7 @@ class MemberConfig:
     lab_node_paths: tuple[str, ...] = ()  # see `admission.Config`
     profile_name: str = DEFAULT
     apiserver: ApiServerConfig = field(default_factory=ApiServerConfig)
+    in_lab: bool = False
 
     @property
     def profile(self) -> Profile:

@@ -172,3 +172,8 @@ def export_last_backup(store: Store, registry: CollectorRegistry) -> None:
         "When the last complete backup of the cluster started; 0 if there is none.",
         registry=registry,
     ).set_function(timestamp)
+
+
+def export_lab(registry: CollectorRegistry, *, in_lab: bool) -> None:
+    """Tell the alerts whether this is a lab, whose claims need no backup."""
+    Gauge("steersman_in_lab", "1 if the member belongs to a lab.", registry=registry).set(in_lab)

@@ -236,6 +236,7 @@ class Parts:
             self._floor.get,
         )
         backups.export_last_backup(self.store, self.registry)
+        backups.export_lab(self.registry, in_lab=config.in_lab)
         self.backup_schedule = BackupScheduleHandlers(self.context, self._backup_scheduler, self.registry)
 
     def _build_extensions(self) -> None:

@@ -4137,6 +4137,7 @@ steer-control run --grpc-listen: {takes: text, default: '0.0.0.0:7443'}
 steer-control run --history-age: {takes: text, default: 1h}
 steer-control run --history-size: {takes: text, default: 64Mi}
 steer-control run --image-storage: {takes: text, default: 20Gi}
+steer-control run --in-lab: {takes: nothing}
 steer-control run --initial-cluster: {takes: text}
 steer-control run --initial-join-token-file: {takes: path}
 steer-control run --ip-family: {takes: choice, choices: [ipv4, dual, ipv6]}

@@ -21,7 +21,7 @@ from control.insight.state.families import (
 )
 from steersman import quantity
 from steersman.document import Document, annotations_of
-from steersman_common.backups.results import unaccepted_live_copy
+from steersman_common.backups.results import OPT_OUT, unaccepted_live_copy
 
 
 def _claim_info(document: Document) -> Labels:
@@ -31,6 +31,10 @@ def _claim_info(document: Document) -> Labels:
         "volumename": spec.get("volumeName", ""),
         "volumemode": spec.get("volumeMode", ""),
     }
+
+
+def _opted_out(document: Document) -> Iterable[Sample]:
+    return (({}, 1.0),) if annotations_of(document).get(OPT_OUT) == "false" else ()
 
 
 def _requested_storage(document: Document) -> Iterable[Sample]:
@@ -52,6 +56,7 @@ CLAIMS: Final = KindFamilies(
                state("phase", ("Lost", "Bound", "Pending"), "status", "phase")),
         Family("kube_persistentvolumeclaim_status_condition", "Conditions of the claim.", conditions()),
         Family("kube_persistentvolumeclaim_resource_requests_storage_bytes", "Requested storage in bytes.", _requested_storage),
+        Family("steersman_persistentvolumeclaim_backup_disabled", "1 if backups leave out the claim's data.", _opted_out),
         Family("kube_persistentvolumeclaim_access_mode", "Access modes of the claim.",
                lambda d: (({"access_mode": mode}, 1.0) for mode in d["spec"].get("accessModes") or ())),
         Family("steersman_persistentvolumeclaim_live_backup",

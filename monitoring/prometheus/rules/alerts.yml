@@ -278,12 +278,38 @@ groups:
             `steer why` names the cause. To accept live copies, annotate the claim with steersman.io/backup-accept-live=true.
 
       # A new cluster has a day for its first backup.
-      - alert: SteersmanNoBackup
+      - record: cluster:backup:missing
         expr: |
           max(last_over_time(steersman_backup_last_success_timestamp_seconds[1m])) == 0
           unless on ()
             time() - last_over_time(kube_namespace_created{job="kube-state-metrics", namespace="kube-system"}[1m]) < 86400
           unless on () target:up:silent{job="kube-state-metrics"}
+
+      # Only an application's data is worth a message: not that of a lab, of monitoring, or of a claim that backups leave out.
+      - alert: SteersmanClaimsWithoutBackup
+        expr: |
+          last_over_time(cluster:backup:missing[1s])
+          and on () (
+            last_over_time(kube_persistentvolumeclaim_info{job="kube-state-metrics", namespace!="steersman-monitoring"}[1m])
+            unless on (namespace, persistentvolumeclaim) (
+              last_over_time(kube_persistentvolumeclaim_status_phase{job="kube-state-metrics", phase="Pending"}[1m]) == 1
+              or last_over_time(steersman_persistentvolumeclaim_backup_disabled[1m])
+            )
+          )
+          unless on () last_over_time(steersman_in_lab[1m]) == 1
+          or ignoring (alertname, object) alert:held{alertname="SteersmanClaimsWithoutBackup"}
+        for: 15m
+        labels: *backups
+        annotations:
+          summary: The cluster's claims have never been backed up
+          description: >-
+            A claim's data would be lost with its disk. Run `steer backup schedule set`. Annotate a claim that needs no
+            backup with steersman.io/backup=false.
+
+      - alert: SteersmanNoBackup
+        expr: |
+          last_over_time(cluster:backup:missing[1s])
+          unless on () ALERTS{alertname="SteersmanClaimsWithoutBackup"}
           or ignoring (alertname, object) alert:held{alertname="SteersmanNoBackup"}
         for: 15m
         labels: {<<: *backups, severity: info}

@@ -37,6 +37,7 @@ DAEMON_SET = {
 FAILED_JOB = {'kube_job_failed{namespace="shop",job_name="a",condition="true"}': "1x99"}
 CLAIM = 'namespace="shop",persistentvolumeclaim="data"'
 EXPORTED = {'steersman_objects_by_health{state="fine"}': "1x200", "steersman_object_health_dropped_series": "0x200"}
+BOUND_CLAIM = 'kube_persistentvolumeclaim_info{namespace="shop",persistentvolumeclaim="data"}'
 ROUTE = 'envoy_route="ingress/shop/web"'
 BACKEND = 'envoy_cluster_name="shop/web_80"'
 CASES: dict[str, Case] = {
@@ -154,6 +155,11 @@ CASES: dict[str, Case] = {
         {'kube_persistentvolumeclaim_info{namespace="shop",persistentvolumeclaim="data"}': "1x99"},
         5,
         'namespace="shop",persistentvolumeclaim="data"',
+    ),
+    "SteersmanClaimsWithoutBackup": Case(
+        {"steersman_backup_last_success_timestamp_seconds": "0x99", BOUND_CLAIM: "1x99"},
+        {"steersman_backup_last_success_timestamp_seconds": "1x99", BOUND_CLAIM: "1x99"},
+        15,
     ),
     "SteersmanNoBackup": Case(
         {"steersman_backup_last_success_timestamp_seconds": "0x99"},

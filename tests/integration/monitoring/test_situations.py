@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from monitoring.settings import NAMESPACE as MONITORING
 from tests.integration.monitoring.cases import CASES, EXPORTED
 from tests.integration.monitoring.promtool import DAY, Series, Test, check, expect, firing, health, scenario
 from tests.integration.monitoring.situations import ALWAYS, HPA, LEADER, NEVER, WEB
@@ -401,6 +402,29 @@ def test_a_node_that_renews_its_certificate_never_alerts(tmp_path: Path) -> None
 def test_a_node_that_cannot_renew_alerts_two_days_before_the_expiry(tmp_path: Path) -> None:
     series = {'kubelet_certificate_manager_client_expiration_seconds{node="n"}': f"{7 * DAY}x28"}
     over_days(tmp_path, series, firing("5d"), firing("5d6h", "SteersmanCertificateExpiring node/n"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("namespace", "others", "severity"),
+    [
+        ("shop", {"steersman_in_lab": NEVER}, "warning"),
+        ("shop", {"steersman_in_lab": ALWAYS}, "info"),
+        ("shop", {f"steersman_persistentvolumeclaim_backup_disabled{{{CLAIM}}}": ALWAYS}, "info"),
+        ("shop", {f'kube_persistentvolumeclaim_status_phase{{{CLAIM},phase="Pending"}}': ALWAYS}, "info"),
+        (MONITORING, {}, "info"),
+    ],
+    ids=["installed", "lab", "left out of backups", "no data yet", "monitoring"],
+)
+def test_no_backup_is_a_warning_only_for_an_applications_data(
+    tmp_path: Path, namespace: str, others: Series, severity: str
+) -> None:
+    series = {
+        "steersman_backup_last_success_timestamp_seconds": NEVER,
+        f'kube_persistentvolumeclaim_info{{namespace="{namespace}",persistentvolumeclaim="data"}}': ALWAYS,
+    }
+    query = 'count by (severity) (ALERTS{alertstate="firing", object="backups"})'
+    over_days(tmp_path, series | others, expect(query, "30h", {f'{{severity="{severity}"}}': 1}))
 
 
 @pytest.mark.slow
