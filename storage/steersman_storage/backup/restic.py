@@ -33,10 +33,24 @@ from steersman_storage.backup import damage, ownership, rawfiles, runs, snapshot
 from steersman_storage.backup.errors import BackupError, LockedError, LostDataError, NoSpaceError, ResticError
 from steersman_storage.backup.unlocking import RepositoryLocks
 
-__all__ = ["BackupError", "LockedError", "LostDataError", "NoSpaceError", "Restic", "ResticError", "Upload"]
+__all__ = [
+    "NAME_REPOSITORY",
+    "PROBE_TIMEOUT_S",
+    "BackupError",
+    "LockedError",
+    "LostDataError",
+    "NoSpaceError",
+    "Restic",
+    "ResticError",
+    "Upload",
+]
 
 T = TypeVar("T")
 
+NAME_REPOSITORY: Final = (
+    "name the backup repository with --repo or RESTIC_REPOSITORY: a directory, sftp:USER@HOST:/PATH or "
+    "s3:https://HOST/BUCKET"
+)
 PASSWORD_VARIABLES: Final = ("RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND")
 IGNORED_VARIABLES: Final = (
     "RESTIC_REPOSITORY_FILE",
@@ -107,10 +121,7 @@ class Restic:
                 "`sudo apt install restic`, `sudo dnf install restic` or `brew install restic`"
             )
         if not self.repository:
-            raise BackupError(
-                "name the backup repository with --repo or RESTIC_REPOSITORY: a directory, sftp:USER@HOST:/PATH or "
-                "s3:https://HOST/BUCKET"
-            )
+            raise BackupError(NAME_REPOSITORY)
         if self.password_file is None and not any(map(os.environ.get, PASSWORD_VARIABLES)):
             raise BackupError(
                 "backups are encrypted: give the password with --password-file, RESTIC_PASSWORD_FILE or RESTIC_PASSWORD. "

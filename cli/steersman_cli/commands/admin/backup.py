@@ -19,7 +19,12 @@ from steersman.clock import SystemClock
 from steersman.config import ConfigError
 from steersman.errors import ApiError
 from steersman_cli.commands.admin.backupfiles import fetch, files
-from steersman_cli.commands.admin.backuprepository import backup_argument, open_repository, repository_options
+from steersman_cli.commands.admin.backuprepository import (
+    backup_argument,
+    open_repository,
+    read_repository,
+    repository_options,
+)
 from steersman_cli.commands.admin.backupretention import retention_of, retention_options
 from steersman_cli.commands.admin.backupschedule import schedule
 from steersman_cli.framework.options import dry_run_flag
@@ -135,6 +140,9 @@ def backup() -> None:
 
     Backups are encrypted and stored by restic, which must be installed on this machine.
 
+    Without --repo and RESTIC_REPOSITORY, list, files, fetch, verify and restore (except with --overwrite) use the
+    repository of the cluster's backup schedule. You still give the password and the storage's credentials.
+
     \b
     Examples:
       steer backup create --repo /mnt/backups --password-file ~/backup-password
@@ -193,8 +201,9 @@ def create(session: Session, /, max_freeze: float, full: bool, output: str, **re
 
 @backup.command("list")
 @repository_options
-def list_(output: str, **repository: Any) -> None:
-    """List the backups in a repository, oldest first. This needs no cluster.
+@click.pass_obj
+def list_(session: Session, /, output: str, **repository: Any) -> None:
+    """List the backups in a repository, oldest first. With --repo, this needs no cluster.
 
     The status Live means that everything was saved, but some claims were copied while pods could write to them. In
     JSON and YAML, such a backup has the status Complete, and "consistent" is false.
@@ -206,7 +215,7 @@ def list_(output: str, **repository: Any) -> None:
     Examples:
       steer backup list --repo /mnt/backups
     """
-    with open_repository(**repository) as (restic, _):
+    with read_repository(session, **repository) as (restic, _):
         entries = History.read(restic).entries
         verified = ledger.verified_times(restic)
     backups = [(entry, verified.get(entry.summary.id)) for entry in entries]
@@ -221,8 +230,9 @@ def list_(output: str, **repository: Any) -> None:
 @backup.command()
 @backup_argument
 @repository_options
-def verify(backup_id: str, output: str, **repository: Any) -> None:
-    """Read a whole backup and check its checksums. This needs no cluster. BACKUP defaults to the latest.
+@click.pass_obj
+def verify(session: Session, /, backup_id: str, output: str, **repository: Any) -> None:
+    """Read a whole backup and check its checksums. With --repo, this needs no cluster. BACKUP defaults to the latest.
 
     The result is recorded in the repository: `list` shows when a backup was verified, and lists a damaged one as Damaged
     until it passes again. That includes the other backups that need the same damaged layer.
@@ -233,7 +243,7 @@ def verify(backup_id: str, output: str, **repository: Any) -> None:
     Examples:
       steer backup verify
     """
-    with open_repository(**repository) as (restic, progress):
+    with read_repository(session, **repository) as (restic, progress):
         started = SystemClock().now()
         result = verification.verify(restic, backup_id, progress)
         if not result.damaged and not result.unread:
@@ -274,7 +284,7 @@ def _verdict(result: verification.Verification) -> str:
     "--control-plane",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="Write the state and the keys to DIR, to start a control plane from. This needs no cluster.",
+    help="Write the state and the keys to DIR, to start a control plane from. With --repo, this needs no cluster.",
 )
 @click.option("--into", default="", metavar="NAME", help="Restore the claim or namespace under another name.")
 @click.option(
@@ -345,7 +355,8 @@ def restore(
         raise click.UsageError("--salvage never replaces data: leave out --overwrite, and name a new claim with --into")
     if control_plane and (target or overwrite or salvage):
         raise click.UsageError("--to, --overwrite and --salvage do not apply to --control-plane")
-    with open_repository(**repository) as (restic, progress):
+    opening = open_repository(**repository) if overwrite else read_repository(session, **repository)
+    with opening as (restic, progress):
         opened = catalog.open_backup(restic, backup_id)
         manifest = opened.manifest
         progress.begin(f"backup {manifest.id} of cluster {manifest.cluster}, made at {manifest.time}")

@@ -11,7 +11,7 @@ from typing import Any
 import click
 import msgspec
 
-from steersman_cli.commands.admin.backuprepository import backup_argument, open_repository, repository_options
+from steersman_cli.commands.admin.backuprepository import backup_argument, read_repository, repository_options
 from steersman_cli.framework.output import DATA_FORMATS, print_data, print_line, print_outcome
 from steersman_cli.framework.progress import TransferProgress, on_interrupt
 from steersman_cli.framework.session import Session
@@ -55,7 +55,7 @@ def _line(file: SavedFile) -> str:
 @repository_options
 @click.pass_obj
 def files(session: Session, /, backup_id: str, claim: str, path: str, output: str, **repository: Any) -> None:
-    """List a claim's files in a backup. This needs no cluster. BACKUP defaults to the latest.
+    """List a claim's files in a backup. With --repo, this needs no cluster. BACKUP defaults to the latest.
 
     Exit code 1: the backup lacks the claim or the path, or damage makes the list incomplete.
 
@@ -66,7 +66,7 @@ def files(session: Session, /, backup_id: str, claim: str, path: str, output: st
     """
     found: list[SavedFile] = []
     problem = ""
-    with open_repository(**repository) as (restic, progress):
+    with read_repository(session, **repository) as (restic, progress):
         top = savedfiles.normalized(path)
         backup, saved = _open_volume(session, restic, progress, backup_id, claim)
         try:
@@ -142,10 +142,10 @@ def fetch(
     output: str,
     **repository: Any,
 ) -> None:
-    """Write a file or a directory of a backup to the local disk. This needs no cluster. BACKUP defaults to the latest.
+    """Write a file or a directory of a backup to the local disk. BACKUP defaults to the latest.
 
-    The files belong to you, and keep their permissions and times. Devices, FIFOs and symbolic links that lead outside
-    DIR are named, but not written.
+    With --repo, this needs no cluster. The files belong to you, and keep their permissions and times. Devices,
+    FIFOs and symbolic links that lead outside DIR are named, but not written.
 
     Exit code 1: something was not written.
 
@@ -155,7 +155,7 @@ def fetch(
       steer backup fetch 20270104-020000-k3x9 --claim shop/uploads --path invoices --to restored
     """
     lost: list[Loss] = []
-    with open_repository(**repository) as (restic, progress):
+    with read_repository(session, **repository) as (restic, progress):
         top = savedfiles.normalized(path)
         place = target / PurePosixPath(top).name
         if not overwrite and not place.is_dir():
