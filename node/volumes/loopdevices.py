@@ -3,6 +3,12 @@
 A mounted image's device is freed with its last mount, and a block volume's device stays until it is detached. An existing
 device (from a previous agent, or held by a container's mount) is always reused, because two devices would not see each
 other's writes.
+
+Direct I/O avoids caching data twice, but is used only on ext4 and XFS. A page may change while it is being written, and
+Btrfs before Linux 6.15 then stores a wrong checksum, so that the page is unreadable after a power cut.
+
+Every device states its sector size. The kernel would otherwise take the alignment of direct I/O for it, which can be more
+than the image's file system accepts. Where the sectors are too small for direct I/O, the kernel uses its cache instead.
 """
 
 from __future__ import annotations
@@ -18,11 +24,15 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import BinaryIO, Final
 
+from node.host import mounts
+
 CONTROL: Final = Path("/dev/loop-control")
+SECTOR_BYTES: Final = 512  # partition tables and applications with direct I/O rely on it, so it must never grow
+DIRECT_IO_FILE_SYSTEMS: Final = ("ext4", "xfs")
 # From linux/loop.h.
 LOOP_CLR_FD, LOOP_SET_STATUS64, LOOP_GET_STATUS64, LOOP_SET_DIRECT_IO = 0x4C01, 0x4C04, 0x4C05, 0x4C08
 LOOP_CONFIGURE, LOOP_CTL_GET_FREE = 0x4C0A, 0x4C82
-LOOP_CONFIG: Final = struct.Struct("=I56xI240x")  # loop_config: the image's descriptor, …, flags, …
+LOOP_CONFIG: Final = struct.Struct("=II52xI240x")  # loop_config: the image's descriptor, the sector size, …, flags, …
 AUTOCLEAR, DIRECT_IO = 4, 16  # loop_config flags
 LOOP_INFO: Final = struct.Struct("=QQ216x")  # loop_info64: device and inode of the image, …
 LOOP_FLAGS: Final = struct.Struct("=52sI176s")  # loop_info64: …, flags, …
@@ -49,8 +59,7 @@ def attach(image: Path, *, cancel_detach: bool = False) -> Path:
         if cancel_detach and flags & AUTOCLEAR:
             fcntl.ioctl(existing, LOOP_SET_STATUS64, LOOP_FLAGS.pack(before, flags & ~AUTOCLEAR, after))
         return Path(existing.name)
-    with new_device(image, flags=0) as device:
-        _enable_direct_io(device)  # only now, so that the sector size is 512 bytes on every disk
+    with new_device(image, is_permanent=True) as device:
         return Path(device)
 
 
@@ -83,10 +92,11 @@ def held_device(image: Path) -> Iterator[str]:
 
 
 @contextmanager
-def new_device(image: Path, flags: int = AUTOCLEAR | DIRECT_IO) -> Iterator[str]:
-    """Attach a loop device. AUTOCLEAR frees it with its last user. Switching to DIRECT_IO later is slow."""
+def new_device(image: Path, *, is_permanent: bool = False) -> Iterator[str]:
+    """Attach a loop device. Unless it is permanent, it is freed with its last user."""
+    flags = (0 if is_permanent else AUTOCLEAR) | (DIRECT_IO if _allows_direct_io(image) else 0)
     with image.open("r+b", buffering=0) as file:
-        config = LOOP_CONFIG.pack(file.fileno(), flags)
+        config = LOOP_CONFIG.pack(file.fileno(), SECTOR_BYTES, flags)
         while True:
             device = _free_device()
             with device.open("r+b", buffering=0) as loop_file:
@@ -98,6 +108,17 @@ def new_device(image: Path, flags: int = AUTOCLEAR | DIRECT_IO) -> Iterator[str]
                 else:
                     yield str(device)
                     return
+
+
+def _allows_direct_io(image: Path) -> bool:
+    return mounts.type_at(image) in DIRECT_IO_FILE_SYSTEMS
+
+
+def end_unsafe_direct_io(image: Path) -> None:
+    """Apply the rule for direct I/O to a device that has outlived an earlier agent. Raises OSError."""
+    if not _allows_direct_io(image):
+        for device in _open_devices(image):
+            fcntl.ioctl(device, LOOP_SET_DIRECT_IO, 0)
 
 
 def _free_device() -> Path:
@@ -119,13 +140,3 @@ def _open_devices(image: Path) -> Generator[BinaryIO, None, None]:
             backing_file = LOOP_INFO.unpack(fcntl.ioctl(device, LOOP_GET_STATUS64, bytes(LOOP_INFO.size)))
             if backing_file == (status.st_dev, status.st_ino):
                 yield device
-
-
-def _enable_direct_io(device: str) -> None:
-    """Avoid caching data twice. Failure is ignored: a file system without direct I/O is only slower."""
-    with suppress(OSError):
-        handle = os.open(device, os.O_RDWR | os.O_CLOEXEC)
-        try:
-            fcntl.ioctl(handle, LOOP_SET_DIRECT_IO, 1)
-        finally:
-            os.close(handle)

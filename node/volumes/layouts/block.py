@@ -16,6 +16,7 @@ class BlockImage(DiskImage):
             pass
 
     def mount(self, size: int = 0, *, discard: bool = True) -> Path:  # noqa: ARG002
+        loopdevices.end_unsafe_direct_io(self.image)
         return loopdevices.attach(self.image, cancel_detach=True)
 
     def capacity(self) -> int:

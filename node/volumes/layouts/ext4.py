@@ -97,19 +97,18 @@ class Ext4Image(FileSystemImage):
             remove_mount_point(self.path)  # here, the file system can grow only while it is unmounted
         self.path.mkdir(exist_ok=True)
         options = "errors=remount-ro,discard" if discard and diskimage.unallocated(self.image) else "errors=remount-ro"
-        if loopdevices.device_of(self.image):  # it may be freed and reused at any moment; mount(8) handles that race
+        if loopdevices.device_of(self.image):  # a container may still have it mounted, so it cannot be checked
             self._require_room_for_replay()
-            run("mount", "-t", "ext4", "-o", f"loop,{options}", str(self.image), str(self.path))
         else:
             self.check_and_grow(size)
-            self._mount_checked(options)
+        self._mount_device(options)
         # e2fsck recreates lost+found with one block, so a larger one comes from mkfs and marks a new file system.
         lost_and_found = self.path / LOST_AND_FOUND
         self._remove_lost_and_found(is_new=lost_and_found.is_dir() and lost_and_found.stat().st_size > BLOCK)
 
-    def _mount_checked(self, options: str) -> None:
-        """Mount an image that is marked as clean. The kernel may still find damage."""
-        with loopdevices.new_device(self.image) as device:
+    def _mount_device(self, options: str) -> None:
+        """The kernel may find damage even in an image that is marked as clean."""
+        with loopdevices.held_device(self.image) as device:
             try:
                 mounts.mount(device, self.path, "ext4", data=options)
             except OSError as error:

@@ -97,6 +97,7 @@ class FileSystemImage(DiskImage):
     def mount(self, size: int = 0, *, discard: bool = True) -> Path:
         if self.has_failed():
             self._release_failed()
+        loopdevices.end_unsafe_direct_io(self.image)
         self._mount(size, discard=discard)
         return self.path
 
