@@ -102,7 +102,7 @@ def _copy(
     is_plain = is_unlimited or shared.is_shared(volume) or volume.metadata.annotations.get(SIZE) == WATCHED
     source = layouts.at(original, is_block=provisioned.is_block(volume))
     suits_image = (
-        not (is_plain or failover.is_replicated(volume))
+        isinstance(layouts.for_new(volume, temporary), layouts.Ext4Image)
         and isinstance(source, layouts.Ext4Image)
         and source.can_grow_unmounted(provisioned.size_of(volume))
     )

@@ -52,6 +52,7 @@ def _create(volume: PersistentVolume) -> None:
         path.rmdir()
     make_directory(path.parent, Path(path.anchor))
     layouts.for_new(volume, path).create(provisioned.size_of(volume))
+    sync_directory(path.parent)  # before any note says that it has data
 
 
 def _mount(volume: PersistentVolume, keep_free: KeepFree) -> Path:

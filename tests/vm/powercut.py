@@ -25,16 +25,17 @@ from threading import Barrier, Thread
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import preparation
-from steersman_common.volumes.local import SIZE, WATCHED
+from steersman_common.volumes.local import RESERVED, SIZE
+from tests.support.oldvolumes import give_sparse_image
 from tests.support.patience import wait_until
 
 CUTS = 5
-SIZES = {"reserved": "256Mi", "sparse": "2Gi", WATCHED: "256Mi"}  # the last is a plain directory
+SIZES = {"reserved": "256Mi", "sparse": "2Gi", "directory": "256Mi"}
 BODY = "printf('%.3000c', char(65 + id % 26))"
 # A case is the host's file system, the kind of volume, and SQLite's journal_mode and synchronous.
 CONTROLS = ["ext4 sparse wal off", "ext4 sparse wal full nobarrier"]  # must lose rows: no syncs, and no flushes
 IMAGES = product(("ext4", "xfs"), ("reserved", "sparse"), ("wal full", "delete full", "delete extra"))
-CASES = [*CONTROLS, "ext4 watched delete full", *map(" ".join, IMAGES)]
+CASES = [*CONTROLS, "ext4 directory delete full", *map(" ".join, IMAGES)]
 
 
 def report(line: str) -> None:
@@ -48,10 +49,11 @@ def recover_and_write(case: str, device: Path, all_recovered: Barrier) -> None:
     disk = Path(tempfile.mkdtemp())
     run("mount", "-t", host, str(device), str(disk))
     spec = {"capacity": {"storage": SIZES[kind]}, "local": {"path": f"{disk}/volumes/pvc-{device.name}"}}
-    metadata = {"name": "pvc-1", "annotations": {SIZE: kind} if kind == WATCHED else {}}
-    directory = preparation.prepare(
-        PersistentVolume.from_dict({"metadata": metadata, "spec": spec}), disk / "notes", lambda _: 0
-    )
+    metadata = {"name": "pvc-1", "annotations": {SIZE: kind} if kind == RESERVED else {}}
+    volume = PersistentVolume.from_dict({"metadata": metadata, "spec": spec})
+    if kind == "sparse":
+        give_sparse_image(volume)
+    directory = preparation.prepare(volume, disk / "notes", lambda _: 0)
     for option in mount_options:
         run("mount", "-o", f"remount,{option}", str(directory))
     try:

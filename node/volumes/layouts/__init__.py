@@ -3,13 +3,15 @@
     PARENT/pvc-…        the directory that pods mount
     PARENT/pvc-….img    the disk image that is mounted there, or that is the device of a block volume
 
+A new volume is a directory, unless it is reserved, replicated or a block device (`for_new`). No new ext4 image is
+sparse: its file system would accept writes for which the disk has no room, and lose them later (ADR 029).
+
 An existing volume keeps its layout, whatever its class would get today, so the files decide (`at`). All functions and
 methods block, and raise OSError.
 """
 
 from __future__ import annotations
 
-import logging
 from pathlib import Path
 
 from node.state.persistentvolumes import PersistentVolume
@@ -23,7 +25,7 @@ from node.volumes.layouts.image import DiskImage, FileSystemImage
 from node.volumes.layouts.layout import GrowthError, InUseError, Layout
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import failover
-from steersman_common.volumes.local import SIZE, WATCHED
+from steersman_common.volumes.local import RESERVED, SIZE, WATCHED
 
 __all__ = [
     "BlockImage",
@@ -40,8 +42,6 @@ __all__ = [
     "inferred_at",
     "unopened_at",
 ]
-
-log = logging.getLogger(__name__)
 
 
 def unopened_at(path: Path) -> Directory | BlockImage:
@@ -69,11 +69,10 @@ def inferred_at(path: Path) -> Layout:
 def for_new(volume: PersistentVolume, path: Path) -> Layout:
     """Return the layout in which a volume's data is created at a path. Raises ConfigError if this host has none."""
     annotations = volume.metadata.annotations
+    if "hostPath" in volume.spec:  # shared storage
+        return Directory(path)
     if volume.spec.get("volumeMode") == "Block":
-        if reason := loopdevices.unsupported_reason():
-            raise ConfigError(
-                f'persistentvolume "{volume.name}" cannot be created as a block device on this node: {reason}'
-            )
+        _require_loop_devices(volume, "as a block device")
         return BlockImage(path)
     if failover.REPLICATED in annotations:
         if reason := BtrfsImage.unsupported_reason():
@@ -81,15 +80,12 @@ def for_new(volume: PersistentVolume, path: Path) -> Layout:
                 f"a replicated volume cannot be created on this node, because {reason}: {failover.NEEDS_BTRFS}"
             )
         return BtrfsImage(path)
-    if annotations.get(SIZE) == WATCHED:
-        return Directory(path)
-    if quota.available(path.parent):
-        return Directory(path, gets_quota=True)
+    if annotations.get(SIZE) == RESERVED:
+        _require_loop_devices(volume, "with `size: reserved`")
+        return Ext4Image(path)
+    return Directory(path, gets_quota=annotations.get(SIZE) != WATCHED and quota.available(path.parent))
+
+
+def _require_loop_devices(volume: PersistentVolume, how: str) -> None:
     if reason := loopdevices.unsupported_reason():
-        log.warning(
-            "the size limit of volume %s is monitored but not enforced: there are no project quotas, and %s",
-            volume.name,
-            reason,
-        )
-        return Directory(path)
-    return Ext4Image(path)
+        raise ConfigError(f'persistentvolume "{volume.name}" cannot be created {how} on this node: {reason}')

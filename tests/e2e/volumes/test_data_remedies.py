@@ -84,7 +84,7 @@ def event(lab: Lab, namespace: str, text: str) -> str:
 
 def lose(lab: Lab, claim: Claim) -> str:
     path = claim.volume["spec"]["local"]["path"]
-    lab.on(claim.source, f"umount {path}; rm {path}.img")
+    lab.on(claim.source, f"rm -r {path}")
     return eventually(
         lambda: lab.client.get("pv", claim.volume_name)["metadata"]["annotations"].get(local.PROBLEM_MESSAGE),
         "a report",

@@ -125,7 +125,7 @@ def test_a_running_node_that_has_lost_its_data_gets_it_from_the_advised_restore(
     eventually(lambda: not lab.pods("default"), "the pod has stopped")
     volume = lab.client.get("pv", lab.client.get("pvc", "data-db-0", "default")["spec"]["volumeName"])
     path = volume["spec"]["local"]["path"]
-    lab.on(DEAD, f"umount {path}; rm {path}.img")
+    lab.on(DEAD, f"rm -r {path}")
     eventually(lambda: "DataMissing" in str(lab.client.get("pvc", "data-db-0", "default")["status"]), "a report")
     follow(lab, lab.run(*RECOVER).stderr, "noderecovery.runningnode: steer backup restore --claim {}")
     lab.steer("scale", "statefulset", "db", "--replicas", "1")

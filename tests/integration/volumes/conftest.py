@@ -21,6 +21,7 @@ from node.volumes.plugin import VolumeUse
 from steersman.types import Pod
 from steersman_common.volumes.local import COPY_OF, PROVISIONED_BY, PROVISIONER
 from tests.integration.volumes.transfers import room_without_trash
+from tests.support.oldvolumes import give_sparse_image
 
 MIB = 1 << 20
 
@@ -42,6 +43,12 @@ class Disk:
         annotations = {PROVISIONED_BY: PROVISIONER} if made else {}
         volume = PersistentVolume.from_dict({"metadata": {"name": "pvc-1", "annotations": annotations}, "spec": fields})
         return VolumeUse(self.user, "data", where, volume)
+
+    def sparse_image(self, size: str) -> VolumeUse:
+        """Like `use`, for a default volume that is an ext4 image already."""
+        use = self.use(size)
+        give_sparse_image(use.volume)
+        return use
 
     def copy_of(self, original: Path, name: str, size: str) -> PersistentVolume:
         annotations = {PROVISIONED_BY: PROVISIONER, COPY_OF: str(original)}

@@ -19,9 +19,18 @@ from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import local
 from steersman_common.volumes.room import NoRoomError
 from tests.integration.volumes.conftest import MIB, Disk, free, small_disk
+from tests.support.oldvolumes import give_sparse_image
 from tests.support.patience import wait_until
 
-SIZES = {"local": "", "local-path": local.WATCHED, "reserved": local.RESERVED, "shared": "", "block": local.RESERVED}
+# A "sparse" volume is one of the default class that is an ext4 image already.
+SIZES = {
+    "local": "",
+    "sparse": "",
+    "local-path": local.WATCHED,
+    "reserved": local.RESERVED,
+    "shared": "",
+    "block": local.RESERVED,
+}
 FILE_CLASSES = ("local", "local-path", "reserved", "shared")
 
 
@@ -37,6 +46,8 @@ def use_of(disk: Disk, class_name: str, name: str = "pvc-1", size: str = "16Mi",
         "volumeMode": "Block" if class_name == "block" else "Filesystem",
     }
     volume = PersistentVolume.from_dict({"metadata": {"name": name, "annotations": annotations}, "spec": spec})
+    if class_name == "sparse":
+        give_sparse_image(volume)
     return VolumeUse(disk.user, "data", source, volume)
 
 
@@ -76,15 +87,13 @@ def clone_of(disk: Disk, original: VolumeUse, class_name: str, size: str) -> Vol
 
 @pytest.mark.sample(4)
 @pytest.mark.parametrize("target", FILE_CLASSES)
-@pytest.mark.parametrize("source", FILE_CLASSES)
+@pytest.mark.parametrize("source", [*FILE_CLASSES, "sparse"])
 def test_a_clone_has_the_data_in_the_layout_of_its_class(disk: Disk, source: str, target: str) -> None:
     parent, original = small_disk(disk, 200), use_of(disk, source)
     rows_of(disk, original).write_text("rows")
     os.chown(rows_of(disk, original), 70, 71)
     clone = clone_of(disk, original, target, "32Mi")
-    assert state_of(disk, clone) == health.VolumeState(
-        local.IMAGE if target in ("local", "reserved") else local.DIRECTORY, "32Mi"
-    )
+    assert state_of(disk, clone) == health.VolumeState(local.IMAGE if target == "reserved" else local.DIRECTORY, "32Mi")
     if target == "reserved":
         assert not diskimage.unallocated(diskimage.image_at(provisioned.path_of(clone.volume)))
     rows = rows_of(disk, clone)
@@ -96,13 +105,13 @@ def test_a_clone_that_exceeds_its_size_limit_leaves_nothing(disk: Disk) -> None:
     parent, original = small_disk(disk, 200), use_of(disk, "local-path")
     rows_of(disk, original).write_bytes(b"x" * 40 * MIB)
     with pytest.raises(NoRoomError, match="do not fit into 16Mi"):
-        clone_of(disk, original, "local", "16Mi")
+        clone_of(disk, original, "reserved", "16Mi")
     assert [path.name for path in parent.iterdir()] == ["pvc-1"]
 
 
 def test_a_disk_image_on_shared_storage_gives_no_pod_an_empty_directory_and_can_be_cloned(disk: Disk) -> None:
     small_disk(disk, 200)
-    rows = rows_of(disk, use_of(disk, "local"))
+    rows = rows_of(disk, use_of(disk, "sparse"))
     rows.write_text("rows")
     mounts.unmount(rows.parent)
     broken = use_of(disk, "shared", **{local.LAYOUT: local.IMAGE})
@@ -133,7 +142,7 @@ def test_an_expansion_that_the_disk_cannot_provide_leaves_the_volume_usable(
 
 
 def test_a_volume_is_mounted_although_resize2fs_fails(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
-    rows = rows_of(disk, use_of(disk, "local"))
+    rows = rows_of(disk, use_of(disk, "sparse"))
     rows.write_text("rows")
     mounts.unmount(rows.parent)
     (disk.folder / "resize2fs").symlink_to(shutil.which("false"))
@@ -145,14 +154,13 @@ def test_a_volume_is_mounted_although_resize2fs_fails(disk: Disk, monkeypatch: p
 def test_an_image_is_not_expanded_beyond_its_group_descriptors_but_can_be_cloned(disk: Disk) -> None:
     """resize2fs 1.47.0 fails on this, and damages the file system."""
     small_disk(disk, 64 << 10)  # takes memory only for what is written
-    rows = rows_of(disk, use_of(disk, "local"))
+    rows = rows_of(disk, use_of(disk, "sparse"))
     rows.write_text("rows")
     mounts.unmount(rows.parent)
     larger = use_of(disk, "local", size="40Gi")
     assert "clone it" in failed_expansion(disk, larger).message
     copy = rows_of(disk, clone_of(disk, larger, "local", "40Gi"))
     assert copy.read_text() == "rows"
-    assert free(copy.parent) > 39 << 30
 
 
 def test_a_reserved_volume_that_an_earlier_version_expanded_beyond_its_disk_is_mounted(disk: Disk) -> None:

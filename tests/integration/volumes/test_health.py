@@ -55,7 +55,7 @@ def test_a_reinstalled_node_does_not_replace_data_until_the_loss_is_accepted(
     use.volume.metadata.annotations[local.LOSS_ACCEPTED] = "true"
     assert state_of(disk, use) is None
     disk.plugin.set_up(use)
-    assert state_of(disk, use) == health.VolumeState(local.IMAGE, "16Mi")
+    assert state_of(disk, use) == health.VolumeState(local.IMAGE if mode == "Block" else local.DIRECTORY, "16Mi")
 
 
 def test_a_directory_deleted_under_a_pod_needs_a_remount(disk: Disk) -> None:
@@ -105,9 +105,9 @@ def test_a_volume_of_an_earlier_version_is_recorded_and_keeps_its_size(disk: Dis
 @pytest.mark.parametrize("mode", [0o700, 0o755])
 def test_expansion_keeps_the_root_mode_and_reports_the_capacity_afterwards(disk: Disk, monkeypatch, mode: int) -> None:
     monkeypatch.setattr(ext4, "_may_grow_mounted", lambda: False)
-    place = disk.plugin.set_up(disk.use("16Mi"))
+    place = disk.plugin.set_up(disk.sparse_image("16Mi"))
     place.chmod(mode)
-    larger = disk.use("64Mi")
+    larger = disk.sparse_image("64Mi")
     larger.volume.metadata.annotations[local.ACTUAL_CAPACITY] = "16Mi"
     disk.plugin.refresh(larger)
     assert state_of(disk, larger).capacity == "16Mi"
@@ -118,13 +118,13 @@ def test_expansion_keeps_the_root_mode_and_reports_the_capacity_afterwards(disk:
 
 @pytest.mark.parametrize("mebibytes", [1, 100, 130, 2048, 50_000])
 def test_a_volume_has_its_size_and_an_inode_for_each_block(disk: Disk, mebibytes: int) -> None:
-    space = os.statvfs(disk.plugin.set_up(disk.use(f"{mebibytes}Mi")))
+    space = os.statvfs(disk.plugin.set_up(disk.sparse_image(f"{mebibytes}Mi")))
     assert space.f_bavail * space.f_frsize >= mebibytes * MIB
     assert space.f_ffree >= mebibytes * MIB // 4096
 
 
 def test_a_small_volume_stays_writable_on_a_full_disk(disk: Disk) -> None:
-    parent, use = small_disk(disk, 64), disk.use("16Mi")
+    parent, use = small_disk(disk, 64), disk.sparse_image("16Mi")
     place = disk.plugin.set_up(use)
     fill(parent / "hog")
     with (place / "rows").open("wb") as rows:
@@ -181,7 +181,7 @@ def failed_volume(
 ) -> Iterator[FailedVolume]:
     monkeypatch.setattr(ext4, "FAILED_OPTIONS", request.param)
     hog = small_disk(disk, 64) / "hog"
-    use = disk.use("2Gi")
+    use = disk.sparse_image("2Gi")
     place = disk.plugin.set_up(use)
     with (place / "row").open("w") as open_file:
         open_file.write("kept")

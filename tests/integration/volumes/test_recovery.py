@@ -74,7 +74,7 @@ def crash(disk: Disk, use: VolumeUse) -> Crashed:
 @pytest.fixture
 def crashed(disk: Disk) -> Crashed:
     small_disk(disk, 64)
-    return crash(disk, disk.use("2Gi"))
+    return crash(disk, disk.sparse_image("2Gi"))
 
 
 def start_pod(disk: Disk, use: VolumeUse) -> None:
@@ -173,7 +173,7 @@ def test_a_volume_that_a_container_still_mounts_is_mounted_again_on_a_full_disk(
 @pytest.mark.slow
 def test_a_reserved_volume_is_recovered_on_a_full_disk(disk: Disk) -> None:
     small_disk(disk, 64)
-    reserved = crash(disk, disk.use("16Mi"))
+    reserved = crash(disk, disk.sparse_image("16Mi"))
     diskimage.reserve(reserved.image)
     fill(reserved.hog)
     assert rows_in(disk.plugin.set_up(reserved.use)) == ROWS
@@ -233,7 +233,7 @@ def test_a_btrfs_log_is_replayed_only_when_the_disk_has_space(disk: Disk) -> Non
 def test_the_manual_repairs_an_image_that_e2fsck_has_damaged_on_a_full_disk(disk: Disk, size: str) -> None:
     """Versions up to 0.8.0 ran this e2fsck. When a write fails, it can leave the superblock with a wrong checksum."""
     small_disk(disk, 64)
-    crashed = crash(disk, disk.use(size))
+    crashed = crash(disk, disk.sparse_image(size))
     fill(crashed.hog)
     subprocess.run(["e2fsck", "-p", crashed.image], capture_output=True, check=False)
     crashed.hog.unlink()

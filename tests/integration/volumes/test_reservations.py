@@ -21,6 +21,7 @@ from steersman_common.volumes import local
 from tests.integration.volumes.conftest import MIB, Disk, free
 from tests.integration.volumes.devices import host_on
 from tests.integration.volumes.trashhost import THRESHOLD, Host
+from tests.support.oldvolumes import give_sparse_image
 
 ROWS = random.Random(1).randbytes(12 * MIB)
 
@@ -38,6 +39,8 @@ def with_rows(host: Host, layout: str = "image", size: str = "32Mi", *, reserved
     volume = host.volume("original", layout, size)
     if not reserved:
         del volume.metadata.annotations[local.SIZE]
+        if layout == "image":
+            give_sparse_image(volume)
     write(host.file_in(volume), ROWS)
     return volume
 
@@ -91,7 +94,7 @@ def test_a_reserved_clone_shares_no_blocks_with_its_original(disk: Disk) -> None
 
 def test_a_clone_needs_no_space_unless_a_volume_is_reserved(disk: Disk) -> None:
     host = host_on(disk, "xfs")
-    original = with_rows(host, reserved=False)
+    original = with_rows(host, "directory", reserved=False)
     before = free(host.parent)
     clone_of(host, original, reserved=False)
     assert before - free(host.parent) < 4 * MIB
@@ -177,7 +180,7 @@ def test_a_reserved_volume_whose_data_does_not_fit_is_read_live(disk: Disk) -> N
 def test_a_clone_without_the_deleted_data_passes_e2fsck(disk: Disk) -> None:
     """The volume has several block groups, fragmented free space, and a deleted file that is still open."""
     host = host_on(disk, "ext4")
-    original = with_rows(host, size="256Mi", reserved=False)
+    original = with_rows(host, size="140Mi", reserved=False)
     directory = provisioned.path_of(original)
     run("mount", "-o", "remount,nodiscard", str(directory))
     for number in range(200):
@@ -188,7 +191,7 @@ def test_a_clone_without_the_deleted_data_passes_e2fsck(disk: Disk) -> None:
         (directory / str(number) / "rows").unlink()
     with (directory / "rows").open("rb"):
         (directory / "rows").unlink()
-        clone = clone_of(host, original, reserved=False)
+        clone = clone_of(host, original, reserved=True)
     image = diskimage.image_at(provisioned.path_of(clone))
     assert (
         imagedata.written_bytes(image)

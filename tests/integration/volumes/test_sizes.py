@@ -18,7 +18,7 @@ from node.volumes import diskimage, erasure, layouts, loopdevices, preparation, 
 from node.volumes.layouts import ext4, superblock
 from steersman._files import write_atomically
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.volumes.local import SIZE, WATCHED
+from steersman_common.volumes.local import RESERVED, SIZE
 from tests.integration.volumes.conftest import MIB, Disk, fill, free
 from tests.support.patience import wait_until
 
@@ -26,7 +26,7 @@ EXT4_IOC_SHUTDOWN, NOLOGFLUSH = 0x8004587D, 2  # stop a file system at once, wit
 
 
 def test_a_full_claim_is_full_alone_and_can_grow(disk: Disk) -> None:
-    use = disk.use("16Mi")
+    use = disk.sparse_image("16Mi")
     place = disk.plugin.set_up(use)
     assert list(place.iterdir()) == []
     assert 16 * MIB <= fill(place / "rows") < 32 * MIB
@@ -38,7 +38,7 @@ def test_a_full_claim_is_full_alone_and_can_grow(disk: Disk) -> None:
 
     (place / "rows").unlink()
     (place / "row").write_text("kept")
-    larger = disk.use("200Mi")
+    larger = disk.sparse_image("200Mi")
     disk.plugin.refresh(larger)
     if free(place) < 200 * MIB:  # without CAP_SYS_RESOURCE it waits for a pod that finds the device unused
         assert not ext4._may_grow_mounted()
@@ -48,14 +48,14 @@ def test_a_full_claim_is_full_alone_and_can_grow(disk: Disk) -> None:
 
 def test_a_mount_namespace_that_copied_the_mount_does_not_keep_it_from_growing(disk: Disk, monkeypatch) -> None:
     monkeypatch.setattr(ext4, "_may_grow_mounted", lambda: False)
-    disk.plugin.set_up(disk.use("16Mi"))
+    disk.plugin.set_up(disk.sparse_image("16Mi"))
     with subprocess.Popen(["unshare", "--mount", "sh", "-c", "echo; cat"], stdin=PIPE, stdout=PIPE) as stranger:
         assert stranger.stdout.readline() == b"\n"
-        wait_until(lambda: free(disk.plugin.set_up(disk.use("64Mi"))) >= 64 * MIB, "it has grown")
+        wait_until(lambda: free(disk.plugin.set_up(disk.sparse_image("64Mi"))) >= 64 * MIB, "it has grown")
 
 
 def test_data_is_there_after_a_boot_and_goes_with_its_volume(disk: Disk) -> None:
-    use = disk.use("16Mi")
+    use = disk.sparse_image("16Mi")
     place = disk.plugin.set_up(use)
     (place / "row").write_text("kept")
     mounts.unmount(place)
@@ -98,11 +98,11 @@ def test_a_crashed_file_system_is_recovered_with_its_synced_data(disk: Disk, tmp
 
 
 @pytest.mark.parametrize("name", ["pvc-1", "clone"])
-@pytest.mark.parametrize("size", ["", WATCHED])
+@pytest.mark.parametrize("size", ["", RESERVED])
 def test_a_new_volume_or_clone_survives_a_power_cut(disk: Disk, size: str, name: str) -> None:
     """A copy of the host's disk lacks the cached writes, as the disk does after a power cut."""
     host, after_cut, volumes = disk.folder / "host.img", disk.folder / "cut.img", disk.folder / "volumes"
-    run("mkfs.ext4", "-q", "-b", "4096", str(host), "100M")
+    run("mkfs.ext4", "-q", "-b", "4096", str(host), "160M")
     volumes.mkdir()
     run("mount", "-o", "loop", str(host), str(volumes))
     volume = disk.use("16Mi").volume
@@ -112,6 +112,7 @@ def test_a_new_volume_or_clone_survives_a_power_cut(disk: Disk, size: str, name:
     write_atomically(place / "row", "committed", durable=True)
     if name == "clone":
         volume = disk.copy_of(place, name, "16Mi")
+        volume.metadata.annotations[SIZE] = size
         disk.clone(volume)
     run("cp", str(host), str(after_cut))
     mounts.unmount(place)
@@ -122,7 +123,7 @@ def test_a_new_volume_or_clone_survives_a_power_cut(disk: Disk, size: str, name:
 
 def test_an_image_is_used_although_its_note_is_empty(disk: Disk) -> None:
     """A power cut may leave it so, between making the image and its first mount."""
-    use = disk.use("16Mi")
+    use = disk.sparse_image("16Mi")
     place = disk.plugin.set_up(use)
     mounts.unmount(place)
     place.rmdir()
@@ -131,7 +132,7 @@ def test_an_image_is_used_although_its_note_is_empty(disk: Disk) -> None:
 
 
 def test_a_volume_that_a_killed_agent_had_just_mounted_is_finished(disk: Disk) -> None:
-    use = disk.use("16Mi")
+    use = disk.sparse_image("16Mi")
     place = disk.plugin.set_up(use)
     place.chmod(0o755)  # as mkfs leaves it
     (place / "lost+found").mkdir()
@@ -141,7 +142,7 @@ def test_a_volume_that_a_killed_agent_had_just_mounted_is_finished(disk: Disk) -
 
 
 def test_a_copy_holds_what_its_original_held_while_that_is_written_on(disk: Disk) -> None:
-    use = disk.use("16Mi")
+    use = disk.sparse_image("16Mi")
     place = disk.plugin.set_up(use)
     rows = place / "rows"
     counting = (
@@ -172,7 +173,7 @@ def test_a_copy_holds_what_its_original_held_while_that_is_written_on(disk: Disk
 
 
 def test_a_mount_that_somebody_still_has_gets_no_second_device(disk: Disk) -> None:
-    use = disk.use("16Mi")
+    use = disk.sparse_image("16Mi")
     place = disk.plugin.set_up(use)
     with (place / "row").open("w") as held:  # as a container that ends slowly
         mounts.unmount(place)
@@ -222,11 +223,11 @@ def test_a_block_volume_that_is_used_again_keeps_a_device_that_was_about_to_be_f
     assert run("losetup", "--noheadings", "--output", "AUTOCLEAR,BACK-FILE", str(device)).split() == ["0", str(image)]
 
 
-def test_directories_of_before_images_go_on(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_default_volume_is_a_directory_whose_size_is_measured(disk: Disk) -> None:
     use = disk.use("64Ki")
-    with monkeypatch.context() as patched:
-        patched.setattr(loopdevices, "unsupported_reason", lambda: "no loop devices")
-        place = disk.plugin.set_up(use)
+    place = disk.plugin.set_up(use)
+    assert list(place.parent.iterdir()) == [place]
+    assert not place.is_mount()
     (place / "row").write_bytes(b"x" * 100_000)
     assert disk.plugin.set_up(use) == place
     found = disk.plugin.measure(use, place)
@@ -235,11 +236,13 @@ def test_directories_of_before_images_go_on(disk: Disk, monkeypatch: pytest.Monk
     assert found.used >= 100_000
 
 
-def test_a_class_may_ask_for_a_plain_directory(disk: Disk) -> None:
-    use = disk.use("64Ki")
-    assert use.volume is not None
-    use.volume.metadata.annotations[SIZE] = WATCHED
-    assert not disk.plugin.set_up(use).is_mount()
+def test_a_reserved_volume_is_refused_without_loop_devices(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(loopdevices, "unsupported_reason", lambda: "no loop devices")
+    use = disk.use("16Mi")
+    use.volume.metadata.annotations[SIZE] = RESERVED
+    with pytest.raises(ConfigError, match=r"`size: reserved`.*no loop devices"):
+        disk.plugin.set_up(use)
+    assert not provisioned.has_data(use.volume, disk.notes)
 
 
 def test_a_device_that_a_person_names_gets_a_file_system_once(disk: Disk) -> None:

@@ -26,7 +26,7 @@ from node.volumes.transfer import export, volumecopy
 from steersman.types import Node, Pod
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.listing import compare
-from steersman_common.volumes.local import LAYOUT
+from steersman_common.volumes.local import LAYOUT, RESERVED, SIZE
 from steersman_common.volumes.room import Space
 from steersman_storage.volumes.orphaned import affinity
 from tests.integration.volumes.transfers import Frame, Peer, Start, TransferHost
@@ -75,7 +75,9 @@ def shell(directory: Path, script: str) -> str:
 
 @pytest.mark.parametrize("watched", [False, True], ids=["image to directory", "directory to image"])
 async def test_owners_modes_links_attributes_and_holes_survive(host: TransferHost, watched: bool) -> None:
-    source, target = host.document(1, watched=watched), host.document(2, watched=not watched)
+    source, target = host.document(1, watched=watched), host.document(2)
+    if watched:
+        target["metadata"]["annotations"][SIZE] = RESERVED
     original = host.mount(source)
     shell(original, FILL)
     capability = bytes.fromhex("0100000200040000" + "00" * 12)
@@ -145,7 +147,9 @@ async def test_the_copy_that_an_interrupted_move_leaves_is_listed_as_orphaned(ho
 async def test_an_archive_that_does_not_fit_leaves_no_volume(host: TransferHost) -> None:
     source = host.document(1, watched=True)
     shell(host.mount(source), "head -c 24M /dev/urandom >rows")
-    assert "does not fit" in await host.restore(host.document(2), await host.export(source))
+    target = host.document(2)
+    target["metadata"]["annotations"][SIZE] = RESERVED
+    assert "does not fit" in await host.restore(target, await host.export(source))
     assert [path.name for path in host.parent.iterdir()] == [source["metadata"]["name"]]
 
 
@@ -273,7 +277,8 @@ async def test_replaced_data_is_kept_and_reported_until_it_is_in_the_trash(host:
 async def test_a_swap_that_stops_halfway_keeps_the_old_data_and_starts_no_pod(
     host: TransferHost, monkeypatch: pytest.MonkeyPatch, layout: str, renames: int
 ) -> None:
-    document = host.document(1, watched=layout != "image")
+    document = host.document(1)
+    document["metadata"]["annotations"][SIZE] = RESERVED if layout == "image" else ""
     path = host.mount(document)
     archive = await host.export(document)
     (path / "rows").write_text("newer")

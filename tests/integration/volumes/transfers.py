@@ -11,12 +11,14 @@ from unittest.mock import Mock
 
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import preparation
+from node.volumes import preparation, provisioned
 from node.volumes.room import Room
 from node.volumes.transfer.streams import VolumeStreams
 from steersman.clock import ManualClock
 from steersman.v1 import streams_pb2 as pb
+from steersman_common.volumes.failover import REPLICATED
 from steersman_common.volumes.local import PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
+from tests.support.oldvolumes import give_sparse_image
 
 Frame, Start = pb.StreamFrame, pb.VolumesStart
 
@@ -50,7 +52,13 @@ class TransferHost:
         return {"metadata": {"name": name, "annotations": annotations}, "spec": spec}
 
     def mount(self, document: dict[str, Any]) -> Path:
-        return preparation.prepare(PersistentVolume.from_dict(document), self.notes)
+        """A volume of the default class starts as a sparse image."""
+        volume = PersistentVolume.from_dict(document)
+        is_new = not provisioned.expected_layout(volume, self.notes)
+        is_default = not volume.metadata.annotations.keys() & {SIZE, REPLICATED} and not provisioned.is_block(volume)
+        if is_new and is_default and not provisioned.disk_problem(volume, self.notes):
+            give_sparse_image(volume)
+        return preparation.prepare(volume, self.notes)
 
     async def call(self, mode: Start.Mode, document: dict[str, Any], *frames: Frame, **options: Any) -> list[Frame]:
         peer = Peer(list(frames))

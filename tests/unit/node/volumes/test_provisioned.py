@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import erasure, loopdevices, preparation, quota
+from node.volumes import erasure, preparation, quota
 from node.volumes.hostpath import HostPathPlugin
 from node.volumes.plugin import VolumeUse
 from node.volumes.provisioner import ProvisionedVolumes
@@ -41,7 +41,6 @@ def made_for_a_claim(path: Path, policy: str = "Delete", **annotations: str) -> 
 
 @pytest.fixture(autouse=True)
 def _only_directories(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(loopdevices, "unsupported_reason", lambda: "no loop devices")
     monkeypatch.setattr(quota, "available", lambda _: False)
 
 
