@@ -384,6 +384,14 @@ _SUITES = (
         needs=("root", "postgresql"),
     ),
     Suite(
+        "full-disk-histories",
+        Tier.SOAK,
+        "Generated histories of writers on disks that fill",
+        ("tests/e2e/volumes/test_data_histories.py",),
+        {"DATA_STEPS": "180", "DATA_SEED": SEED, "DATA_THEMES": "uploads|runaway|old-images|large-disks"},
+        needs=("root", "postgresql"),
+    ),
+    Suite(
         "ageing",
         Tier.SOAK,
         "A lab through suspends, clock jumps, reboots and renewals",
@@ -438,6 +446,7 @@ _SUITES = (
             "tests/integration/installer",
             "tests/integration/test_interrupted_ca_rotation.py",
             "tests/e2e/volumes/test_interrupted_move.py",
+            "tests/e2e/volumes/test_killed_moves.py",
             *_marked("interruptions"),
         ),
         {"INTERRUPTIONS": "all", "NODE_FAILURES": "all"},

@@ -250,5 +250,5 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     "tests/world/": ("integration/world",),
     "tests/e2e/cluster/loopaudit/": ("e2e/cluster/test_agent_loop.py",),
     "tests/e2e/cluster/ageing/": ("e2e/cluster/test_ageing.py",),
-    "tests/e2e/datahistories/": ("e2e/volumes/test_data_histories.py",),
+    "tests/e2e/datahistories/": ("e2e/volumes/test_data_histories.py", "e2e/volumes/test_killed_moves.py"),
 }

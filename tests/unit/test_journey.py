@@ -229,6 +229,25 @@ def test_a_routes_alert_needs_a_request_that_has_just_failed(started, harms):
     assert kinds(journey(disruption(Kind.STOPPED, "site"), requests=requests, notices=[alert])) == harms
 
 
+@pytest.mark.parametrize(
+    ("subject", "fields", "harms"),
+    [
+        ("node/a", {"alert": "SteersmanNodeDiskFillingUp"}, []),
+        ("pvc/runaway", {"alert": "KubePersistentVolumeFillingUp", "namespace": "uploads"}, []),
+        ("node/c", {"alert": "SteersmanNodeDiskFillingUp"}, ["message without a problem"]),
+        ("node/a", {"alert": "KubeNodeNotReady"}, ["message without a problem"]),
+    ],
+)
+def test_a_runaway_writer_explains_only_the_alerts_of_its_disk_and_its_namespace(subject, fields, harms):
+    assert kinds(journey(disruption(Kind.RUNAWAY, seconds=100), notices=[notice(150, subject, **fields)])) == harms
+
+
+def test_a_runaway_writer_excuses_no_failed_request():
+    assert kinds(journey(disruption(Kind.RUNAWAY, seconds=100), requests=[failure("ledger", 150)])) == [
+        "failed request"
+    ]
+
+
 def test_an_alert_owes_its_closing_message_unless_prometheus_was_down():
     assert messages.unresolved(journey(notices=[notice(180)]), 900)
     assert not messages.unresolved(journey(disruption(Kind.DOWN, "c", 200), notices=[notice(180)]), 900)

@@ -11,6 +11,7 @@ SAFE_PARENT = f"{local.DEFAULT_PARENT}/safe"
 RESERVED, SAFE, SHARED, HAND_MADE = "reserved", "safe", "shared", "hand-made"
 REPLICATED = "replicated"
 REPLICATED_RESERVED = "replicated-reserved"
+OLD_IMAGE = "old-image"  # a claim of the default class, with the sparse image that 0.9.0 gave it
 WITH_FAILOVER = (REPLICATED, REPLICATED_RESERVED)
 
 
@@ -21,6 +22,7 @@ class Kind(NamedTuple):
 
 KINDS = {
     "local": Kind("local"),
+    OLD_IMAGE: Kind("local"),
     "directory": Kind("local-path"),
     "block": Kind("local", "Block"),
     RESERVED: Kind(RESERVED),

@@ -66,6 +66,10 @@ class SmallDiskLab:
     def _init_process(self, node: str) -> int:
         return hosts.first_process(self.lab.topology, self.lab.topology.host(node))
 
+    def seen_by_node(self, node: str, path: str) -> Path:
+        """Where the test finds a path of a running node, with that node's mounts."""
+        return Path(f"/proc/{self._init_process(node)}/root{path}")
+
     @contextmanager
     def nearly_full(self, spare_bytes: int = FILE_BYTES) -> Iterator[None]:
         """Leave just enough space for the trash to stay."""

@@ -104,6 +104,11 @@ def of_directory(directory: Path) -> str:
     return _of_files(rows, sizes)
 
 
+def has_ext4(image: Path) -> bool:
+    with image.open("rb") as file:
+        return os.pread(file.fileno(), len(EXT4_MAGIC), EXT4_MAGIC_OFFSET) == EXT4_MAGIC
+
+
 def of_image(image: Path) -> str:
     """The contents of a disk image that is not mounted."""
     return _of_image(image, image.stat().st_ctime_ns)
@@ -118,10 +123,9 @@ def _of_image(image: Path, _changed_at: int) -> str:
         with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
             btrfsimages.extract(image, ("rows", "more"), Path(directory))
             return of_directory(Path(directory))
-    with image.open("rb") as file:
-        start = file.read(FILE_BYTES)
-    if not start.startswith(EXT4_MAGIC, EXT4_MAGIC_OFFSET):
-        return of_rows(start)
+    if not has_ext4(image):
+        with image.open("rb") as file:
+            return of_rows(file.read(FILE_BYTES))
     entries = [line.split(b"/") for line in debugfs("ls -p /more").split()]  # /inode/mode/user/group/name/size/
     return _of_files(debugfs("cat /rows"), [int(entry[6]) for entry in entries if entry[6] and entry[1] != b"0"])
 

@@ -44,6 +44,7 @@ class Copy(NamedTuple):
     source: Path | None = None
     is_image: bool = False
     is_btrfs: bool = False
+    has_ext4: bool = False
     is_sparse: bool = True
     is_hand_made: bool = False
     is_retained: bool = False
@@ -55,6 +56,11 @@ class Copy(NamedTuple):
     @property
     def place(self) -> tuple[str, str]:
         return self.node, f"{self.parent}/{self.directory}"
+
+    @property
+    def is_old_image(self) -> bool:
+        """Whether it is a sparse ext4 image of the default class."""
+        return self.is_image and self.is_sparse and self.has_ext4 and self.storage_class == "local"
 
     def broken_promise(self) -> str:
         """How a claim's volume differs from what the claim's class promises; "" if it does not."""
@@ -128,6 +134,7 @@ def read_volumes(node: str, parent: str, stored: Path, live: Path | None) -> Ite
             source=live / name if is_mounted else image,
             is_image=True,
             is_btrfs=btrfsimages.is_btrfs(image),
+            has_ext4=contents.has_ext4(image),
             is_sparse=status.st_blocks * 512 < status.st_size,
         )
 

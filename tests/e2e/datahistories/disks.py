@@ -5,6 +5,7 @@ The test keeps every disk mounted for itself, so it can read a disk whose node i
 
 from __future__ import annotations
 
+import errno
 import os
 import shutil
 import subprocess
@@ -20,7 +21,9 @@ from node.volumes import loopdevices
 from steersman_common.volumes.local import DEFAULT_PARENT
 
 DISK_MIB, DISK_INODES = 400, 24_000
-LARGE_DISK_MIB = 1600  # for replicated volumes, which may reserve several times their capacity
+# For replicated volumes, which may reserve several times their capacity. Above 800 MiB, ext4 also keeps its full 4,096
+# blocks for itself, and counts them as free, as on a real disk.
+LARGE_DISK_MIB = 1600
 FULL_SHARE = 0.955  # of its bytes or inodes. Less than 18 MiB are then free, so writes are about to fail
 LONGEST_STALL_S = 150
 # Only for setting up situations. No invariant may use it.
@@ -125,6 +128,21 @@ class Disk:
             while True:
                 file.write(bytes(4096))
         assert not os.statvfs(self.directory).f_bavail
+
+    def take(self, size: int) -> bool:
+        """Add this many bytes to the other files, or all that are free. Returns False if the disk is then full."""
+        self.is_crowded = True
+        try:
+            (self.directory / "other-files").mkdir(exist_ok=True)
+            with (self.directory / "other-files" / "growing").open("ab") as file:
+                os.posix_fallocate(file.fileno(), file.tell(), max(1, size))  # ext4 keeps what it got before a failure
+        except OSError as error:
+            if error.errno != errno.ENOSPC:
+                raise
+            return False
+        finally:
+            self._measure()
+        return True
 
     def crowd(self, spare_bytes: int = LARGE_DISK_MIB << 20, spare_inodes: int = DISK_INODES) -> None:
         """Add other files until only this much is spare."""

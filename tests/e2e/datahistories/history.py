@@ -13,7 +13,7 @@ import re
 import shlex
 import signal
 import time
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
@@ -33,6 +33,7 @@ from tests.e2e.datahistories.world import World
 from tests.interruptions import Result, run
 from tests.support.patience import PATIENCE_S
 
+LARGE_DISKS = "large-disks"  # a theme without actions: the disks have room for replicated volumes
 KILL_CHANCE = 0.15
 URGENCY = 6  # how much more likely an action is while the situation calls for it
 ROOMY_BYTES = 112 << 20  # with this much spare space, no command may fail for lack of it
@@ -112,7 +113,7 @@ class History:
         cluster.lab.apply(*classes.storage_classes())
         if themes.get("classes"):
             self.kinds += ["block", classes.RESERVED, classes.SAFE, classes.HAND_MADE]
-        if themes.get("failover"):
+        if themes.get("failover") or themes.get(LARGE_DISKS):
             self.kinds += [classes.REPLICATED] * 2
         if cluster.lab.topology.storage:
             self.kinds += [classes.SHARED] * 2
@@ -189,6 +190,13 @@ class History:
         key = self.choose(map(self.claim_of, copies))
         copies = sorted((copy for copy in copies if self.claim_of(copy) == key), key=lambda copy: copy.contents)
         return self.random.choice(copies) if copies else None
+
+    def least_tried(self, title: str, choices: Sequence[str], number: int = 1) -> list[str]:
+        """Choose what the run's histories have tried least, so that a short run misses none. The report has the counts."""
+        tried = self._report.outcomes[title]
+        chosen = sorted(self.random.sample(choices, len(choices)), key=lambda choice: tried[choice])[:number]
+        tried.update(chosen)
+        return chosen
 
     def kill_point(self, writes: int) -> int:
         return self.random.randint(1, writes) if writes and self.chance(KILL_CHANCE) else 0

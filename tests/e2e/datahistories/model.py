@@ -45,7 +45,7 @@ RESTORES = re.compile(r"steer (backup restore|node recover)")
 
 @dataclass
 class Report:
-    """The results of all histories. `outcomes` shows whether the commands did more than refuse."""
+    """The results of all histories. `outcomes` shows whether the commands did more than refuse, and what was tried."""
 
     steps: int = 0
     outcomes: dict[str, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))

@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import signal
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from random import Random
 
@@ -22,6 +24,7 @@ from steersman_common.volumes.local import DEFAULT_PARENT, SHARED_PATH
 from steersman_storage import nodepages
 from tests.e2e.cluster.ageing.events import DAY, Events, faketime, set_clock
 from tests.e2e.datahistories.cluster import SmallDiskLab
+from tests.e2e.datahistories.disks import Disk
 from tests.e2e.raised import eventually
 
 WORKSTATION = "the workstation"
@@ -116,6 +119,27 @@ class World(Events):
         return host.name
 
     # --- the control plane ---
+
+    @contextmanager
+    def member_on(self, disk: Disk) -> Iterator[None]:
+        """The member keeps its data on a node's disk during the block, as on a host that is both."""
+        (member,) = self.topology.controls
+        state = self.topology.host_directory(member) / "state"
+        shared = disk.directory / "member"
+        hosts.kill(self.topology, member)
+        subprocess.run(["cp", "--archive", state, shared], check=True)
+        subprocess.run(["mount", "--bind", shared, state], check=True)
+        try:
+            self._boot(member)
+            self.settle()
+            yield
+        finally:
+            hosts.kill(self.topology, member)
+            subprocess.run(["umount", "--lazy", state], check=True)
+            shutil.rmtree(state)
+            subprocess.run(["mv", shared, state], check=True)
+        self._boot(member)
+        self.settle()
 
     def restore_state(self, snapshot: Path) -> None:
         (member,) = self.topology.controls

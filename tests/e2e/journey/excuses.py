@@ -12,8 +12,9 @@ A disruption excuses only the applications that had a pod on its host:
 - Requests wait while the site wakes up, and while the notes are redeployed. They may fail only if a disruption of a host
   delays that start, or if the machine is so slow that it outlasts the wait.
 
-A silent host, stopped members, a release and a burst excuse nothing. But the first two delay a recovery that is due, and a
-node that hears no member keeps routing to the pods that it last heard of, as it would with kube-proxy.
+A silent host, stopped members, a release, a burst and a runaway writer excuse nothing. But the first two delay a
+recovery that is due, and a node that hears no member keeps routing to the pods that it last heard of, as it would with
+kube-proxy.
 
 Every time limit gets some slack, which grows with the measured slowness of the machine.
 Slack never excuses an untouched application.

@@ -14,7 +14,7 @@ from itertools import pairwise
 from typing import Final
 
 from tests.e2e.journey.excuses import slack
-from tests.e2e.journey.record import APPLICATIONS, MONITORING, STANDBY, Disruption, Kind, Notice, Record
+from tests.e2e.journey.record import APPLICATIONS, MONITORING, STANDBY, UPLOADS, Disruption, Kind, Notice, Record
 from tests.e2e.timelines import Harm
 
 DELIVERY_S: Final = 15  # Alertmanager waits 10 seconds for further alerts
@@ -152,6 +152,8 @@ def _has_problem(record: Record, notice: Notice) -> bool:
             is_a_stopped_member = disruption.kind is Kind.NO_MEMBERS and notice.object.startswith("member/")
             if is_a_stopped_member or _is_about(notice, disruption):
                 return True
+        if disruption.overlaps(since, notice.started) and _concerns_writers(notice, disruption):
+            return True
     if notice.object in OF_THE_CLUSTER or notice.namespace == MONITORING_NAMESPACE:
         return any(record.of_monitoring(since, notice.started, server) for server in (MONITORING, STANDBY))
     if notice.object.startswith("job/") and _release_met_a_fault(record, notice.namespace, since, notice.started):
@@ -159,6 +161,13 @@ def _has_problem(record: Record, notice: Notice) -> bool:
     if notice.object.startswith("hpa/"):
         return bool(record.of_monitoring(since, notice.started))
     return _has_failed(record, notice.namespace, since, notice.started)
+
+
+def _concerns_writers(notice: Notice, disruption: Disruption) -> bool:
+    """Whether an alert is about writers without room, or about the disk that one has nearly filled."""
+    if notice.namespace == UPLOADS:
+        return disruption.kind in (Kind.FULL, Kind.RUNAWAY)
+    return disruption.kind is Kind.RUNAWAY and "Disk" in notice.alert and _is_about(notice, disruption)
 
 
 def _release_met_a_fault(record: Record, namespace: str, since: float, until: float) -> bool:

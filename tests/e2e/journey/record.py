@@ -13,6 +13,7 @@ SCALE_DOWN_S: Final = 45  # the autoscalers' stabilization window
 HOLD_S: Final = 30  # how long the proxies hold the requests of the site and the notes
 BAD_VERSION: Final = "bad"
 REPORTS: Final = "reports"  # the namespace of the CronJob
+UPLOADS: Final = "uploads"  # the namespace of the writers that some steps install
 MONITORING, STANDBY = "prometheus", "standby"  # among the placements
 
 
@@ -42,6 +43,7 @@ class Kind(StrEnum):
     DOWN = "down"  # a host is off, or has no network
     SILENT = "silent"  # a host cannot reach the other members, but serves
     FULL = "full disk"
+    RUNAWAY = "runaway writer"  # it nearly fills a host's disk, which must fail no request
     STALLED = "stalled disk"
     DRAINED = "drained"
     NO_MEMBERS = "no members"  # has no subject
@@ -111,7 +113,7 @@ class Reading(NamedTuple):
 
 
 class Loss(NamedTuple):
-    """A recovery or restore has stated that it lacks the writes between `since` and `until`."""
+    """A recovery or restore has stated in its result that it lacks the writes between `since` and `until`."""
 
     app: str
     since: float

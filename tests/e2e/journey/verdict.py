@@ -6,7 +6,8 @@ These are harms:
 - A visitor got the page of a bad release, or of one that was refused or rolled back.
 - An acknowledged row is missing, and no recovery has stated that loss. A row's time is that of its acknowledgement.
 - The messages break a rule of `messages.py`.
-- A step found one: a command failed on a healthy cluster, or what the manual promises did not happen in time.
+- A step found one: a stored file is lost, a command failed on a healthy cluster, or what the manual promises did not
+  happen in time.
 """
 
 from __future__ import annotations

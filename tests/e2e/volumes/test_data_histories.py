@@ -22,6 +22,11 @@ STEERSMAN_DATA_FULL=1 adds the themes that take longer or need PostgreSQL or Glu
   and the volume and the disks fill. Disks are replaced and stall, four recoveries follow each other, and the state is
   restored after a failback. The other actions also use replicated volumes.
 - `placement`: Volumes are moved, restored and recovered for pods with selectors, tolerations and affinities.
+- `uploads`: Applications write files without fsync, on each class and on a sparse image of 0.9.0. Their disk fills
+  slowly or at once, and is freed.
+- `runaway`: A writer outgrows its claim, on a disk with PostgreSQL, the member and trash.
+- `old-images`: Claims have sparse images of 0.9.0. Moves are killed, also those that turn an image into a directory.
+- `large-disks`: The disks have 1,600 MiB instead of 400, and the actions also use replicated volumes.
 - `operators`: A custom resource that has its primary in its status is deleted, and the deletion is undone.
 
 Nodes have the eviction thresholds of an installed host. A fault names its seed, and the run continues. Each further
@@ -35,22 +40,17 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 import time
-import traceback
 from itertools import count
 from pathlib import Path
 from random import Random
 
 import pytest
 
-from lab.restrictions import BACKUP_DIRECTORY
 from tests.e2e.datahistories import steps
-from tests.e2e.datahistories.cluster import SmallDiskLab
-from tests.e2e.datahistories.disks import DISK_MIB, LARGE_DISK_MIB, installed_thresholds
-from tests.e2e.datahistories.history import ACTIONS, History
+from tests.e2e.datahistories.history import ACTIONS, LARGE_DISKS
 from tests.e2e.datahistories.model import Report
-from tests.e2e.labs import raised
+from tests.e2e.datahistories.opening import SHARED, new_history
 from tests.support.patience import PATIENCE_S, TEST_S
 
 STEPS = int(os.environ.get("STEERSMAN_DATA_STEPS", "12"))
@@ -58,9 +58,6 @@ FIRST_SEED = int(os.environ.get("STEERSMAN_DATA_SEED", "1"))
 HISTORY_STEPS = 60
 MOST_ACTIONS = 2000  # of a history: the selected actions may all have nothing to do
 IS_FULL = os.environ.get("STEERSMAN_DATA_FULL") == "1"
-SHARED = "shared"  # a theme without actions: the lab has shared storage
-SAMPLE_IMAGES = ("frontend:v1", "frontend:v2", "store:v1")  # every backup would save them
-LAB_FLAGS = ("--offline", "--node-flag=--eviction-pressure-transition-period=1s")
 FULL_THEMES = {
     "classes",
     "database",
@@ -69,9 +66,13 @@ FULL_THEMES = {
     "full-disks",
     "hand-made",
     "levels",
+    "old-images",
     "operators",
     "placement",
+    "runaway",
     "schedules",
+    "uploads",
+    LARGE_DISKS,
     SHARED,
 }
 
@@ -85,34 +86,18 @@ def choose_themes(draw: Random) -> dict[str, float]:
     # A clock that jumps would start scheduled backups between the steps, and GlusterFS does not run with a fake one.
     for theme in draw.choice([["clocks"], ["clocks"], ["schedules", SHARED]]) if IS_FULL and factors["clocks"] else ():
         factors[theme] = 0
-    factors["failover"] = 0  # it has a suite of its own, because it needs larger disks and true clocks
+    factors["failover"] = factors[LARGE_DISKS] = 0  # they have their own suites: replicated volumes need true clocks
     return factors
 
 
 def run_history(seed: int, length: int, directory: Path, report: Report) -> None:
-    draw = Random(f"lab {seed}")
-    themes = choose_themes(draw)
-    eviction = installed_thresholds(has_images=draw.random() < 0.6)
-    print(f"=== STEERSMAN_DATA_SEED={seed}: {themes}, {eviction}", flush=True)
-    flags = [*LAB_FLAGS, eviction.flag, *(["--shared-storage"] if themes.get(SHARED) else [])]
-    with raised("j", 1, 2, directory, *flags, store="embedded") as lab:
-        lab.steer("image", "remove", *(f"registry.lab/guestbook/{image}" for image in SAMPLE_IMAGES))
-        repository = BACKUP_DIRECTORY / lab.topology.name if themes.get("schedules") else directory / "repository"
-        cluster = SmallDiskLab(lab, eviction, LARGE_DISK_MIB if themes.get("failover") else DISK_MIB)
-        user = History(cluster, directory, repository, seed, themes, report)
-        try:
-            steps.claims.reinstall(user)
-            if draw.random() < 0.7:
-                steps.backups.back_up(user)
-            for _ in range(MOST_ACTIONS):
-                if user.model.steps < length:
-                    user.act()
-        except Exception:  # the other histories may find other faults
-            user.model.require(False, f"the history cannot continue: {traceback.format_exc()}")
-        finally:
-            for disk in user.cluster.disks.values():
-                disk.destroy()
-            shutil.move(repository, directory / "last-repository")
+    with new_history(seed, choose_themes, directory, report) as user:
+        steps.claims.reinstall(user)
+        if user.chance(0.7):
+            steps.backups.back_up(user)
+        for _ in range(MOST_ACTIONS):
+            if user.model.steps < length:
+                user.act()
 
 
 @pytest.mark.timeout(TEST_S + STEPS * PATIENCE_S / 10)

@@ -14,12 +14,14 @@ from tests.e2e.datahistories.steps import (
     fulldisks,
     handmade,
     hosts,
+    killedmoves,
     operated,
     placement,
     powercuts,
     pruning,
     recoveries,
     volumes,
+    writers,
 )
 
 __all__ = [
@@ -36,10 +38,12 @@ __all__ = [
     "fulldisks",
     "handmade",
     "hosts",
+    "killedmoves",
     "operated",
     "placement",
     "powercuts",
     "pruning",
     "recoveries",
     "volumes",
+    "writers",
 ]

@@ -11,7 +11,7 @@ from steersman import quantity
 from steersman.document import Document
 from steersman_common.volumes.local import DEFAULT_PARENT
 from steersman_common.volumes.trash import ERASING, PERIOD, TRASHED
-from tests.e2e.datahistories import classes, database
+from tests.e2e.datahistories import classes, database, oldimages
 from tests.e2e.datahistories.cluster import VOLUMES
 from tests.e2e.datahistories.contents import EMPTY, GONE, NO_DATA, PLAIN, SHAPES, WAITING
 from tests.e2e.datahistories.copies import HAND_MADE_PREFIX, ORPHANED, Copy
@@ -40,17 +40,20 @@ def size_for(user: History, label: str) -> str:
     return database.CLAIM_SIZE if user.model.ledger.has_database(label) else "16Mi"
 
 
-def create(user: History, prefix: str, kind: str, size: str) -> str:
-    """Create an empty claim, and return its key."""
+def create(user: History, prefix: str, kind: str, size: str, node: str = "") -> str:
+    """Create an empty claim, and return its key. An old image needs a `node`, on which its first pod must run."""
     name = f"{prefix}-{user.model.steps}"
     if kind == classes.HAND_MADE:
-        node = user.choose_node(filter(user.cluster.is_reachable, user.cluster.disks))
+        node = node or user.choose_node(filter(user.cluster.is_reachable, user.cluster.disks))
         if node:
             directory = f"{HAND_MADE_PREFIX}{user.model.steps}"
             user.cluster.disks[node].path_of(f"{DEFAULT_PARENT}/{directory}").mkdir()
             return create_by_hand(user, name, Copy(node, directory, EMPTY))
         kind = "directory"
-    return _apply(user, classes.claim(name, kind, size), EMPTY)
+    key = _apply(user, classes.claim(name, kind, size), EMPTY)
+    if kind == classes.OLD_IMAGE:
+        oldimages.create(user.cluster.disks[node].directory, user.claim(key))
+    return key
 
 
 def create_by_hand(user: History, name: str, directory: Copy) -> str:
@@ -186,7 +189,7 @@ def overwrite(user: History, key: str, expected: Collection[str], *, stop: bool)
     )
     label = f"rows-{model.steps:03}-{PLAIN if is_plain else user.random.choice([*SHAPES])}"
     print(f"      writes {label}", flush=True)
-    long_path = user.chance(0.1) and not user.themes.get("failover")  # it stops a failover copy, as documented
+    long_path = user.chance(0.1) and classes.REPLICATED not in user.kinds  # it stops a failover copy, as documented
     found = user.cluster.replace_contents(key, label, long_path=long_path)
     model.require(found in expected, f"the pod found {found} instead of {' or '.join(sorted(expected))}")
     if found not in NO_DATA:
@@ -230,6 +233,14 @@ def add_claim(user: History) -> None:
     fill(user, create(user, kind, kind, "16Mi"))
 
 
+@action(1, "old-images", urgent_if=lambda user: not any(v.is_old_image for v in user.model.seen.volumes.values()))
+def add_old_image(user: History) -> None:
+    """The other actions then back it up, clone it, move it and delete it."""
+    if user.is_calm():
+        node = user.choose_node(user.cluster.disks)
+        fill(user, create(user, classes.OLD_IMAGE, classes.OLD_IMAGE, oldimages.CLAIM_SIZE, node), node)
+
+
 def _clone(user: History, source: str, kind: str, size: int) -> None:
     """The clone is made for its first pod. It is deleted if that pod does not start, so that it cannot appear later."""
     model, (namespace, name) = user.model, source.split("/")
@@ -269,15 +280,15 @@ def clone_into_class(user: History) -> None:
         _clone(user, source, user.random.choice([kind for kind in user.kinds if kind != classes.HAND_MADE]), size)
 
 
-def _request(user: History, key: str, size: int) -> int:
+def request(user: History, key: str, size: int, writes: int = 2) -> int:
     patch = json.dumps({"spec": {"resources": {"requests": {"storage": str(size)}}}})
-    return user.steer(f"patch {named(key)} -p '{patch}'", writes=2).status
+    return user.steer(f"patch {named(key)} -p '{patch}'", writes=writes).status
 
 
 @action(0.5)
 def resize(user: History) -> None:
     if key := user.choose(user.model.with_data()):
-        _request(user, key, _size(user, key) + (2 << 20))
+        request(user, key, _size(user, key) + (2 << 20))
 
 
 @action(0.7, "classes")
@@ -290,10 +301,10 @@ def resize_impossibly(user: History) -> None:
     sizes = [present // 2, 100 << 40]  # ext4 has no files of 100 TiB
     if model.seen.volumes[key].storage_class == classes.RESERVED:
         sizes += [2 * DISK_MIB << 20] * 2
-    _request(user, key, size := user.random.choice(sizes))
+    request(user, key, size := user.random.choice(sizes))
     fill(user, key)
     if _size(user, key) == size and user.chance(0.7):
-        _request(user, key, present + (2 << 20))
+        request(user, key, present + (2 << 20))
         fill(user, key)
     if _size(user, key) == size:
         volume = model.seen.volumes[key]

@@ -49,15 +49,19 @@ def can_run(user: History, key: str) -> bool:
 
 
 @contextmanager
-def writing(user: History, key: str) -> Iterator[tuple[str, database.Client]]:
+def writing(
+    user: History, key: str, node: str = "", *, is_evictable: bool = False
+) -> Iterator[tuple[str, database.Client]]:
     """Start PostgreSQL, and write rows during the block. Yields the claim's new label too. The pod keeps running."""
     model = user.model
     rows = model.ledger.rows(model.contents(key))
     model.begin(f"start PostgreSQL on {key}")
     sidecar = database.sidecar(user.directory, is_new=rows is None)
-    if user.themes.get("failover"):  # a full disk would evict any other pod, whatever its volume's class
+    if (
+        user.themes.get("failover") and not is_evictable
+    ):  # a full disk would evict any other pod, whatever its volume's class
         sidecar["priorityClassName"] = "system-node-critical"
-    assert user.cluster.start(key, sidecar=sidecar), "PostgreSQL does not start"
+    assert user.cluster.start(key, node=node, sidecar=sidecar), "PostgreSQL does not start"
     pod = user.client.get(Pod, *reversed(key.split("/")))
     with closing(database.Client(user.cluster.lab, pod.spec.node_name, pod.status.pod_ip)) as client:
         problem = database.compare(client.acknowledged, rows or ())

@@ -20,6 +20,7 @@ from tests.e2e.journey.steps import (
     problems,
     releases,
     traffic,
+    writers,
 )
 
 __all__ = [
@@ -34,4 +35,5 @@ __all__ = [
     "problems",
     "releases",
     "traffic",
+    "writers",
 ]

@@ -9,7 +9,6 @@ from typing import Final
 from steersman.clock import parse_time
 from steersman.document import Document
 from steersman.types import Node
-from steersman_common.nodes.recovery import RESTORE
 from tests.e2e.journey.applications import CLAIMS
 from tests.e2e.journey.excuses import FAILOVER_S
 from tests.e2e.journey.opening import KEPT_BACKUPS
@@ -112,23 +111,16 @@ def prune(owner: Owner) -> None:
 def recover(owner: Owner, node: str) -> str:
     """Record the losses that the command states, also if it recovers only some claims. Return its messages."""
     began = time.time()  # the data is gone by now, so no later write may be lost
-    plan = owner.attempt("node", "recover", node, "--dry-run", "-o", "json")
-    if not plan.stdout:
-        raise ChildProcessError(plan.stderr)
     done = owner.attempt("node", "recover", node, "--yes", "--timeout", "0", "-o", "json")
-    # Only the plan states the loss of a claim that an earlier leader has finished.
-    claims = [*_claims(plan.stdout), *_claims(done.stdout)]
-    restored = {claim["name"]: claim for claim in claims if claim["action"] == RESTORE}
+    result = json.loads(done.stdout or "{}")
+    stated = {claim["name"]: claim for claim in (*result.get("recovered", ()), *result.get("claims", ()))}
     for app, key in CLAIMS.items():
-        if stated := restored.get(key, {}).get("backupTime"):
-            owner.record.losses.append(Loss(app.name, parse_time(stated).timestamp(), began))
+        if (claim := stated.get(key, {})).get("lostSince"):
+            since, until = (parse_time(claim[field]).timestamp() for field in ("lostSince", "lostUntil"))
+            owner.record.losses.append(Loss(app.name, since, min(until, began)))
     if done.returncode:
         raise ChildProcessError(done.stderr)
     return done.stderr
-
-
-def _claims(recovery: str) -> list[Document]:
-    return json.loads(recovery or "{}").get("claims", [])
 
 
 def recover_dead(owner: Owner, node: str) -> str:

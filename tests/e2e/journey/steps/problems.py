@@ -37,7 +37,7 @@ INTERACTIVE: Final = ("attach", "debug", "edit", "exec", "port-forward", "ui")
 MAX_FOLLOWED: Final = 3
 
 
-def _apply(owner: Owner, namespace: str, *objects: Document) -> None:
+def create_namespace(owner: Owner, namespace: str, *objects: Document) -> None:
     def apply() -> None:
         for result in owner.client.apply([document("v1", "Namespace", namespace), *objects], namespace=namespace):
             if result.error:
@@ -46,7 +46,7 @@ def _apply(owner: Owner, namespace: str, *objects: Document) -> None:
     owner.insist("apply", apply)
 
 
-def _delete(owner: Owner, namespace: str) -> None:
+def delete_namespace(owner: Owner, namespace: str) -> None:
     owner.steer("delete", "namespace", namespace, "--ignore-not-found", "--wait=false")
 
     def is_gone() -> bool:
@@ -59,14 +59,16 @@ def _delete(owner: Owner, namespace: str) -> None:
 def failed_job(owner: Owner) -> None:
     """The Job stays until the other steps' faults are over."""
     name = f"export-{next(owner.journey.versions)}"
-    _apply(owner, EXPORTS, document("batch/v1", "Job", name, spec=applications.job_spec("false") | {"backoffLimit": 0}))
+    create_namespace(
+        owner, EXPORTS, document("batch/v1", "Job", name, spec=applications.job_spec("false") | {"backoffLimit": 0})
+    )
     owner.expect(
         "the Job has failed", lambda: owner.client.get("jobs", name, EXPORTS).get("status", {}).get("failed"), 15
     )
     with owner.disrupting(Kind.FAILED_JOB, EXPORTS) as disruption:
         owner.wait_for_message(disruption, 75)
         owner.expect("the hosts are well", lambda: not owner.record.of_hosts(time.time() - BOOT_S), 0)
-    _delete(owner, EXPORTS)
+    delete_namespace(owner, EXPORTS)
 
 
 def _team(script: str, query: str) -> list[Document]:
@@ -99,13 +101,13 @@ def _revenue(owner: Owner) -> str:
 @step(delay_s=0)
 def new_team(owner: Owner) -> None:
     """A team leaves, and another gets a namespace of the same name. It must see only its own metric."""
-    _apply(owner, TEAM, *_team(SECRET_METRIC, "max(revenue)"))
+    create_namespace(owner, TEAM, *_team(SECRET_METRIC, "max(revenue)"))
     owner.expect("the first team sees its metric", lambda: _revenue(owner) == str(REVENUE), DISCOVERY_S + METRIC_S)
-    _delete(owner, TEAM)
-    _apply(owner, TEAM, *_team(SECRET_METRIC.replace(str(REVENUE), "7"), "max(max_over_time(revenue[1h]))"))
+    delete_namespace(owner, TEAM)
+    create_namespace(owner, TEAM, *_team(SECRET_METRIC.replace(str(REVENUE), "7"), "max(max_over_time(revenue[1h]))"))
     if owner.expect("the second team sees a metric", lambda: _revenue(owner), DISCOVERY_S + METRIC_S) == str(REVENUE):
         owner.harm("leak", "a new namespace has read its predecessor's metric")
-    _delete(owner, TEAM)
+    delete_namespace(owner, TEAM)
 
 
 @step(delay_s=0)
