@@ -373,14 +373,6 @@ def _only_if_given(context: click.Context, option: click.Parameter, value: int) 
     help="File with an AdmissionConfiguration that sets PodSecurity defaults and exemptions.",
 )
 @click.option(
-    "--lab-node-path",
-    "lab_node_paths",
-    multiple=True,
-    envvar="STEERSMAN_LAB_NODE_PATHS",
-    hidden=True,
-    help="A path that each node of a lab has for itself. Other writable host paths get a warning.",
-)
-@click.option(
     "--autoscaler-sync-period",
     default="15s",
     show_default=True,

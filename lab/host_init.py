@@ -9,6 +9,7 @@ Description: {"hostname": …, "files": {path: text}, "tmpfs": [path, …], "bin
 "services": [{"name": …, "argv": […], "log": path, "env": {…}}, …]}. Without "hostname", it only supervises services.
 A service with "restrictions" runs without privileges: see `restrict`. The optional "disks" maps loop devices to paths.
 A service is restarted when the one that its "part_of" names exits. Its "volatile" files are deleted before each start.
+The optional "machine_mounts" names a file that gets the IDs of the mounts that the host has inherited.
 """
 
 from __future__ import annotations
@@ -60,6 +61,8 @@ def _check(result: int, subject: str) -> None:
 def prepare(description: dict[str, Any]) -> None:
     """Make the namespace look like a machine of its own."""
     mount("none", "/", flags=MS_REC | MS_PRIVATE)
+    with open("/proc/self/mountinfo", "rb") as table:
+        inherited = [line.split()[0] for line in table]
     socket.sethostname(description["hostname"])
     for path in description["tmpfs"]:
         os.makedirs(path, exist_ok=True)
@@ -81,6 +84,9 @@ def prepare(description: dict[str, Any]) -> None:
         with open(f"{OWN_FILES}/{number}", "w", encoding="utf-8") as file:
             file.write(text)
     cover(description["files"])
+    if "machine_mounts" in description:
+        with open(description["machine_mounts"], "wb") as record:
+            record.write(b"\n".join(inherited))
     # As under systemd, mounts propagate to and from pods and restricted services. The machine's mounts are no peers.
     mount("none", "/", flags=MS_REC | MS_SHARED)
 

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 import steersman_servers
-from lab import cgroups, etcd, frozendisks, gluster, host_init, imagedisk, monitoring, network, restrictions
+from lab import cgroups, etcd, frozendisks, gluster, host_init, hostpaths, imagedisk, monitoring, network, restrictions
 from lab.topology import (
     GRPC_PORT,
     PROFILES,
@@ -33,6 +33,7 @@ from lab.topology import (
 from lab.uplink import nodes
 from net.dns.resolvconf import DEFAULT_PATH, ResolvConf
 from node.checks import ports
+from node.volumes.labdisk import MACHINE_MOUNTS
 from steersman._files import write_atomically
 from steersman_cli.machine.invoker import PROXY_VARIABLES
 from steersman_common.volumes.room import BOOT_ID, LAB_MACHINE_BOOT_ID
@@ -48,22 +49,6 @@ EVICTION = {
     "imagefs.available<50Mi,imagefs.inodesFree<1000,pid.available<100",
     "STEERSMAN_EVICTION_PRESSURE_TRANSITION_PERIOD": "10s",
 }
-# The paths that each node has for itself. All others are the user's, and members warn when pods can write to them.
-NODE_PATHS = (
-    "/etc/hostname",
-    "/etc/hosts",
-    "/etc/resolv.conf",
-    "/etc/steersman",
-    "/proc",
-    "/run",
-    "/var/lib/containerd",
-    "/var/lib/kubelet",
-    "/var/lib/steersman",
-    "/var/log/containers",
-    "/var/log/pods",
-    "/var/log/steersman",
-    "/var/run",
-)
 CONTAINERD_CONFIG = """\
 version = 2
 root = "/var/lib/containerd"
@@ -158,7 +143,6 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
             *topology.control_flags,
             STEERSMAN_IN_LAB="1",  # a variable, which an older member ignores
             HOME=restrictions.DATA_DIRECTORY,
-            STEERSMAN_LAB_NODE_PATHS=" ".join(NODE_PATHS),  # a variable, which an older member ignores
         )
         if not restrictions.obstacle(topology.control_flags):
             control["restrictions"] = restrictions.for_member(PKI)
@@ -186,6 +170,7 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
             *topology.node_flags,
             STEERSMAN_LOOPBACK_BALANCER_CIDR=topology.routed_loopback,
             **EVICTION,
+            **{hostpaths.VARIABLE: f"/etc/steersman/{hostpaths.FILE}"},
             **({} if topology.offline else nodes.environment(topology)),
         ),
         *([service("shared", *gluster.CLIENT)] if topology.storage else []),
@@ -218,6 +203,7 @@ def _description(topology: Topology, host: Host, secrets: dict[str, str]) -> dic
         # Empty, so that the agent mounts its logs there even if the machine has pods of its own.
         "tmpfs": ["/run", *(["/var/log/pods", "/var/log/containers"] if host.role == "node" else [])],
         "binds": binds,
+        "machine_mounts": str(MACHINE_MOUNTS),
         "files": {
             "/etc/hosts": f"127.0.0.1 localhost\n{names}",
             "/etc/resolv.conf": _resolv_conf(topology),
@@ -244,6 +230,7 @@ def _configure(topology: Topology, host: Host, secrets: dict[str, str]) -> None:
     if host.role == "node":
         (etc / "containerd.toml").write_text(CONTAINERD_CONFIG)
         write_atomically(etc / Path(JOIN_TOKEN).name, secrets["join_token"] + "\n", 0o600)
+        hostpaths.configure(topology, host)
         if not topology.offline:
             nodes.configure(topology, etc)
     elif host.role == "registry":

@@ -21,6 +21,7 @@ from lab import (
     cluster,
     contexts,
     gluster,
+    hostpaths,
     hosts,
     monitoring,
     network,
@@ -144,6 +145,7 @@ def _create(name: str, settings: Settings, progress: Progress, restore: Path | N
         shutil.rmtree(topology.directory, ignore_errors=True)
         topology.directory.mkdir(parents=True, mode=0o711)
         cluster.save(topology)
+    hostpaths.save(topology, ())
     if restore:
         restoring.restore_members(topology, restore)
     else:
@@ -261,6 +263,8 @@ async def _wait_ready(topology: Topology, client: AsyncClient, progress: Progres
     status, images = await asyncio.gather(readiness.leader(topology, client), build_images)
     members = len(status.members)
     progress(f"{status.leader} is the leader of {members} member{'s' * (members != 1)}, term {status.term}")
+    if shared := await hostpaths.list_if_missing(topology, client):
+        progress(f"pods keep writing to these paths of this machine, as before the upgrade: {', '.join(shared)}")
     if added := await asyncio.to_thread(registry_images.push_missing, cluster.access(topology), images):
         progress(f"loaded {len(added)} example images into the cluster's registry")
     if topology.monitoring:

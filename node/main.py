@@ -239,6 +239,7 @@ def main() -> None:
 @click.option(
     "--loopback-balancer-cidr", envvar="STEERSMAN_LOOPBACK_BALANCER_CIDR", default="", hidden=True
 )  # for labs
+@click.option("--lab-shared-paths", envvar="STEERSMAN_LAB_SHARED_PATHS", type=click.Path(path_type=Path), hidden=True)
 @click.option("--log-level", default="INFO", show_default=True, help="Log level: DEBUG, INFO, WARNING or ERROR.")
 def run(
     *,
@@ -263,6 +264,7 @@ def run(
     kept_logs_size: int,
     allowed_unsafe_sysctls: tuple[str, ...],
     loopback_balancer_cidr: str,
+    lab_shared_paths: Path | None,
     log_level: str,
     **options: Any,
 ) -> None:
@@ -317,6 +319,7 @@ def run(
         loopback_balancer_cidr=loopback_balancer_cidr,
         proxy_mode=usable(proxy_mode),
         kept_logs_bytes=kept_logs_size,
+        lab_shared_paths=lab_shared_paths,
     )
     # Containers run as any user, and must be able to read the files created for them. Private files get an explicit
     # mode.

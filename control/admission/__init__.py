@@ -26,7 +26,6 @@ from control.admission import (
     holdannotations,
     imagequota,
     ingressannotations,
-    labpaths,
     limitranger,
     namespacelifecycle,
     noderestriction,
@@ -84,7 +83,6 @@ VALIDATING: Final[tuple[Step, ...]] = (
     podsecurity.admit,
     agentversions.validate,
     sysctls.validate,
-    labpaths.validate,
     podresize.validate,
     externalips.validate,
     ingressannotations.validate,
@@ -129,7 +127,6 @@ PLUGINS: Final[Mapping[str, tuple[Step, ...]]] = {
         holdannotations.validate,
         imagequota.validate,
         ingressannotations.validate,
-        labpaths.validate,
         proxysettings.validate,
         replicatedclaims.validate_claim,
         replicatedclaims.validate_pod,
@@ -177,9 +174,6 @@ RESOURCES_BY_STEP: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
     replicatedclaims.validate_claim: frozenset((_CLAIMS,)),
     replicatedclaims.validate_pod: frozenset((_PODS, *((plural, group) for group, plural in podsecurity.TEMPLATES))),
     sysctls.validate: frozenset((_PODS, *((plural, group) for group, plural in podsecurity.TEMPLATES))),
-    labpaths.validate: frozenset(
-        (_PODS, ("persistentvolumes", ""), *((plural, group) for group, plural in podsecurity.TEMPLATES))
-    ),
     podsecurity.admit: frozenset(
         (_PODS, ("namespaces", ""), *((plural, group) for group, plural in podsecurity.TEMPLATES))
     ),

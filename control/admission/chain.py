@@ -122,7 +122,6 @@ class Config:
     pod_security: PodSecurityConfig = field(default_factory=PodSecurityConfig)
     service_accounts: bool = False  # whether each pod needs an existing ServiceAccount and gets its token
     deny_external_ips: bool = False
-    lab_node_paths: tuple[str, ...] = ()  # in a lab, the paths that nodes do not share with the user's machine
     disabled: frozenset[str] = frozenset()  # names of plug-ins, see `control.admission.PLUGINS`
     enforce_owner_permissions: bool = False  # see `control.api.authorization.owners`
 

@@ -129,7 +129,6 @@ class MemberConfig:
     audit_log_maxbackup: int | None = None  # rotated files that are kept; 0: all; None: as the profile says
     audit_log_maxage: int | None = None  # days to keep rotated files; 0: forever; None: as the profile says
     admission_control_config_file: Path | None = None  # an AdmissionConfiguration
-    lab_node_paths: tuple[str, ...] = ()  # see `admission.Config`
     profile_name: str = DEFAULT
     apiserver: ApiServerConfig = field(default_factory=ApiServerConfig)
     in_lab: bool = False

@@ -154,7 +154,6 @@ class Parts:
             service_accounts=True,
             pod_security=startup.pod_security(config),
             deny_external_ips=config.profile.deny_external_ips or apiserver.deny_external_ips,
-            lab_node_paths=config.lab_node_paths,
             disabled=apiserver.disabled_admission,
             enforce_owner_permissions=apiserver.enforce_owner_permissions,
         )

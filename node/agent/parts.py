@@ -74,6 +74,7 @@ from node.volumes.failover.receiver import Receiver
 from node.volumes.failover.sender import Sender
 from node.volumes.health import VolumeMonitor
 from node.volumes.inventory import unreadable_directories, volumes_on_disk
+from node.volumes.labdisk import LabDisk
 from node.volumes.lineage import Stage
 from node.volumes.provisioned import path_of
 from node.volumes.provisioner import ProvisionedVolumes
@@ -200,6 +201,7 @@ class Parts:
             config.kubelet_dir,
             self.room.keep_free,
             self.reservations.obstacle,
+            LabDisk(config.data_dir, config.lab_shared_paths) if config.lab_shared_paths else None,
         )
         self.local_volumes = ProvisionedVolumes(
             assignments.volumes,
@@ -435,7 +437,7 @@ class Parts:
             stored=lambda parents: volumes_on_disk(self.volumes.notes, parents, self.trash.paths()),
             failover_copies=self.failover_receiver.on_disk,
             btrfs_obstacle=layouts.BtrfsImage.unsupported_reason,
-            hand_made=lambda: handmade.with_data(list(self.assignments.volumes.values())),
+            hand_made=lambda: handmade.with_data(list(self.assignments.volumes.values()), self.volumes.lab.find),
             unreadable=partial(unreadable_directories, self.volumes.notes),
         )
         self.pages = Pages(self.metrics, reader, sources)

@@ -37,6 +37,7 @@ class AgentConfig:
     loopback_balancer_cidr: str = ""  # see `HostNetwork`
     proxy_mode: str = "nftables"
     kept_logs_bytes: int = KEPT_LOGS_BYTES  # the budget for the logs of deleted pods; 0 keeps none
+    lab_shared_paths: Path | None = None  # see `LabDisk`; None on an installed host
 
     @property
     def logs_dir(self) -> Path:

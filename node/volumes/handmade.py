@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -26,10 +26,13 @@ log = logging.getLogger(__name__)
 REMOTE_FILE_SYSTEMS: Final = ("nfs", "cifs", "smb", "ceph", "fuse.glusterfs", "fuse.sshfs", "virtiofs", "9p", "vboxsf")
 
 
-def before_mount(pod: Pod, pod_volume: Volume, volumes: Sequence[PersistentVolume]) -> None:
+Find = Callable[[Path], Path]  # returns where a path's files are; in a lab, that can be elsewhere (`labdisk`)
+
+
+def before_mount(pod: Pod, pod_volume: Volume, volumes: Sequence[PersistentVolume], find: Find = Path) -> None:
     """Prepare the deleted or orphaned volumes whose data a pod is about to mount. Raises OSError."""
     for path in pathusers.chosen_paths(pod, pod_volume, volumes):
-        resolved = Path(os.path.realpath(path))
+        resolved = Path(os.path.realpath(find(Path(path))))
         data = next((place for place in (resolved, *resolved.parents) if inventory.is_volume_name(place.name)), None)
         if data is None:
             continue
@@ -50,13 +53,18 @@ def _take_over(data: Path, user_uid: str) -> None:
             layouts.at(data).mount()  # or the pod would get the empty mount point of an image
 
 
+def is_provisioned_data(path: Path) -> bool:
+    """Whether a path without symbolic links is in a provisioned volume, or in a deleted one."""
+    return any(inventory.is_volume_name(place.name) and _was_provisioned(place) for place in (path, *path.parents))
+
+
 def _was_provisioned(data: Path) -> bool:
     """Other provisioners name their directories alike. Shared volumes have no description, and a full disk drops it."""
     has_our_files = provisioned.description_of(data).exists() or layouts.unopened_at(data).kind == IMAGE
     return has_our_files or data.parent in (Path(DEFAULT_PARENT).resolve(), Path(SHARED_PATH))
 
 
-def with_data(volumes: Iterable[PersistentVolume]) -> list[str]:
+def with_data(volumes: Iterable[PersistentVolume], find: Find = Path) -> list[str]:
     """Return the names of the hand-made volumes that have data on this host's own disks."""
     remote = []
     for fields in mounts.table():
@@ -66,13 +74,16 @@ def with_data(volumes: Iterable[PersistentVolume]) -> list[str]:
     for volume in volumes:
         if is_local(volume) or not (path := pathusers.path_in(volume)):
             continue
-        if not any(Path(path).is_relative_to(point) for point in remote) and _has_data(Path(path)):
+        if _has_own_data(Path(path), find, remote):
             names.append(volume.name)
     return names
 
 
-def _has_data(path: Path) -> bool:
+def _has_own_data(path: Path, find: Find, remote: Iterable[Path]) -> bool:
     try:
+        path = find(path)
+        if any(path.is_relative_to(point) for point in remote):
+            return False
         return path.is_file() or (path.is_dir() and not disks.is_empty(path))
     except OSError:
         return True  # it cannot be ruled out

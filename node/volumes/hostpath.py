@@ -13,9 +13,8 @@ from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import is_local
 
 
-def check(source: HostPathVolumeSource, surroundings: Surroundings) -> None:
-    """Check a hostPath against its type, creating it if the type says so (Kubernetes' HostPathType)."""
-    path = Path(source.path)
+def check(source: HostPathVolumeSource, path: Path, surroundings: Surroundings) -> None:
+    """Check the path that serves a hostPath against its type, creating it if the type says so (HostPathType)."""
     checks = {
         "Directory": (path.is_dir, "directory"),
         "File": (path.is_file, "file"),
@@ -48,11 +47,10 @@ class HostPathPlugin(VolumePlugin):
     def set_up(self, use: VolumeUse) -> Path:
         if use.volume is not None and is_local(use.volume):
             if not use.surroundings.resumed:
-                shared.check_no_image(use.volume, Path(use.source["path"]))
-            return shared.prepare(use.volume, Path(use.source["path"]))
-        source = HostPathVolumeSource.from_dict(dict(use.source))
-        check(source, use.surroundings)
-        return Path(source.path)
+                shared.check_no_image(use.volume, use.path)
+            return shared.prepare(use.volume, use.path)
+        check(HostPathVolumeSource.from_dict(dict(use.source)), use.path, use.surroundings)
+        return use.path
 
     def measure(self, use: VolumeUse, place: Path) -> VolumeUsage | None:
         if use.volume is not None and is_local(use.volume):

@@ -51,9 +51,9 @@ class LocalPlugin(VolumePlugin):
             path = preparation.prepare(use.volume, self._notes, self._keep_free, self._reservation_obstacle)
             lineage.before_write(use.volume)
         else:
-            path = Path(use.source["path"])
+            path = use.path
         if not path.exists():
-            raise ConfigError(f'path "{path}" does not exist')
+            raise ConfigError(f'path "{use.source["path"]}" does not exist')
         if not is_local(use.volume) and path.is_dir():
             if disks.is_empty(path):  # it may be the mount point of the volume's disk
                 disks.check(path, self._notes)
@@ -105,12 +105,12 @@ class LocalPlugin(VolumePlugin):
     def refresh(self, use: VolumeUse) -> None:
         if use.volume is not None and is_local(use.volume):
             growth.grow(use.volume, self._keep_free)
-        elif not use.is_block and Path(use.source["path"]).is_block_device():
+        elif not use.is_block and use.path.is_block_device():
             self._grow_device(use)
 
     def _grow_device(self, use: VolumeUse) -> None:
         assert use.volume is not None
-        device = Path(use.source["path"])
+        device = use.path
         capacity = provisioned.size_of(use.volume)
         if devicegrowth.was_raised(device, use.volume.uid, capacity, self._notes) and not use.read_only:
             devicegrowth.grow(device, self._mounts.path(use), capacity)

@@ -40,6 +40,7 @@ class VolumeUse:
         source: the volume source's fields, such as {"server": …, "path": …} for nfs.
         volume: the PersistentVolume, or None for an inline volume.
         read_only: whether the pod asks for read-only access.
+        served_path: in a lab, what is mounted for the path of a hand-made volume (`labdisk`).
     """
 
     pod: Pod
@@ -48,6 +49,12 @@ class VolumeUse:
     volume: PersistentVolume | None = None
     read_only: bool = False
     surroundings: Surroundings = field(default_factory=Surroundings)
+    served_path: Path | None = None
+
+    @property
+    def path(self) -> Path:
+        """The host path of a local or hostPath volume."""
+        return self.served_path or Path(self.source["path"])
 
     @property
     def is_block(self) -> bool:

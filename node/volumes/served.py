@@ -15,6 +15,7 @@ from pathlib import Path
 from node.podspec.surroundings import Surroundings
 from node.volumes import claims, kubeletpaths
 from node.volumes.kubeletpaths import KubeletPaths
+from node.volumes.labmounts import LabMounts
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse
 from steersman.types.core import Pod, Volume
 from steersman_common.kubelet.claims import check_mode, check_usable
@@ -44,7 +45,8 @@ class _Pod:
 class ServedVolumes:
     """The plug-in volumes on this node. Every method except `find` may block on storage."""
 
-    def __init__(self, plugins: Iterable[VolumePlugin], kubelet_paths: KubeletPaths) -> None:
+    def __init__(self, plugins: Iterable[VolumePlugin], kubelet_paths: KubeletPaths, lab: LabMounts) -> None:
+        self._lab = lab
         self._kubelet_paths = kubelet_paths
         self._plugins = {plugin.source: plugin for plugin in plugins}
         self._pods: defaultdict[str, _Pod] = defaultdict(_Pod)
@@ -66,6 +68,7 @@ class ServedVolumes:
             if state.gone:
                 raise ConfigError(f"pod {pod.key} no longer exists")
             self._check_exclusive(use)
+            use = self._lab.prepare_use(use)
             mounted = state.volumes[volume.name] = MountedVolume(plugin, use, plugin.set_up(use))
             self._kubelet_paths.publish(pod.uid, mounted.kubelet_path, mounted.place)
 
@@ -84,6 +87,7 @@ class ServedVolumes:
         if before is None:
             return  # its setup will use the current objects
         _, use = claims.find(pod, volume, surroundings, self._plugins)
+        use = replace(use, served_path=before.use.served_path)
         with state.lock:
             if not state.gone:
                 before.plugin.refresh(use)

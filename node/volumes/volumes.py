@@ -14,7 +14,7 @@ import os
 import shutil
 import threading
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -24,6 +24,8 @@ from node.runtime.interface import Device, Mount
 from node.volumes import claims, handmade, hostpath, kubeletpaths, mountpoints, poddirectories
 from node.volumes.atomicwriter import DATA, copy_out, write_payload
 from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits, make_directory
+from node.volumes.labdisk import LabDisk
+from node.volumes.labmounts import LabMounts, Source, nested_mounts
 from node.volumes.plugin import NodeIsFullError, NotReadyYetError, VolumePlugin, VolumeUsage
 from node.volumes.reservations import KeepFree, ReservationObstacle, keep_all, no_obstacle
 from node.volumes.served import MountedVolume, ServedVolumes
@@ -58,14 +60,17 @@ class Volumes:
         kubelet_dir: Path | None = None,
         keep_free: KeepFree = keep_all,
         reservation_obstacle: ReservationObstacle = no_obstacle,
+        lab_disk: LabDisk | None = None,
     ) -> None:
+        self.lab = LabMounts(lab_disk)
         self._kubelet_paths = kubeletpaths.KubeletPaths(kubelet_dir)
         self._root = pods_root
         self._parts = pods_root.parent / CLAIM_PARTS
         self.start_pins = StartPins(pods_root.parent / START_PINS)
         self.notes = pods_root.parent / PROVISIONED_RECORDS
-        built_in = claims.sources(self.notes, pods_root.parent / POD_MOUNTS, keep_free, reservation_obstacle)
-        self._served = ServedVolumes((*built_in, *plugins), self._kubelet_paths)
+        self._pod_mounts = pods_root.parent / POD_MOUNTS
+        built_in = claims.sources(self.notes, self._pod_mounts, keep_free, reservation_obstacle)
+        self._served = ServedVolumes((*built_in, *plugins), self._kubelet_paths, self.lab)
         # A pod's lock is held while its files are written.
         self._pod_locks: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)
 
@@ -106,9 +111,9 @@ class Volumes:
                     raise _setup_error(volume, error) from error
 
     def _set_up(self, pod: Pod, volume: Volume, surroundings: Surroundings) -> None:
-        handmade.before_mount(pod, volume, list(surroundings.persistent_volumes.values()))
+        handmade.before_mount(pod, volume, list(surroundings.persistent_volumes.values()), self.lab.find)
         if volume.host_path is not None:
-            hostpath.check(volume.host_path, surroundings)
+            hostpath.check(volume.host_path, self.lab.prepare_host_path(pod, volume), surroundings)
             return
         if claims.is_served(volume):
             self._served.set_up(pod, volume, surroundings)
@@ -157,7 +162,7 @@ class Volumes:
             raise problem
         return changed
 
-    def mounts(self, pod: Pod, resolved: Iterable[ResolvedMount]) -> list[Mount]:
+    def mounts(self, pod: Pod, resolved: Sequence[ResolvedMount]) -> list[Mount]:
         """Return a container's mounts with their host paths, and create their subPaths.
 
         Raises:
@@ -166,27 +171,32 @@ class Volumes:
         mounts = []
         for mount in resolved:
             volume = mount.volume
+            read_only = mount.read_only or _comes_from_api(volume) or _is_read_only(volume)
             try:
                 self._served.remount_if_needed(pod.uid, volume.name)
+                source = self._source(pod, mount, writable=not read_only)
             except (ConfigError, NotReadyYetError, OSError) as error:
                 raise _setup_error(volume, error) from error
-            source = self.path(pod, volume)
             if self._is_block(pod, volume):
                 raise VolumeError(volume.name, mode_mismatch(volume.name, is_block=True))
-            if mount.sub_path:
-                source = self._prepare_sub_path(pod, mount)
-            mounts.append(
-                Mount(
-                    str(source),
-                    mount.destination,
-                    read_only=mount.read_only or _comes_from_api(volume) or _is_read_only(volume),
-                    recursive_read_only=mount.recursive_read_only,
-                    propagation=mount.propagation,
-                    flags=("nosuid", "nodev") if volume.image is not None else (),
-                    relabel=self._may_relabel(pod, volume),
-                )
+            outer = Mount(
+                str(self._prepare_sub_path(pod, mount, source) if mount.sub_path else source.top),
+                mount.destination,
+                read_only=read_only,
+                recursive_read_only=mount.recursive_read_only,
+                propagation=mount.propagation,
+                flags=("nosuid", "nodev") if volume.image is not None else (),
+                relabel=self._may_relabel(pod, volume),
             )
+            mounts += [outer, *nested_mounts(outer, source.nested, resolved)]
         return mounts
+
+    def _source(self, pod: Pod, mount: ResolvedMount, *, writable: bool) -> Source:
+        usual = Source(self.path(pod, mount.volume), mount.sub_path, {})
+        if usual.top.is_relative_to(self._pod_mounts):  # a plug-in has mounted it for this pod
+            return usual
+        use = self._find(pod, mount.volume).use if claims.is_served(mount.volume) else None
+        return self.lab.prepare_mount(pod, mount, use, writable=writable) or usual
 
     def make_mount_points(
         self, pod: Pod, resolved: Iterable[ResolvedMount], mounts: Iterable[Mount], directories: Iterable[str]
@@ -245,12 +255,12 @@ class Volumes:
         """Return a plug-in volume's usage, or None if it is not set up or cannot be measured. Raises OSError."""
         return self._served.measure(pod.uid, volume.name)
 
-    def _prepare_sub_path(self, pod: Pod, mount: ResolvedMount) -> Path:
+    def _prepare_sub_path(self, pod: Pod, mount: ResolvedMount, source: Source) -> Path:
         """Return the host path for a subPath, creating it if necessary. Raises VolumeError."""
         volume = mount.volume
-        relative = mount.sub_path
+        relative = source.sub_path
         name = mount.id
-        top = self.path(pod, volume).resolve()
+        top = source.top.resolve()
         path = (top / relative).resolve()
         if not path.is_relative_to(top):
             raise VolumeError(volume.name, f"subPath {relative!r} resolves to a path outside volume {volume.name!r}")

@@ -153,6 +153,7 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
         "integration/csi",
         "e2e/volumes/test_volumes.py",
         "e2e/volumes/test_drivers.py",
+        "e2e/volumes/test_host_paths.py",
     ),
     "node/volumes/failover/": ("sim/cli/test_failover_advice.py",),
     "net/": ("integration/net", "e2e/network/test_outside.py"),

@@ -4142,7 +4142,6 @@ steer-control run --initial-cluster: {takes: text}
 steer-control run --initial-join-token-file: {takes: path}
 steer-control run --ip-family: {takes: choice, choices: [ipv4, dual, ipv6]}
 steer-control run --join: {takes: text}
-steer-control run --lab-node-path: {takes: text, repeatable: true}
 steer-control run --load-balancer-addresses: {takes: text}
 steer-control run --log-level: {takes: choice, choices: [DEBUG, INFO, WARNING, ERROR], default: INFO}
 steer-control run --name: {takes: text, required: true}
@@ -4204,6 +4203,7 @@ steer-node run --kept-logs-size: {takes: text, default: 256Mi}
 steer-node run --kube-reserved: {takes: text, default: memory=256Mi}
 steer-node run --kubelet-dir: {takes: path, default: /var/lib/kubelet}
 steer-node run --kubelet-listen: {takes: text, default: '0.0.0.0:10250'}
+steer-node run --lab-shared-paths: {takes: path}
 steer-node run --log-level: {takes: text, default: INFO}
 steer-node run --loopback-balancer-cidr: {takes: text}
 steer-node run --manage-firewall: {takes: nothing, default: true}

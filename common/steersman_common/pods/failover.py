@@ -41,7 +41,7 @@ def reason_to_wait(pod: Pod, replica_set: KubeObject | None, deployment: Deploym
     if replica_set is None:
         return "it has no controller"
     for volume in pod.spec.volumes:
-        if volume.host_path is not None and _is_writable(pod, volume.name):
+        if volume.host_path is not None and is_writable(pod, volume.name):
             return f"it can write to the hostPath volume {volume.name}"
     if deployment is not None and deployment.spec.strategy.type == "Recreate" and not _is_stateless_service(pod):
         return "its Deployment has the strategy Recreate"
@@ -52,10 +52,11 @@ def _is_stateless_service(pod: Pod) -> bool:
     """Whether this is a Compose service without data. It has the strategy Recreate only to be updated as in Docker."""
     if COMPOSE_PROJECT not in pod.metadata.labels:
         return False
-    return not any(volume.persistent_volume_claim and _is_writable(pod, volume.name) for volume in pod.spec.volumes)
+    return not any(volume.persistent_volume_claim and is_writable(pod, volume.name) for volume in pod.spec.volumes)
 
 
-def _is_writable(pod: Pod, volume: str) -> bool:
+def is_writable(pod: Pod, volume: str) -> bool:
+    """Whether a container mounts a pod's volume without readOnly."""
     for container in (*pod.spec.init_containers, *pod.spec.containers):
         if any(mount.name == volume and not mount.read_only for mount in container.volume_mounts):
             return True

@@ -38,7 +38,7 @@ def daemon(name: str, data: Path) -> dict[str, Any]:
     ]
     where = {"/usr": "/usr", "/lib": "/usr/lib", "/lib64": "/usr/lib64", str(ROOT): str(ROOT), str(data): str(data)}
     volumes = [{"name": f"v{n}", "hostPath": {"path": path}} for n, path in enumerate(where.values())]
-    mounts = [{"name": f"v{n}", "mountPath": path} for n, path in enumerate(where)]
+    mounts = [{"name": f"v{n}", "mountPath": path, "readOnly": path != str(data)} for n, path in enumerate(where)]
     container = {
         "name": "driver",
         "image": BUSYBOX,
@@ -94,6 +94,8 @@ def name_at(lab: Lab, node: str, driver: str) -> list[str]:
 def test_a_replaced_pod_finds_its_data_on_a_drivers_volume(lab: Lab, namespace: str, tmp_path: Path) -> None:
     name = f"{namespace}.example.com"
     (tmp_path / "volume-1").mkdir()
+    for node in lab.nodes:  # the driver's storage, which all nodes reach
+        lab.on(node, f"mount --bind {tmp_path} {tmp_path}")
     held = {"namespace": namespace, "name": "data-db-0"}
     volume = {
         "accessModes": ["ReadWriteOnce"],
@@ -146,6 +148,7 @@ def test_a_replaced_pod_finds_its_data_on_a_drivers_volume(lab: Lab, namespace: 
         eventually(lambda: not _attachments(lab, name), "its volume is detached")
     for node in lab.nodes:
         assert name not in lab.on(node, "cat /proc/self/mountinfo")
+        lab.on(node, f"umount --lazy {tmp_path}")
     lab.client.delete("storage.k8s.io/v1/CSIDriver", name)
     lab.client.delete("v1/PersistentVolume", name)
 
