@@ -28,7 +28,7 @@ from lab.topology import (
     Topology,
 )
 from node.host import mounts
-from node.volumes import loopdevices
+from node.volumes import labdisk, loopdevices
 from steersman import config as configuration
 from steersman._files import write_atomically
 from steersman.client import AsyncClient
@@ -160,14 +160,18 @@ def connect(topology: Topology) -> AsyncClient:
 
 
 def volumes(name: str) -> list[str]:
-    """The persistent volumes on the lab's disks, as HOST/VOLUME."""
+    """The persistent volumes on the lab's disks, as HOST/VOLUME, and the host paths that pods write, as HOST:PATH."""
     root = STATE_ROOT / name / "hosts"
     paths = [
         *root.glob("*/state/volumes/[!.]*"),
         *root.glob("*/state/*/pvc-*"),
         *root.glob("storage/state/shared/[!.]*"),
     ]
-    return sorted({f"{path.relative_to(root).parts[0]}/{path.name.removesuffix('.img')}" for path in paths})
+    found = {f"{path.relative_to(root).parts[0]}/{path.name.removesuffix('.img')}" for path in paths}
+    for state in root.glob("*/state"):
+        with suppress(OSError):  # a damaged lab can still be deleted
+            found.update(f"{state.parent.name}:{path}" for path in labdisk.written_paths(state))
+    return sorted(found)
 
 
 def release(name: str) -> None:

@@ -405,7 +405,7 @@ def down(context: click.Context, /, name: str, yes: bool, output: str) -> None:
 def _confirm_deletion(name: str, volumes: list[str]) -> None:
     if volumes:
         more = [f"and {len(volumes) - LISTED_VOLUMES} more"] if len(volumes) > LISTED_VOLUMES else []
-        heading = f"The lab {name} has data in these persistent volumes (`steer volume list` shows their claims):"
+        heading = f"The lab {name} has data in these volumes and host paths (`steer volume list` shows the claims):"
         click.echo("\n  ".join([heading, *volumes[:LISTED_VOLUMES], *more]), err=True)
     if not ask(f"Delete the lab {name} with all its objects, images and volumes?"):
         raise LabError(f"nothing was deleted; `steer lab stop --name {name}` stops the lab and keeps its data")

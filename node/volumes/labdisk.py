@@ -134,7 +134,7 @@ class LabDisk:
         return _View(
             directory=self._state / FILES,
             staying=frozenset((*_kernel_paths(), *own_mounts, *shared)),
-            written=frozenset(_read_paths(self._state / WRITTEN) or ()),
+            written=frozenset(written_paths(self._state.parent)),
             mount_points=frozenset(points.values()),
         )
 
@@ -182,6 +182,11 @@ class _View:
                 raise OSError(errno.ELOOP, os.strerror(errno.ELOOP), str(path))
             remaining[:0] = place.readlink().parts
         return resolved
+
+
+def written_paths(data_dir: Path) -> list[Path]:
+    """Return the paths that a node's pods have mounted for writing. Raises OSError."""
+    return _read_paths(data_dir / STATE / WRITTEN) or []
 
 
 def _kernel_paths() -> list[Path]:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from lab import cluster
 from tests.e2e.raised import BUSYBOX, Lab, eventually, pod
 from tests.e2e.volumes.hostpaths import files, hand_made, host_path, mounting, run
 
@@ -26,6 +27,7 @@ def test_pods_share_a_written_path_only_on_one_node(lab: Lab, namespace: str, ho
     run(lab, namespace, host_path(home), "rm -f /data/*; echo one >/data/note")
 
     assert files(home) == {"thesis": "mine\n"}
+    assert f"node-1:{home}" in cluster.volumes(lab.topology.name), "`lab down` asks before it deletes the data"
     assert run(lab, namespace, host_path(home), "cat /data/*", readOnly=True) == ["one"]
     assert run(lab, namespace, host_path(home), "cat /data/*", readOnly=True, node="node-2") == ["mine"]
 
