@@ -13,6 +13,7 @@ incremental.py  finds the layers that a backup can build on, and stores new ones
 extraction.py   takes a copy's files out of an older layer
 smallarchives.py writes and reads archives in memory
 verification.py reads backups back
+repositorycheck.py checks the repository's structure, and says how to repair it
 damagerecords.py records which archives of which backups are damaged
 rotation.py     verifies a scheduled backup: new data, and the rest in turns
 turns.py        decides which turns are due

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from steersman.document import Document
 from steersman_storage.backup import catalog, verification
-from steersman_storage.backup.catalog import Manifest, Part
+from steersman_storage.backup.catalog import DAMAGED, Manifest, Part
 from steersman_storage.backup.damage import SHORT_ID
 from steersman_storage.backup.restic import BackupError, Restic
 from steersman_storage.volumes.transfer import Progress
@@ -40,11 +40,33 @@ def finish(
     needed = {*layer_snapshots, *(part.snapshot for part in manifest.parts)}
     _check_not_pruned(restic, manifest.id, needed)
     last = catalog.finish(restic, manifest, files, progress, lacks_only_volumes=lacks_only_volumes, stored=stored)
-    has_passed = verification.check_new_backup(
-        restic, manifest.id, progress, is_verified_next=is_verified_next, stored=stored
-    )
+    # restic does not store data again that its index lists, so a new backup can inherit the damage of older ones. A
+    # schedule finds that by itself, and would otherwise read every new backup for as long as it keeps a damaged one.
+    may_inherit_damage = any(backup.status == DAMAGED for backup in catalog.summaries(stored))
+    if may_inherit_damage and not is_verified_next:
+        has_passed = _read_back(restic, manifest.id, progress)
+    else:
+        has_passed = _passes_check(restic, progress) or _read_back(restic, manifest.id, progress)
     _check_not_pruned(restic, manifest.id, {*needed, last.snapshot})
     return Finished(last, has_passed)
+
+
+def _passes_check(restic: Restic, progress: Progress) -> bool:
+    progress.begin("checking the repository")
+    try:
+        return not restic.check().is_damaged
+    except BackupError:  # reading the backup back reports it
+        return False
+
+
+def _read_back(restic: Restic, backup_id: str, progress: Progress) -> bool:
+    """Raise BackupError if a new backup is unreadable. Returns whether the repository has passed its check."""
+    result = verification.verify(restic, backup_id, progress)
+    if result.damaged or result.unread:
+        raise BackupError(f"backup {backup_id} was stored, but cannot be read back: {verification.describe(result)}")
+    for problem in result.repository:
+        progress.warn(f"backup {backup_id} is intact, but {problem.what} failed its check: {problem.reason}")
+    return not result.repository
 
 
 def _check_not_pruned(restic: Restic, backup_id: str, needed: Collection[str]) -> None:

@@ -103,14 +103,15 @@ def verify(
     record = ledger.load(restic, stored)  # at once, because a prune may delete it
     _, backups = catalog.inventory(restic.unscoped, stored)
     damaged = {backup.id for backup in backups if backup.status == DAMAGED}
-    result = verification.verify(
-        restic,
-        backup_id,
-        progress,
-        reads_archives=backup_id in damaged,
-        has_passed_check=has_passed_check,
-        stored=stored,
-    )
+    progress.begin("checking the repository")
+    problems = [] if has_passed_check else verification.check_repository(restic)
+    # Recording damage changes the IDs of snapshots.
+    snapshots = restic.snapshots(catalog.TAG) if problems else restic.select(stored, catalog.TAG)
+    if backup_id in damaged:  # only reading all of it can remove that record
+        result = verification.read_backup(restic, snapshots, backup_id, progress)
+    else:
+        result = verification.read_cluster_file(restic, snapshots, backup_id)
+    result.repository += problems
     if result.problems:
         return result
     if not damaged <= record.damaged:

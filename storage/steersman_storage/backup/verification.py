@@ -1,36 +1,33 @@
 """Reads backups back, and records in the repository which of their archives are damaged.
 
-`steer backup verify` reads a whole backup. The schedule does so only if `rotation` finds damage.
+A verification is made of these steps, from the cheapest to the most expensive:
+
+| Step                | Reads                      | Records                                      |
+|---------------------|----------------------------|----------------------------------------------|
+| `check_repository`  | the repository's structure | new damage                                   |
+| `read_cluster_file` | `cluster.tar`              | new damage                                   |
+| `read_backup`       | that, and all archives     | new damage, and removes the outdated records |
+
+`verify` checks the repository and reads the whole backup, for `steer backup verify`. A new backup (`finishing`) and the
+schedule (`rotation`) begin with the cheap steps, and read the whole backup only if there is a sign of damage.
 
 An archive that could not be read for another reason than damage fails the verification, and changes no record.
-Only a verification that reads everything removes a record.
 """
 
 from __future__ import annotations
 
 import tempfile
 from collections.abc import Sequence
-from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
 from steersman.document import Document
 from steersman_common.backups import snapshots
 from steersman_common.process.scratch import scratch_directory
-from steersman_common.text.shell import shell_command
-from steersman_storage.backup import catalog, damagerecords, layers, ledger
-from steersman_storage.backup.catalog import (
-    CLUSTER_FILE,
-    DAMAGED,
-    STATE,
-    Backup,
-    DamagedError,
-    Manifest,
-    Omission,
-    tags_of,
-)
-from steersman_storage.backup.damage import MANUAL, SHORT_ID, Findings
+from steersman_storage.backup import catalog, damagerecords, repositorycheck
+from steersman_storage.backup.catalog import CLUSTER_FILE, STATE, Backup, DamagedError, Manifest, Omission
+from steersman_storage.backup.damage import MANUAL
 from steersman_storage.backup.restic import BackupError, Restic
 from steersman_storage.volumes.transfer import Progress
 
@@ -59,43 +56,58 @@ class Verification:
         return [*self.repository, *self.damaged, *self.unread]
 
 
-def verify(
-    restic: Restic,
-    name: str,
-    progress: Progress,
-    *,
-    reads_archives: bool = True,
-    has_passed_check: bool = False,
-    stored: Sequence[Document] | None = None,
-) -> Verification:
-    """Check the repository, read the backup with this ID or the latest, and record its damage. Raises BackupError.
-
-    Without `reads_archives`, only `cluster.tar` is read. With `has_passed_check`, the repository has been checked since
-    the backup was stored. `stored` has all snapshots, if they have just been listed.
-    """
-    restic_snapshots = restic.snapshots(catalog.TAG) if stored is None else restic.select(stored, catalog.TAG)
-    summary = catalog.select(catalog.summaries(restic_snapshots), name)
-    result = Verification(summary.id)
+def verify(restic: Restic, name: str, progress: Progress) -> Verification:
+    """Check the repository, and read the backup with this ID or the latest. Raises BackupError."""
+    stored = restic.snapshots(catalog.TAG)
+    backup_id = catalog.select(catalog.summaries(stored), name).id  # first, because the check can take minutes
     progress.begin("checking the repository")
-    if not has_passed_check and (problem := repository_problem(restic)):
-        result.repository.append(Omission(REPOSITORY, problem))
-        restic_snapshots = restic.snapshots(catalog.TAG)  # recording damage changes their IDs
-        summary = catalog.select(catalog.summaries(restic_snapshots), summary.id)
-    errors: list[DamagedError] = []
+    problems = check_repository(restic)
+    if problems:
+        stored = restic.snapshots(catalog.TAG)  # recording damage has changed their IDs
+    return replace(read_backup(restic, stored, backup_id, progress), repository=problems)
+
+
+def check_repository(restic: Restic) -> list[Omission]:
+    """Return the problem of the repository as a whole, if it has one."""
+    problem = repositorycheck.check(restic)
+    return [Omission(REPOSITORY, problem)] if problem else []
+
+
+def read_cluster_file(restic: Restic, stored: Sequence[Document], backup_id: str) -> Verification:
+    """Read a backup's manifest and the control plane's state. `stored` has the backups' snapshots. Raises BackupError."""
+    result = Verification(backup_id)
+    if backup := _open(restic, stored, result):
+        _check_state(backup, result)
+    damagerecords.record(restic, _damage_of(result))
+    return result
+
+
+def read_backup(restic: Restic, stored: Sequence[Document], backup_id: str, progress: Progress) -> Verification:
+    """Like `read_cluster_file`, and also read all archives. Raises BackupError."""
+    result = Verification(backup_id)
+    backup = _open(restic, stored, result)
+    if backup is None:
+        damagerecords.record(restic, _damage_of(result))
+        return result
+    archive_errors = _read_archives(backup, result, progress)  # these also name the layers that other backups share
+    _check_state(backup, result)
+    errors = [*archive_errors, *_damage_of(result)]
+    damagerecords.record(restic, errors)
+    if not result.unread:  # so every archive without an error is known to be intact
+        damagerecords.record_result(restic, backup_id, {error.file for error in errors}, backup.manifest.status)
+    return result
+
+
+def _open(restic: Restic, stored: Sequence[Document], result: Verification) -> Backup | None:
+    """Read `cluster.tar`, and put its manifest or its damage into the result."""
+    summary = catalog.select(catalog.summaries(stored), result.backup_id)
     try:
-        backup = catalog.open_listed(restic, summary, restic_snapshots)
+        backup = catalog.open_listed(restic, summary, stored)
     except DamagedError as error:
         result.damaged.append(Omission(CLUSTER_FILE, error.reason))
-    else:
-        result.manifest = backup.manifest
-        if reads_archives:
-            errors = _read_archives(backup, result, progress)
-        _check_state(backup, result)
-    errors += [DamagedError(summary.id, entry.what, entry.reason) for entry in result.damaged]
-    damagerecords.record(restic, errors)
-    if result.manifest is not None and reads_archives and not result.unread:
-        damagerecords.record_result(restic, summary.id, {error.file for error in errors}, result.manifest.status)
-    return result
+        return None
+    result.manifest = backup.manifest
+    return backup
 
 
 def _read_archives(backup: Backup, result: Verification, progress: Progress) -> list[DamagedError]:
@@ -124,34 +136,8 @@ def _check_state(backup: Backup, result: Verification) -> None:
                 result.damaged.append(Omission(STATE, str(error)))
 
 
-def check_new_backup(
-    restic: Restic,
-    backup_id: str,
-    progress: Progress,
-    *,
-    is_verified_next: bool = False,
-    stored: Sequence[Document] | None = None,
-) -> bool:
-    """Raise BackupError if a new backup is unreadable. Returns whether the repository has passed its check.
-
-    The backup is read back only if the repository shows signs of damage.
-    restic does not store data again that its index lists, so a new backup inherits the damage of older ones.
-    With `is_verified_next`, an older damaged backup is no such sign, because it may be kept long after the repair.
-    """
-    progress.begin("checking the repository")
-    if stored is None:  # otherwise the caller has listed the earlier backups, and looks for this one's layers itself
-        stored = restic.unscoped.snapshots(catalog.TAG, layers.TAG)
-    has_no_sign = is_verified_next or all(backup.status != DAMAGED for backup in catalog.summaries(stored))
-    if has_no_sign and backup_id not in catalog.lacking_layers(stored):
-        with suppress(BackupError):  # `verify` reports it
-            if not restic.check().is_damaged:
-                return True
-    result = verify(restic, backup_id, progress)
-    if result.damaged or result.unread:
-        raise BackupError(f"backup {backup_id} was stored, but cannot be read back: {describe(result)}")
-    for problem in result.repository:
-        progress.warn(f"backup {backup_id} is intact, but {problem.what} failed its check: {problem.reason}")
-    return not result.repository
+def _damage_of(result: Verification) -> list[DamagedError]:
+    return [DamagedError(result.backup_id, entry.what, entry.reason) for entry in result.damaged]
 
 
 def describe(result: Verification) -> str:
@@ -171,49 +157,4 @@ def repair_advice(result: Verification) -> str:
     return (
         "New backups can refer to the same damaged data until you repair the repository. Before that, get the files "
         f"that you need with `steer backup restore --salvage`: see {MANUAL}"
-    )
-
-
-def repository_problem(restic: Restic) -> str:
-    """Check the repository's structure, which reads no archive. Returns the problem and its repair, or "".
-
-    Archives that the check shows to have lost data are recorded as damaged.
-    """
-    try:
-        found = restic.check()
-        if found.is_damaged:  # the check takes no lock, so a running prune can mislead it
-            found = restic.check()
-        return _repair(restic, found) if found.is_damaged else ""
-    except BackupError as error:
-        return str(error)
-
-
-def _repair(restic: Restic, found: Findings) -> str:
-    if found.packs:
-        damagerecords.record_packs(restic, found.packs)
-        command = shell_command("restic -r {} {}", restic.display_name, restic.index_repair_command())
-        return (
-            f"its index lists data files that are missing or truncated ({len(found.packs)}), so new backups can be "
-            f"unreadable too. Salvage the files that you need from damaged backups. Then run `{command}`, and make a "
-            f"new backup. See {MANUAL}"
-        )
-    stored = restic.unscoped.snapshots(catalog.TAG, layers.TAG)
-    broken = [each for each in stored if each["tree"][:SHORT_ID] in found.trees]
-    if not broken:
-        if records := [each["id"] for each in ledger.snapshots(restic) if each["tree"][:SHORT_ID] in found.trees]:
-            command = shell_command("restic -r {} forget {}", restic.display_name, records)
-            return f"a record of earlier verifications has lost data. `{command}` deletes it, and no backup"
-        return f"snapshots that Steersman did not make have lost data, and `restic check` names them. See {MANUAL}"
-    broken_layers = set(map(layers.id_of, broken))
-    affected = [*broken, *(each for each in stored if layers.needed_by([each]) & broken_layers)]
-    backup_ids = sorted({tags_of(snapshot).get("backup", "") for snapshot in affected} - {""})
-    damagerecords.record_snapshots(restic, broken)
-    snapshot_ids = [snapshot["id"][:SHORT_ID] for snapshot in broken]
-    command = shell_command("restic -r {} forget {}", restic.display_name, snapshot_ids)
-    if not backup_ids:
-        return f"layers that no backup needs have lost data, which stops pruning. `{command}` deletes them"
-    return (
-        f"archives of these backups have lost data, which stops pruning: {', '.join(backup_ids)}. Make a new backup, "
-        f"which stores that data again if it still exists. If this message stays, salvage the files that you need. Then "
-        f"`{command}` deletes only the damaged archives. See {MANUAL}"
     )

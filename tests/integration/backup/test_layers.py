@@ -15,7 +15,7 @@ from unittest.mock import Mock
 import pytest
 
 from node.volumes.transfer import volumecopy
-from steersman_storage.backup import catalog, damagerecords, erasure, finishing, layers, verification
+from steersman_storage.backup import catalog, damagerecords, erasure, finishing, layers, repositorycheck, verification
 from steersman_storage.backup.restic import BackupError, LockedError, Restic
 from tests.integration.backup.layered import Volume, change, describe
 from tests.integration.volumes.transfers import Frame, TransferHost
@@ -212,7 +212,7 @@ async def test_no_backup_builds_on_a_layer_of_a_damaged_copy(volume: Volume) -> 
 async def test_lost_data_of_a_layer_is_found_and_the_next_backup_repairs_it(volume: Volume) -> None:
     max(Path(volume.restic.repository).glob("data/*/*"), key=lambda path: path.stat().st_size).unlink()
     volume.restic.run(*volume.restic.index_repair_command())
-    assert all(backup_id in verification.repository_problem(volume.restic) for backup_id in volume.expected)
+    assert all(backup_id in repositorycheck.check(volume.restic) for backup_id in volume.expected)
     assert statuses(volume) == ["Damaged"] * 2
     last = await volume.back_up_and_record()
     await volume.assert_restores(last)

@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from steersman_common.backups.retention import Retention
-from steersman_storage.backup import catalog, damagerecords, erasure, pruning, verification
+from steersman_storage.backup import catalog, damagerecords, erasure, pruning, repositorycheck, verification
 from steersman_storage.backup.catalog import DamagedError
 from steersman_storage.backup.restic import BackupError, Restic
 from steersman_storage.backup.savedcopies import History
@@ -22,6 +22,7 @@ from tests.integration.backup.twovolumes import (
     rows,
     run_suggested_command,
     save,
+    save_and_check,
     state,
     steer_backup,
 )
@@ -102,13 +103,11 @@ def test_damage_that_cannot_be_recorded_is_reported(restic: Restic, monkeypatch:
 def test_a_new_backup_that_inherits_a_deleted_pack_fails_until_the_index_is_repaired(restic: Restic) -> None:
     first = save(restic, 1)
     pack_of_orders(restic).unlink()
-    second = save(restic, 2)
     with pytest.raises(BackupError, match="cannot be read back") as failure:
-        verification.check_new_backup(restic, second, PROGRESS)
+        save_and_check(restic, 2)
     assert state(restic) == ("Damaged", {"orders": "Damaged", "users": "Consistent"})
     run_suggested_command(str(failure.value))
-    third = save(restic, 3)
-    verification.check_new_backup(restic, third, PROGRESS)
+    third = save_and_check(restic, 3)
     assert read(restic, third, "orders") == read(restic, first, "orders") == rows("orders")
 
 
@@ -116,13 +115,12 @@ def test_a_new_backup_that_inherits_a_deleted_pack_fails_until_the_index_is_repa
 def test_pruning_works_again_after_the_archives_with_lost_data_are_deleted(restic: Restic) -> None:
     first = save(restic, 1)
     pack_of_orders(restic).unlink()
-    run_suggested_command(verification.repository_problem(restic))
+    run_suggested_command(repositorycheck.check(restic))
     with pytest.raises(BackupError, match=r"while a backup there lacks data.*repair-backups"):
         erasure.free_space(restic)
-    second = save(restic, 2, version=1)
-    verification.check_new_backup(restic, second, PROGRESS)
+    second = save_and_check(restic, 2, version=1)
     assert [entry.summary.status for entry in History.read(restic).entries] == ["Damaged", "Complete"]
-    run_suggested_command(verification.repository_problem(restic))
+    run_suggested_command(repositorycheck.check(restic))
     assert read(restic, first, "users") == rows("users")
     with pytest.raises(DamagedError):
         read(restic, first, "orders")
@@ -148,4 +146,4 @@ def test_a_new_backup_that_inherits_known_corrupt_data_fails(restic: Restic) -> 
     corrupt(pack_of_orders(restic))
     verification.verify(restic, first, PROGRESS)
     with pytest.raises(BackupError, match=r"orders\.tar is damaged.*repair-backups\.md"):
-        verification.check_new_backup(restic, save(restic, 2), PROGRESS)
+        save_and_check(restic, 2)

@@ -11,7 +11,7 @@ from pathlib import Path
 from click.testing import CliRunner, Result
 
 from steersman_cli.commands.admin.backup import backup as backup_command
-from steersman_storage.backup import catalog
+from steersman_storage.backup import catalog, finishing
 from steersman_storage.backup.restic import Restic
 from steersman_storage.backup.savedcopies import History
 from tests.integration.backup.manifests import OBJECTS, PROGRESS, manifest_of
@@ -23,14 +23,27 @@ def rows(volume: str, version: int = 0) -> bytes:
     return random.Random(f"{volume}{version}").randbytes(SIZES[volume])
 
 
-def save(restic: Restic, number: int, version: int = 0) -> str:
+def write_volumes(restic: Restic, number: int, version: int) -> catalog.Manifest:
     manifest = manifest_of(number)
     manifest.cluster_uid = "first"
     for volume in SIZES:
         with catalog.writing(restic, manifest, f"{volume}.tar", PROGRESS, f"claim=shop/{volume}") as writer:
             writer.write(rows(volume, version))
         manifest.volumes.append(catalog.SavedVolume(volume, f"shop/{volume}", "node-1", writer.part))
+    return manifest
+
+
+def save(restic: Restic, number: int, version: int = 0) -> str:
+    manifest = write_volumes(restic, number, version)
     catalog.finish(restic, manifest, {catalog.OBJECTS: OBJECTS}, PROGRESS)
+    return manifest.id
+
+
+def save_and_check(restic: Restic, number: int, version: int = 0) -> str:
+    """Like `save`, with the checks of `steer backup create`."""
+    stored = restic.snapshots(catalog.TAG)
+    manifest = write_volumes(restic, number, version)
+    finishing.finish(restic, manifest, {catalog.OBJECTS: OBJECTS}, PROGRESS, stored=stored, layer_snapshots=())
     return manifest.id
 
 
