@@ -1,4 +1,4 @@
-"""Compares SQLite and PostgreSQL on a `local` volume with the same databases in a plain directory on the same disk.
+"""Compares SQLite and PostgreSQL on a default and a reserved volume with the same in a plain directory on the same disk.
 
 It also compares PostgreSQL on a `replicated` volume with PostgreSQL on a `local` one, and on a sparse replicated volume
 with a reserved one (`replicated`).
@@ -25,16 +25,14 @@ from typing import Final, NamedTuple
 
 from bench import replicated
 from bench.harness import Figure, timed
-from bench.volumes import row, volume_and_directory
+from bench.volumes import KINDS, row, volume_and_directory
 from node.volumes import btrfs
 from steersman_common.volumes import failover
 
-SIZES: Final = ("1Gi", "10Gi")  # by default, the first is reserved and the second is sparse
 ROUNDS: Final = 9
 INSERTS: Final = 300
 WAL_BYTES: Final = 1000 * 4096  # by default, a WAL grows to this size, and is then overwritten from its start
 CLIENTS, TRANSACTIONS = 4, 500  # pgbench's clients, and the transactions of each
-SQLITE_GOAL, POSTGRES_GOAL = 0.7, 0.9
 REPLICATED_CLIENTS, REPLICATED_GOAL = 8, 0.7
 SPARSE_GOAL: Final = 0.8
 PGBENCH: Final = max(Path("/usr/lib/postgresql").glob("*/bin/pgbench"), default=None)
@@ -110,10 +108,10 @@ def postgres(
 
 
 DATABASES: Final = (
-    ("SQLite, new WAL", partial(sqlite, journal="wal"), SQLITE_GOAL),
-    ("SQLite, reused WAL", partial(sqlite, journal="wal", keep_open=True), SQLITE_GOAL),
-    ("SQLite, rollback journal", partial(sqlite, journal="delete"), SQLITE_GOAL),
-    ("pgbench", postgres, POSTGRES_GOAL),
+    ("SQLite, new WAL", partial(sqlite, journal="wal")),
+    ("SQLite, reused WAL", partial(sqlite, journal="wal", keep_open=True)),
+    ("SQLite, rollback journal", partial(sqlite, journal="delete")),
+    ("pgbench", postgres),
 )
 
 
@@ -168,7 +166,7 @@ def compare_classes(clients: int, after_minutes: int = 0) -> Figure:
     limit = f"--time={failover.PERIOD_S:.0f}"
     with (
         replicated.volume_with_copy("1Gi") as (volume, update_copy),
-        volume_and_directory("1Gi") as (default, _),
+        volume_and_directory("1Gi", {}) as (default, _),
         postgres(volume, clients, limit) as first,
         postgres(default, clients, limit) as second,
     ):
@@ -191,9 +189,9 @@ def compare_classes(clients: int, after_minutes: int = 0) -> Figure:
 
 def run() -> list[Figure]:
     figures = []
-    for size in SIZES:
-        with volume_and_directory(size) as (volume, directory):
-            for name, start, goal in DATABASES:
+    for kind, settings, goal in KINDS:
+        with volume_and_directory("1Gi", settings) as (volume, directory):
+            for name, start in DATABASES:
                 if start is postgres and not PGBENCH:
                     print("bench: pgbench is left out: install the package postgresql", file=sys.stderr)
                     continue
@@ -203,7 +201,7 @@ def run() -> list[Figure]:
                         zip(measure(first, directory), measure(second, directory), strict=True) for _ in range(ROUNDS)
                     ]
                 rates, counts = zip(*rounds, strict=True)
-                figures.append(row(f"{size} volume: {name}", "commits/s", list(rates), goal))
+                figures.append(row(f"{kind} volume: {name}", "commits/s", list(rates), goal))
                 if all(in_directory for _, in_directory in counts):
                     figures.append(row("  flushes of the disk", "/commit", list(counts), None))
     if reason := btrfs.unsupported_reason():

@@ -1,11 +1,12 @@
-"""Compares a `local` volume with a plain directory on the same disk, for large writes and small synced writes."""
+"""Compares a default and a reserved volume with a plain directory on the same disk, for large and small synced writes."""
 
 from __future__ import annotations
 
 import os
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from statistics import median
 from typing import Final
@@ -14,13 +15,18 @@ from bench.harness import CLOCK, Figure
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import erasure, preparation, provisioned
+from steersman_common.volumes.local import RESERVED, SIZE
 
-ROUNDS: Final = 5  # the rounds alternate, because a shared disk's speed changes within seconds
+ROUNDS: Final = 15  # the rounds alternate, because a shared disk's speed changes within seconds
 CHUNK: Final = 1 << 20
 CHUNKS: Final = 128
 RECORD: Final = 8192  # a database's page
 COMMITS: Final = 100
-MIN_RATIO: Final = 0.8  # this fraction of the directory's speed counts as equal, because rounds vary by more
+# The kinds of volume, with their annotations, and their minimum speed relative to the directory.
+KINDS: Final[Sequence[tuple[str, Mapping[str, str], float | None]]] = (
+    ("default", {}, 0.97),
+    ("reserved", {SIZE: RESERVED}, None),
+)
 
 
 def _large(folder: Path) -> float:
@@ -51,9 +57,9 @@ def _commits(folder: Path, *, grows: bool) -> float:
 
 
 @contextmanager
-def volume_and_directory(size: str) -> Iterator[tuple[Path, Path]]:
-    """Provide a new volume of the default class and a plain directory, both on the disk below /var/lib."""
-    with new_volume(size, {}) as volume:
+def volume_and_directory(size: str, annotations: Mapping[str, str]) -> Iterator[tuple[Path, Path]]:
+    """Provide a new volume and a plain directory, both on the disk below /var/lib."""
+    with new_volume(size, annotations) as volume:
         yield provisioned.path_of(volume), provisioned.path_of(volume).parent
 
 
@@ -79,21 +85,21 @@ def new_volume(size: str, annotations: Mapping[str, str]) -> Iterator[Persistent
             erasure.delete_volume(volume, folder / "notes", [])
 
 
-def run() -> list[Figure]:
-    samples: dict[str, list[tuple[float, float]]] = {key: [] for key, *_ in ROWS}
-    with volume_and_directory("1Gi") as (mounted, folder):
-        for _ in range(ROUNDS):
-            samples["large"].append((_large(mounted), _large(folder)))
-            for key, grows in (("commits", False), ("appends", True)):
-                samples[key].append((_commits(mounted, grows=grows), _commits(folder, grows=grows)))
-    return [row(f"a local volume: {label}", unit, samples[key], min_ratio) for key, label, unit, min_ratio in ROWS]
-
-
-ROWS: Final = (  # the last column is the minimum speed relative to the directory
-    ("large", "a large file", "MB/s", MIN_RATIO),
-    ("commits", "records of 8 KB over older ones, each synced", "/s", MIN_RATIO),
-    ("appends", "the same at the end of a file", "/s", None),  # both file systems must record the growth
+ROWS: Final = (
+    ("a large file", "MB/s", _large),
+    ("records of 8 KB over older ones, each synced", "/s", partial(_commits, grows=False)),
+    ("the same at the end of a file", "/s", partial(_commits, grows=True)),
 )
+
+
+def run() -> list[Figure]:
+    figures = []
+    for kind, settings, min_ratio in KINDS:
+        with volume_and_directory("1Gi", settings) as (volume, directory):
+            for label, unit, measure in ROWS:
+                pairs = [(measure(volume), measure(directory)) for _ in range(ROUNDS)]
+                figures.append(row(f"a {kind} volume: {label}", unit, pairs, min_ratio))
+    return figures
 
 
 def row(label: str, unit: str, pairs: list[tuple[float, float]], min_ratio: float | None) -> Figure:

@@ -58,7 +58,7 @@ def _check_claims(plan: Plan) -> None:
                     Level.WARNING,
                     claim,
                     "has no class in its manifest. New claims from that manifest get this cluster's default class, "
-                    f"which enforces their size. To prevent that, set storageClassName: {name(default)}",
+                    f"which can stop a claim that outgrows its size. To prevent that, set storageClassName: {name(default)}",
                 )
 
 

@@ -21,7 +21,6 @@ node without power).
 
 from __future__ import annotations
 
-import re
 import sys
 import tempfile
 from collections.abc import Callable
@@ -48,6 +47,17 @@ KILLS = 3
 def claim(name: str, size: str = "64Mi", mode: str = "ReadWriteOnce", **more: Any) -> Document:
     spec = {"accessModes": [mode], "resources": {"requests": {"storage": size}}, **more}
     return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec}
+
+
+def storage_class(name: str, **parameters: str) -> Document:
+    return {
+        "apiVersion": "storage.k8s.io/v1",
+        "kind": "StorageClass",
+        "metadata": {"name": name},
+        "provisioner": "steersman.io/local",
+        "parameters": parameters,
+        "volumeBindingMode": "WaitForFirstConsumer",
+    }
 
 
 def user(name: str, script: str = COUNT, of: str = "", **more: Any) -> Document:
@@ -127,7 +137,9 @@ class VolumeFaults:
         return [one for one in found if one["spec"].get("claimRef", {}).get("namespace") == self.namespace]
 
     def volume_is_full(self) -> None:
-        self.start("full")
+        self.lab.apply(storage_class("hard-limit", size="reserved"))
+        self.apply(claim("full", storageClassName="hard-limit"), user("full", node=self.node))
+        self.lab.wait_ready(self.namespace, "full")
         result = self.lab.run(
             "exec",
             *("-n", self.namespace),
@@ -144,18 +156,9 @@ class VolumeFaults:
         self.lab.client.delete(Pod, "full", self.namespace, grace=0)
 
     def disk_is_full(self) -> None:
-        disk, name = "/run/small-disk", "sparse"
+        disk, name = "/run/small-disk", "crowded"
         self.lab.on(self.node, f"mkdir -p {disk} && mount -t tmpfs -o size=64m tmpfs {disk}")
-        self.lab.apply(
-            {
-                "apiVersion": "storage.k8s.io/v1",
-                "kind": "StorageClass",
-                "metadata": {"name": "small-disk"},
-                "provisioner": "steersman.io/local",
-                "parameters": {"path": disk},
-                "volumeBindingMode": "WaitForFirstConsumer",
-            }
-        )
+        self.lab.apply(storage_class("small-disk", path=disk))
         writer = user(name, node=self.node)
         writer["spec"]["containers"][0]["volumeMounts"].append(
             {"name": "data", "mountPath": "/part", "subPath": "part"}
@@ -165,10 +168,8 @@ class VolumeFaults:
         last = self.last_written(name)
         self.lab.on(self.node, f"cat /dev/zero >{disk}/hog", check=False)
         eventually(lambda: self.conditions(name) == ["DiskFull"], "the claim says that the disk is full")
-        write = ("exec", "-n", self.namespace, name, "--", "sh", "-c", "mktemp -d -p /data; sync /data")
-        # Linux 6.12 fails every access with an I/O error instead.
-        refused = re.compile("Read-only|mktemp.*Input/output error")
-        eventually(lambda: refused.search(self.lab.run(*write).stderr), "the volume is read-only")
+        write = ("exec", "-n", self.namespace, name, "--", "sh", "-c", "seq 9999 | dd of=/data/more")
+        assert "No space left on device" in self.lab.run(*write).stderr
         self.lab.on(self.node, f"rm {disk}/hog")
         eventually(lambda: self.lab.run(*write).returncode == 0, "the volume is writable again")
         eventually(lambda: not self.conditions(name), "the claim says so")

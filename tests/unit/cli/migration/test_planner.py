@@ -160,7 +160,7 @@ def to_port(**port: Any) -> list[Document]:
 @pytest.mark.parametrize(
     ("text", "affected", "unaffected"),
     [
-        ("enforces their size", bound(), bound(claim=written("storageClassName"))),
+        ("outgrows its size", bound(), bound(claim=written("storageClassName"))),
         ("If it is created again", [INGRESS], [merge_patch(INGRESS, written("ingressClassName"))]),
         ("redirect to HTTPS", [INGRESS | {"spec": {}}], [INGRESS | {"spec": {"ingressClassName": "nginx"}}]),
         ("does not verify", to_port(number=8443), to_port(number=80)),
