@@ -456,6 +456,7 @@ def _pod_fields_for_nodes(pod: Pod) -> int:
         metadata.deletion_timestamp,
         metadata.deletion_grace_period_seconds,
         metadata.generation,
+        pod.finished,  # a finished pod no longer keeps its volumes from being restored or moved
         pod.spec,
         [(c.type, c.status) for c in foreign_conditions],
     )
