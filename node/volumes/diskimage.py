@@ -84,6 +84,11 @@ def shared_extents(image: Path) -> list[extents.Extent]:
     return extents.shared_extents(image, image.stat().st_dev) if sharing_ends_reservations(image.parent) else []
 
 
+def is_sparse(image: Path) -> bool:
+    """Whether a write to an image can need more disk space, as it always does on Btrfs and ZFS. Raises OSError."""
+    return bool(unallocated(image) or kernel.type_at(image.parent) in ("btrfs", "zfs") or shared_extents(image))
+
+
 def _writable_bytes(directory: Path) -> int:
     """Return what a loop device can still write to a directory's disk. It may use root's share."""
     disk = os.statvfs(directory)

@@ -17,12 +17,12 @@ from typing import Any, Final
 import msgspec
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import disks, layouts, provisioned, reservations, shared
+from node.volumes import diskimage, disks, layouts, provisioned, reservations, shared
 from steersman import quantity
 from steersman._files import write_atomically
 from steersman_common.volumes import failover
 from steersman_common.volumes.data import data_id
-from steersman_common.volumes.local import DEFAULT_PARENT, DIRECTORY, LOSS_ACCEPTED, SIZE
+from steersman_common.volumes.local import DEFAULT_PARENT, DIRECTORY, LOSS_ACCEPTED, RESERVED, SIZE
 
 log = logging.getLogger(__name__)
 
@@ -127,6 +127,8 @@ def volumes_on_disk(notes: Path, class_parents: Iterable[str], trashed: Containe
             volume["inode"] = layout.data.stat().st_ino
             if layout.kind == DIRECTORY and not any(path.iterdir()):
                 volume["empty"] = True
+            if layout.kind != DIRECTORY and volume.get("size") != RESERVED:
+                volume["sparse"] = diskimage.is_sparse(layout.data)
             volumes.append(volume)
     return [volume | {"trashed": True} if volume["path"] in trashed else volume for volume in volumes]
 

@@ -30,7 +30,7 @@ from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolumeClaim
 from steersman.v1.cluster_pb2 import BackupScheduleRequest
 from steersman.version import VERSION
-from steersman_cli.doctor import addons, endpoints, proxies, receivers, replication
+from steersman_cli.doctor import addons, endpoints, proxies, receivers, replication, volumes
 from steersman_cli.doctor.endpoints import Endpoint
 from steersman_common import newdefaults
 from steersman_common.backups.results import live_copy_problem, schedule_problem
@@ -112,6 +112,7 @@ async def check(
             _attempt("nodes", _nodes(client, clock)),
             _attempt("backups", _backup_schedule(client, clock)),
             _attempt("backups", _live_copies(client)),
+            _attempt(volumes.CHECK, volumes.check(client)),
             _attempt(replication.CHECK, replication.check(client)),
             _attempt("defaults", _defaults(client)),
             _attempt(addons.CHECK, addons.check(client)),

@@ -114,6 +114,18 @@ def settings_of_volume(volume: Mapping[str, Any]) -> Settings:
     )
 
 
+def wants_directory(volume: Mapping[str, Any]) -> bool:
+    """Whether a local volume's settings ask for a plain directory. Its data may still be in a disk image."""
+    settings = settings_of_volume(volume)
+    is_block = volume["spec"].get("volumeMode") == "Block"
+    return not (is_block or settings.is_shared or settings.is_replicated or settings.size_mode == local.RESERVED)
+
+
+def is_convertible(volume: Mapping[str, Any]) -> bool:
+    """Whether a volume was last reported as an ext4 image that a move would turn into a directory."""
+    return annotations_of(volume).get(local.LAYOUT) == local.IMAGE and wants_directory(volume)
+
+
 def path_of(volume: Mapping[str, Any]) -> PurePosixPath:
     return PurePosixPath((volume["spec"].get("local") or volume["spec"]["hostPath"])["path"])
 

@@ -27,7 +27,7 @@ async def list_volumes(client: AsyncClient, node: str = "") -> Listing:
     nodes = (await client.list("nodes")).items
     parents = class_directories((await client.list("storageclasses")).items)
     names = {document["metadata"]["name"] for document in nodes}
-    answers = await _ask(client, names & {node} if node else names, parents)
+    answers = await ask_nodes(client, names & {node} if node else names, parents)
     # Read the store after the disks, so that a volume that is created meanwhile does not look like an orphan.
     earlier_trash = await _visible_trash(client)
     stored = (await client.list("persistentvolumes")).items
@@ -37,7 +37,7 @@ async def list_volumes(client: AsyncClient, node: str = "") -> Listing:
         return listing
     if node not in names:
         answers[node] = NOT_IN_CLUSTER
-    answers |= await _ask(client, _related_nodes(listing.on(node), node) & names, parents)
+    answers |= await ask_nodes(client, _related_nodes(listing.on(node), node) & names, parents)
     return join(stored, trash, nodes, answers, earlier_trash).on(node)
 
 
@@ -89,7 +89,8 @@ async def _visible_trash(client: AsyncClient) -> list[Volume]:
     return []
 
 
-async def _ask(client: AsyncClient, nodes: Iterable[str], parents: Sequence[str]) -> dict[str, Disks | str]:
+async def ask_nodes(client: AsyncClient, nodes: Iterable[str], parents: Sequence[str]) -> dict[str, Disks | str]:
+    """By node, the volumes on its disks, or why it did not answer. `parents` are further directories to search."""
     names = sorted(nodes)
     return dict(zip(names, await asyncio.gather(*(_on_disk(client, name, parents) for name in names)), strict=True))
 
