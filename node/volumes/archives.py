@@ -19,6 +19,7 @@ from steersman_common.volumes import archives
 
 CHUNK: Final = FRAME_BYTES
 ERROR_TAIL: Final = 1000  # how much of tar's error output is reported
+FULL_ERRORS: Final = ("Wrote only", "No space left", "Disk quota exceeded")
 # That profile lacks CAP_MKNOD and CAP_SETFCAP, which device files and file capabilities need.
 APPARMOR_ADVICE: Final = "If `aa-status` on the node lists a profile for tar, run `aa-disable /usr/bin/tar` there"
 
@@ -93,7 +94,7 @@ def _tar(
             process.wait()
         messages.seek(0)
         text = " ".join(messages.read(ERROR_TAIL).decode(errors="replace").split())
-        if process.returncode and ("Wrote only" in text or "No space left" in text):
+        if process.returncode and any(error in text for error in FULL_ERRORS):
             raise OSError(f"the data does not fit into the volume: enlarge the claim, or use a larger one ({text})")
         has_failed = process.returncode != 0
         if changed is not None and process.returncode == archives.FILES_CHANGED:

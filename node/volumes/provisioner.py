@@ -14,6 +14,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import clones, erasure, freezing, pathusers, staging
 from node.volumes.provisioned import RETRY_S, path_of, to_delete
 from node.volumes.room import Room
+from node.volumes.transfer import conversion
 from steersman.types.core import Pod
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import is_local, name_on_node
@@ -89,6 +90,7 @@ class ProvisionedVolumes:
         """Create the requested clones, until cancelled."""
         await self._in_thread(freezing.thaw, self._notes)
         await self._in_thread(freezing.resume_pods, self._cgroup_parent)
+        await self._in_thread(conversion.sweep, self._notes)
         await self._in_thread(staging.sweep, self._notes)
         while True:
             await self._copy_requested.wait()

@@ -1,7 +1,7 @@
 """Fills a new volume beside the old one, and renames it into place when it is complete.
 
 No pod ever sees a partly restored volume, and a restore that fails changes nothing. The new volume is created like any
-other, so it gets this node's kind of size limit whatever kind it had before. The old data goes to the trash
+other, so it gets the layout of its class whatever layout it had before. The old data goes to the trash
 (`replaced`). The new volume gets only free space (`room`), even if it is reserved.
 """
 
@@ -19,6 +19,7 @@ from node.host import mounts as kernel
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, inventory, layouts, provisioned, replaced, reservations, shared, staging
 from node.volumes.interface import make_directory
+from node.volumes.layouts import superblock
 from node.volumes.room import Allowance, Room
 from steersman._files import sync_directory
 from steersman_common.gate import decide
@@ -73,6 +74,14 @@ class Target:
             raise ConfigError("the archive does not hold a block volume")
         if (size := self._image.stat().st_size) >= self._size + diskimage.BLOCK:
             raise ConfigError(f"the block volume has {size} bytes, which is more than the claim's size")
+
+
+def _size_while_filling(layout: layouts.Layout, size: int) -> int:
+    """A full ext4 image holds a little more than its size, and its files must fit into a directory's quota.
+
+    The quota is lowered to the volume's size when a pod gets the volume.
+    """
+    return superblock.with_overhead(size) if isinstance(layout, layouts.Directory) else size
 
 
 class Restore:
@@ -142,7 +151,7 @@ class Restore:
                         path.mkdir(mode=0o700)
                     else:
                         layout = layouts.for_new(self._volume, path)
-                        layout.create(provisioned.size_of(self._volume))
+                        layout.create(_size_while_filling(layout, provisioned.size_of(self._volume)))
                         layout.mount(discard=not reservations.is_wanted(self._volume))
                 yield Target(self._volume, path, allowance)
         except NoRoomError as error:

@@ -26,7 +26,7 @@ from node.volumes import archives, inventory, lineage, pathusers, provisioned
 from node.volumes.filecopy import Check
 from node.volumes.lineage import Stage
 from node.volumes.room import Room
-from node.volumes.transfer import export, steps
+from node.volumes.transfer import conversion, export, steps
 from node.volumes.transfer.restore import DataExistsError, Restore, Target
 from node.volumes.trash import Trash
 from steersman.types.core import Pod
@@ -133,8 +133,10 @@ class VolumeStreams:
                 self._export_steps(start, volumes, peer)
             elif start.mode in (start.IMPORT, start.IMPORT_OVERWRITE) and len(volumes) == 1:
                 self._import(start, volumes[0], peer)
+            elif start.mode == start.CONVERT and len(volumes) == 1:
+                self._convert(volumes[0], peer)
             else:
-                raise ConfigError("the call must export volumes, or import exactly one")
+                raise ConfigError("the call must export volumes, or import or convert exactly one")
 
     @contextmanager
     def _exclusive(self, paths: set[Path]) -> Iterator[None]:
@@ -249,6 +251,25 @@ class VolumeStreams:
             finally:
                 self._trash.collect_replaced()
         peer.send(Frame(volume_end=pb.VolumeEnd(layout=layout, replaced=restore.replaced)))
+
+    def _conversion_request(self, volume: PersistentVolume) -> Overwrite:
+        """The old image is deleted, so nobody may write to it through a hostPath either."""
+        users = pathusers.of_users(list(self._assignments.volumes.values()), list(self._assignments.pods.values()))
+        return Overwrite(str(provisioned.path_of(volume)), users, [pod.key for pod in self._pods_using(volume)])
+
+    def _convert(self, named: PersistentVolume, peer: _BlockingPeer) -> None:
+        def report(size: int) -> None:
+            peer.send(Frame(volumes_ready=pb.VolumesReady(copied_bytes=size)))
+
+        volume = self._assignments.volumes.get(named.name)
+        if volume is None or volume.uid != named.uid or provisioned.to_delete(volume):
+            raise ConfigError(f"{named.name} is not on this node any more: see `steer volume list`")
+        total_bytes = conversion.required_bytes(volume, self._notes, self._room)
+        peer.send(Frame(volumes_ready=pb.VolumesReady(total_bytes=total_bytes)))
+        if not peer.receive(lambda: None).HasField("volume_end"):
+            raise ConfigError("the move was cancelled, so the volume was not changed")
+        conversion.convert(volume, self._notes, self._room, lambda: self._conversion_request(volume), report)
+        peer.send(Frame(volume_end=pb.VolumeEnd()))
 
 
 def _ask_for_stamps(peer: _BlockingPeer, volumes: Sequence[PersistentVolume]) -> dict[str, set[bytes]]:

@@ -2,22 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Final
 
 from steersman.client import AsyncClient
 from steersman.document import annotations_of
-from steersman_common.volumes import failover, local
+from steersman.types import Node
+from steersman_common.cluster import versions
+from steersman_common.volumes import builder, failover, local
 from steersman_common.volumes.listing import Listing, Volume
-from steersman_storage.volumes import moving, usage
+from steersman_storage.volumes import moving, transfer, usage
 from steersman_storage.volumes.listing import list_volumes
 from steersman_storage.volumes.orphaned import VolumeError
 from steersman_storage.volumes.placement import Fit, NodeFinder, has_replicated, ready_node
 
+DIRECTORY_AGENTS: Final = (0, 10, 0)  # older agents store a default volume in a sparse disk image
+
 
 @dataclass(slots=True)
 class MovePlan:
-    """`nodes` has the new node of each volume that can move, and `obstacles` says why the others cannot."""
+    """`nodes` has the new node of each volume that can move, and `obstacles` says why the others cannot.
+
+    A disk image that is to become a directory where it is has its own node in `nodes`.
+    """
 
     nodes: dict[str, str] = field(default_factory=dict)  # by the volume's name
     obstacles: list[tuple[Volume, str]] = field(default_factory=list)
@@ -27,19 +35,24 @@ class MovePlan:
 async def plan_moves(client: AsyncClient, volumes: Sequence[Volume], target: str | None) -> MovePlan:
     """Raises ApiError, or VolumeError if the user has named no `target` and a pod fits on no other node."""
     plan, movable = MovePlan(), []
+    nodes = {node.name: node for node in await client.list(Node)}
+    if target is not None:
+        ready_node(nodes, target)
     for volume in volumes:
         if volume.node == target:
+            if builder.is_convertible(volume.document):
+                await _plan_conversion(client, volume, nodes[volume.node], plan)
             continue
         try:
             moving.check_movable(volume)
+            if target is not None and _needs_new_agent(volume, nodes):
+                _check_makes_directories(nodes[target])
             await usage.check_unused(client, volume)
         except VolumeError as error:
             plan.obstacles.append((volume, str(error)))
         else:
             movable.append(volume)
     finder = await NodeFinder.read(client, map(_key, movable))
-    if target is not None:
-        ready_node(finder.nodes, target)
     listing = await list_volumes(client) if target is None and movable else Listing([], {})
     waiting = _groups(finder, movable)
     while waiting:  # a pod may need to be near one that is placed after it
@@ -50,6 +63,8 @@ async def plan_moves(client: AsyncClient, volumes: Sequence[Volume], target: str
             if (node := target or _best_node(fit, group, listing)) is None:
                 refused.append((group, fit))
                 continue
+            if any(_needs_new_agent(volume, nodes) for volume in group):
+                _check_makes_directories(finder.nodes[node])
             finder.place(keys, node)
             plan.nodes |= {volume.name: node for volume in group}
             if warning := fit.warning(keys, node):
@@ -58,6 +73,34 @@ async def plan_moves(client: AsyncClient, volumes: Sequence[Volume], target: str
             raise VolumeError(_refusal(refused))
         waiting = [group for group, _ in refused]
     return plan
+
+
+async def _plan_conversion(client: AsyncClient, volume: Volume, node: Node, plan: MovePlan) -> None:
+    """The pods are checked last, so that nobody stops them for a move that the node then refuses."""
+    try:
+        moving.check_movable(volume)
+        _check_makes_directories(node)
+        await transfer.check_conversion(client, volume.node, volume.document)
+        await usage.check_unused(client, volume)
+    except VolumeError as error:
+        plan.obstacles.append((volume, str(error)))
+    else:
+        plan.nodes[volume.name] = volume.node
+
+
+def _makes_directories(node: Node) -> bool:
+    return versions.of_agent(node.status.node_info.kubelet_version) >= DIRECTORY_AGENTS
+
+
+def _needs_new_agent(volume: Volume, nodes: Mapping[str, Node]) -> bool:
+    """Whether a move must not make a volume a sparse image. Between two older agents, a move stays possible."""
+    is_default = builder.wants_directory(volume.document) and local.SIZE not in annotations_of(volume.document)
+    return is_default and volume.node in nodes and _makes_directories(nodes[volume.node])
+
+
+def _check_makes_directories(node: Node) -> None:
+    if not _makes_directories(node):
+        raise VolumeError(f"the agent of {node.name} is too old to store a volume as a directory: upgrade it")
 
 
 def _key(volume: Volume) -> str:

@@ -9,6 +9,9 @@ it: COPIED_TO before the switch, and MOVED_FROM after it. A move deletes no othe
 
 COPIED_TO also has the ID of the run that owns the copy. A run takes a copy over before deleting it, and only the owner
 can switch to it. So of two concurrent moves, one fails.
+
+A move within a node turns a disk image into a directory (`convert`). The node does that alone, all or nothing, and the
+PersistentVolume stays. So an interruption leaves nothing to cancel or to resume.
 """
 
 from __future__ import annotations
@@ -81,6 +84,15 @@ async def move(client: AsyncClient, volume: Volume, target: Node, progress: Prog
             f"{keeper} makes a new failover copy of {volume.name}, and keeps the old one as an orphan. Delete that "
             "when `steer volume list` shows the new copy"
         )
+
+
+async def convert(client: AsyncClient, volume: Volume, progress: Progress) -> None:
+    """Turn the disk image of a volume that no pod uses into a directory on its node. Raises ApiError, VolumeError."""
+    step = f"copying {volume.claim or volume.name} from its disk image into a directory on {volume.node}"
+    await transfer.convert(client, volume.node, volume.document, step, progress)
+    # The node reports this too, but only at its next check.
+    metadata = {"uid": volume.document["metadata"]["uid"], "annotations": {local.LAYOUT: local.DIRECTORY}}
+    await client.patch(VOLUMES, volume.name, {"metadata": metadata})
 
 
 async def _swap_with_failover_copy(

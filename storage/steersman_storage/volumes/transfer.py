@@ -264,6 +264,33 @@ async def check_destination(client: AsyncClient, node: str, volume: Document) ->
         call.stream.cancel()
 
 
+async def check_conversion(client: AsyncClient, node: str, volume: Document) -> None:
+    """Raise ApiError or VolumeError unless a node could turn a volume's image into a directory. Pods may be using it."""
+    async with _conversion(client, node, volume):
+        pass
+
+
+async def convert(client: AsyncClient, node: str, volume: Document, step: str, progress: Progress) -> None:
+    """Have a node turn an unused volume's image into a directory, all or nothing. Raises ApiError, VolumeError."""
+    async with _conversion(client, node, volume) as (call, total_bytes):
+        progress.begin(step, total_bytes)
+        await call.send(pb.StreamFrame(volume_end=pb.VolumeEnd()))
+        while (frame := await call.receive("volumes_ready", "volume_end")).HasField("volumes_ready"):
+            progress.advance(frame.volumes_ready.copied_bytes)
+        await call.receive("exit")
+
+
+@asynccontextmanager
+async def _conversion(client: AsyncClient, node: str, volume: Document) -> AsyncIterator[tuple[_Call, int]]:
+    """Yield a conversion that waits to be started, and the bytes that it will copy."""
+    call = _Call(client, node)
+    try:
+        ready = await call.start(Start.CONVERT, [volume])
+        yield call, ready.total_bytes
+    finally:
+        call.stream.cancel()
+
+
 async def import_volume(
     client: AsyncClient,
     node: str,

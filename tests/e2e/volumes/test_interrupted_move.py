@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
+from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
@@ -39,6 +40,53 @@ def moving(lab: Lab, namespace: str) -> Iterator[Scenario]:
 @pytest.mark.slow
 def test_an_interrupted_move_loses_nothing_and_can_be_repeated(lab: Lab, namespace: str) -> None:
     interrupt_each_step(partial(moving, lab, namespace), sample=2, always=[WITHOUT_VOLUME])
+
+
+def claim_with_image(lab: Lab, namespace: str) -> Claim:
+    """A claim whose volume is an ext4 image without `size: reserved`, and whose command moves it within its node."""
+    claim = Claim(lab, namespace)
+    claim.volume["metadata"]["annotations"][local.SIZE] = local.RESERVED
+    claim.write(claim.source, "rows")
+    del claim.volume["metadata"]["annotations"][local.SIZE]
+    claim.annotate({local.LAYOUT: local.IMAGE})
+    claim.command[-1] = claim.source
+    assert images_of(lab, claim)
+    return claim
+
+
+def images_of(lab: Lab, claim: Claim) -> list[Path]:
+    return list(lab.topology.directory.glob(f"hosts/*/state/volumes/*{claim.volume_name}*.img"))
+
+
+@contextmanager
+def converting(lab: Lab, namespace: str) -> Iterator[Scenario]:
+    claim = claim_with_image(lab, namespace)
+
+    def state() -> Document:
+        assert not images_of(lab, claim)
+        eventually(lambda: claim.state()["annotations"][local.LAYOUT] == local.DIRECTORY, "the layout is recorded")
+        return claim.state()
+
+    yield Scenario(claim.command, state, claim.assert_data_exists, claim.env)
+    lab.client.delete(CLAIMS, claim.name, namespace)
+
+
+@pytest.mark.slow
+def test_an_interrupted_move_within_a_node_loses_nothing_and_can_be_repeated(lab: Lab, namespace: str) -> None:
+    interrupt_each_step(partial(converting, lab, namespace), sample=2, always=["kill at Objects.Patch #1"])
+
+
+@pytest.mark.slow
+def test_a_finished_pod_does_not_keep_an_image_from_becoming_a_directory(lab: Lab, namespace: str) -> None:
+    claim = claim_with_image(lab, namespace)
+    mounts = [{"name": "data", "mountPath": "/data"}, {"name": "data", "mountPath": "/part", "subPath": "part"}]
+    container = {"name": "c", "image": BUSYBOX, "command": ["touch", "/part/job"], "volumeMounts": mounts}
+    volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": claim.name}}]
+    spec = {"restartPolicy": "Never", "containers": [container], "volumes": volumes}
+    lab.apply({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "job"}, "spec": spec}, namespace=namespace)
+    eventually(lambda: lab.client.get("pods", "job", namespace)["status"]["phase"] == "Succeeded", "the pod has ended")
+    lab.steer(*claim.command)
+    assert (claim.files(claim.source), images_of(lab, claim)) == (["part/job", "rows"], [])
 
 
 @pytest.mark.slow

@@ -13,10 +13,12 @@ import pytest
 
 from node.host import mounts
 from node.host.commands import run
-from node.volumes import erasure
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import erasure, layouts, provisioned
 from node.volumes.nfs import NfsPlugin
 from node.volumes.plugin import VolumeUse
-from tests.integration.volumes.conftest import MIB, Disk
+from tests.integration.volumes.conftest import MIB, Disk, fill
+from tests.integration.volumes.transfers import Frame, Start, TransferHost
 
 pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
 
@@ -42,6 +44,23 @@ def fits(path: Path) -> int:
     write = ["dd", "if=/dev/zero", f"of={path}", "bs=1M", "count=64", "conv=fsync"]
     subprocess.run(["setpriv", "--bounding-set=-sys_resource", *write], capture_output=True, check=False)
     return path.stat().st_size // MIB
+
+
+async def test_a_full_image_becomes_a_directory_that_has_its_files_and_its_limit(disk: Disk) -> None:
+    host = TransferHost(disk.folder)
+    document = host.document(1)
+    volume = host.assignments.volumes[document["metadata"]["name"]] = PersistentVolume.from_dict(document)
+    image = layouts.Ext4Image(provisioned.path_of(volume))
+    image.create(16 * MIB)
+    written = fill(host.mount(document) / "rows")
+    assert written > 16 * MIB
+
+    frames = await host.call(Start.CONVERT, document, Frame(volume_end={}))
+    assert (frames[-1].refused.message, image.image.exists()) == ("", False)
+    place = host.mount(document)
+    assert (place / "rows").stat().st_size == written
+    (place / "rows").unlink()
+    assert 14 <= fits(place / "new") <= 16
 
 
 def test_a_claim_is_a_directory_that_is_full_alone_and_grows(disk: Disk) -> None:

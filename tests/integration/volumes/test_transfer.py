@@ -19,7 +19,6 @@ import pytest
 
 from lab import cgroups
 from node.host import mounts
-from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import archives, freezer, freezing, inventory, loopdevices, replaced, shared, staging
 from node.volumes.transfer import export, volumecopy
@@ -29,16 +28,10 @@ from steersman_common.volumes.listing import compare
 from steersman_common.volumes.local import LAYOUT, RESERVED, SIZE
 from steersman_common.volumes.room import Space
 from steersman_storage.volumes.orphaned import affinity
-from tests.integration.volumes.transfers import Frame, Peer, Start, TransferHost
+from tests.integration.volumes.transfers import DESCRIBE, FILL, Frame, Peer, Start, TransferHost, shell
 from tests.support.patience import wait_until
 
 MIB = 1 << 20
-FILL = r"""
-mkdir -m 2750 dir empty; echo rows >dir/file; chown -R 70:71 dir; chmod 4711 dir/file
-ln dir/file hardlink; ln -s /etc/passwd absolute; ln -s nowhere dangling; mkfifo fifo
-echo x >"$(printf 'not-utf8-\377')"; echo x >"$(printf '%0200d')"; echo x >./--help; echo x >größe
-truncate -s 1G sparse; echo end >>sparse; chown 999:998 .; chmod 700 .
-"""
 DYING_AGENT = """
 import os, signal, sys
 from pathlib import Path
@@ -53,10 +46,6 @@ with staging.staged(place, "backup", notes) as copy:
             os.kill(int(freezer), signal.SIGKILL)
         os._exit(0)
 """
-DESCRIBE = r"""
-find . -printf '%p %y %m %U:%G %n %l %T@\n' -type f -printf '%s\n' | LC_ALL=C sort | cat -v
-cat dir/file; tail -c4 sparse
-"""
 
 
 @pytest.fixture
@@ -67,10 +56,6 @@ def host(tmp_path: Path) -> Iterator[TransferHost]:
         mounts.unmount(place)
     for image in tmp_path.glob("*/*.img"):
         loopdevices.detach(image)
-
-
-def shell(directory: Path, script: str) -> str:
-    return run("sh", "-ec", f'cd "$0"; {script}', str(directory))
 
 
 @pytest.mark.parametrize("watched", [False, True], ids=["image to directory", "directory to image"])

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
 
+from node.host.commands import run
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import preparation, provisioned
@@ -21,6 +22,20 @@ from steersman_common.volumes.local import PROVISIONED_BY, PROVISIONER, SIZE, WA
 from tests.support.oldvolumes import give_sparse_image
 
 Frame, Start = pb.StreamFrame, pb.VolumesStart
+FILL = r"""
+mkdir -m 2750 dir empty; echo rows >dir/file; chown -R 70:71 dir; chmod 4711 dir/file
+ln dir/file hardlink; ln -s /etc/passwd absolute; ln -s nowhere dangling; mkfifo fifo
+echo x >"$(printf 'not-utf8-\377')"; echo x >"$(printf '%0200d')"; echo x >./--help; echo x >größe
+truncate -s 1G sparse; echo end >>sparse; chown 999:998 .; chmod 700 .
+"""
+DESCRIBE = r"""
+find . -printf '%p %y %m %U:%G %n %l %T@\n' -type f -printf '%s\n' | LC_ALL=C sort | cat -v
+cat dir/file; tail -c4 sparse
+"""
+
+
+def shell(directory: Path, script: str) -> str:
+    return run("sh", "-ec", f'cd "$0"; {script}', str(directory))
 
 
 def room_without_trash() -> Room:

@@ -343,7 +343,7 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
 @format_option
 @click.pass_obj
 @on_interrupt(
-    "No data was lost: each volume is complete on its old node or on its new node. `steer volume list` shows where, and "
+    "No data was lost: each volume is complete in its old place or in its new place. `steer volume list` shows where, and "
     "any orphaned copy. Run the command again to move the rest."
 )
 def move(session: Session, names: tuple[str, ...], source: str, target: str, output: str) -> None:
@@ -352,6 +352,9 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
     No pod may use the volumes meanwhile. If one does, the command says how to stop it without deleting its claim. Move
     all claims of a pod together. Without --to, they go to a node on which the pod can be scheduled, and nothing moves
     if there is none. A replicated volume prefers its failover copy's node, because that sends only the last changes.
+
+    A disk image becomes a directory, unless the volume is reserved, replicated or a block volume. To convert it where
+    it is, name its own node with --to. That node's disk needs space for a copy of the files.
 
     \b
     Examples:
@@ -392,11 +395,13 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
                     result["failed"].append(report | {"reason": obstacle})
                     continue
                 try:
-                    if entry.node == node:
+                    if entry.name not in plan.nodes:
                         datacheck.check_confirmed(listing, entry)
+                    elif entry.node == node:
+                        await moving.convert(client, entry, progress)
                     else:
                         await moving.move(client, entry, nodes[node], progress)
-                    result["moved" if entry.node != node else "unchanged"].append(report)
+                    result["moved" if entry.name in plan.nodes else "unchanged"].append(report)
                 except orphaned.VolumeError as error:
                     result["failed"].append(report | {"reason": str(error)})
         return result
@@ -406,7 +411,10 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
         print_data(output, result)
     else:
         for report in result["moved"]:
-            print_line(f"volume/{report['volume']} moved from {report['from']} to {report['to']}")
+            if report["from"] == report["to"]:
+                print_line(f"volume/{report['volume']} is now a directory on {report['to']}")
+            else:
+                print_line(f"volume/{report['volume']} moved from {report['from']} to {report['to']}")
         for report in result["unchanged"]:
             print_line(f"volume/{report['volume']} is already on {report['to']}")
         if not any(result.values()):
