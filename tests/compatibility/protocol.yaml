@@ -945,12 +945,15 @@ steersman.v1.VolumeEnd.replaced: 3 string
 steersman.v1.VolumeEnd.sha256: 1 string
 steersman.v1.VolumesReady.PlainReasonsEntry.key: 1 string
 steersman.v1.VolumesReady.PlainReasonsEntry.value: 2 string
+steersman.v1.VolumesReady.copied_bytes: 31 uint64
 steersman.v1.VolumesReady.holds: 2 bool
 steersman.v1.VolumesReady.layered: 12 repeated string
 steersman.v1.VolumesReady.lineages: 10 repeated string
 steersman.v1.VolumesReady.live_reason: 1 string
 steersman.v1.VolumesReady.plain_reasons: 13 repeated steersman.v1.VolumesReady.PlainReasonsEntry
+steersman.v1.VolumesReady.total_bytes: 30 uint64
 steersman.v1.VolumesReady.wants_stamps: 11 bool
+steersman.v1.VolumesStart.Mode.CONVERT: '9'
 steersman.v1.VolumesStart.Mode.EXPORT: '1'
 steersman.v1.VolumesStart.Mode.EXPORT_STEPS: '5'
 steersman.v1.VolumesStart.Mode.EXPORT_UNUSED: '2'

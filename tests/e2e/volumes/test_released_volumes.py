@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import os
-import shlex
 import subprocess
 from pathlib import Path
 
@@ -15,6 +14,7 @@ import pytest
 
 from steersman_common.volumes import failover, local
 from tests.e2e import raised as labs
+from tests.e2e.advice import advised
 from tests.e2e.labs import raised
 from tests.e2e.raised import BUSYBOX, Lab, eventually
 from tests.e2e.sampledata import repository_flags
@@ -95,9 +95,10 @@ def test_volumes_keep_their_data_through_an_upgrade_a_move_and_a_rollback(
         sizes = {"converted": "2Gi", "moved": "2Gi", "small": "16Mi", "trashed": "2Gi"}
         for name, size in sizes.items():
             create_claim(lab, "shop", name, size)
-        claims, convert = list(sizes), shlex.split(move_command("converted"))[1:]
+        claims = list(sizes)
         saved = in_volumes(lab, "shop", claims, f"{FILL}; {DESCRIBE}")
         eventually(lambda: fixes(lab) == list(map(move_command, claims)), "a released agent vouches for no image")
+        convert = advised(fixes(lab)[0], "doctor.volumes: steer volume move {} --to {}")
         assert "too old" in lab.run(*convert).stderr
         old_steer("backup", "create", *flags)
         old_steer("delete", "pvc", "trashed", "-n", "shop")

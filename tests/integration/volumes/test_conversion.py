@@ -32,6 +32,7 @@ from steersman_common.volumes.local import RESERVED, SIZE
 from tests.integration.volumes.conftest import MIB, Disk
 from tests.integration.volumes.transfers import DESCRIBE, FILL, Frame, Peer, Start, TransferHost, shell
 from tests.interruptions import Result, Scenario, interrupt_each_step
+from tests.support.oldvolumes import give_sparse_image
 from tests.support.patience import wait_until
 from tests.support.releases import RELEASES, released_steer
 
@@ -64,8 +65,7 @@ class Host(TransferHost):
 
     def create_image(self) -> None:
         """Create and mount the volume as 0.9.0 did."""
-        self.parent.mkdir(exist_ok=True)
-        layouts.Ext4Image(self.path).create(provisioned.size_of(self.assigned))
+        give_sparse_image(self.assigned)
         self.mount(self.volume)
         inventory.describe(self.assigned, self.notes)
 
@@ -181,11 +181,11 @@ async def test_a_writer_that_has_outlived_its_pod_stops_the_conversion(
     assert (host.path / "late").read_text() == "written"
 
 
-async def test_a_monitoring_pod_that_sees_all_mounts_does_not_stop_the_conversion(host: Host) -> None:
+def test_a_monitoring_pod_that_sees_all_mounts_does_not_stop_the_conversion(host: Host) -> None:
     command = ["unshare", "--mount", "--propagation=private", "sh", "-c", "echo; read line"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as exporter:
         exporter.stdout.readline()
-        assert await host.convert() == ""
+        assert asyncio.run(host.convert()) == ""
     assert ((host.path / "rows").read_text(), host.image.exists()) == ("saved", False)
 
 
