@@ -32,7 +32,7 @@ from steersman_common.gate import decide
 from steersman_common.gate.mounting import Resume
 from steersman_common.volumes import local
 from steersman_common.volumes.copies import competing_copies
-from steersman_common.volumes.data import HELD, is_held_for_lost_files, is_provisioned
+from steersman_common.volumes.data import HELD, awaits_acceptance, is_provisioned
 from steersman_common.volumes.lineage import LINEAGE
 from steersman_common.volumes.listing import (
     MISSING,
@@ -74,7 +74,7 @@ async def hold_claims(client: AsyncClient, store: Store) -> None:
     on_nodes = {volume["metadata"]["name"] for volume in volumes if _is_on_node(volume)}
     on_nodes.add("")  # a pending claim
     claims = [claim for claim in (await client.list(CLAIMS)).items if claim["spec"].get("volumeName", "") in on_nodes]
-    claims = [claim for claim in claims if not is_held_for_lost_files(claim)]
+    claims = [claim for claim in claims if not awaits_acceptance(claim)]
     try:
         for start in range(0, len(claims), MAX_CONCURRENT):
             batch = claims[start : start + MAX_CONCURRENT]

@@ -158,9 +158,13 @@ def restore(
         "If the cluster had a backup schedule, it is suspended: set it again with `steer backup schedule set`."
     )
     cli.print_result(host, result, output, "\n".join(lines))
+    for held in result["held"]:
+        click.echo(f"error: no pod starts on {held['what']}: {held['reason']}", err=True)
     if result["failed"]:
         failures = "".join(f"\n  {failure['what']}: {failure['reason']}" for failure in result["failed"])
         advice = "Join the missing nodes under their old names, or add --delete-missing-nodes. " if missing else ""
         raise click.ClickException(
             f"the control plane runs, but the restore is incomplete:{failures}\n{advice}{cli.REPEAT}"
         )
+    if result["held"]:
+        raise click.ClickException("the cluster is restored, but the claims above are held")

@@ -41,7 +41,7 @@ from steersman_common.pods import compose, exits
 from steersman_common.pods.agentfeatures import FEATURES, Feature, features_of
 from steersman_common.pods.containeroptions import RECENT_SINCE, valid_options_of
 from steersman_common.volumes import failover, trash
-from steersman_common.volumes.data import HELD, SALVAGED_FROM
+from steersman_common.volumes.data import HELD, SALVAGED_FROM, is_held_for_live_copy
 
 Find = Callable[[AsyncClient, Namespace], AsyncIterator[str]]  # describes the objects that depend on a feature
 Describe = Callable[[Pod], Iterator[str]]  # says what would happen to a pod, as the rest of a sentence
@@ -132,6 +132,12 @@ async def _salvaged_claims(client: AsyncClient, _settings: Namespace) -> AsyncIt
     for claim in await client.list(PersistentVolumeClaim):
         if backup_id := claim.metadata.annotations.get(SALVAGED_FROM):
             yield f"{label('pvc', claim)} lacks files of the damaged backup {backup_id}, which could then be pruned"
+
+
+async def _restored_live_copies(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+    for claim in await client.list(PersistentVolumeClaim):
+        if is_held_for_live_copy(claim.to_dict()):
+            yield f"{label('pvc', claim)} has a live copy, and would lose its hold in a clone, a backup or a snapshot"
 
 
 async def _volume_groups(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
@@ -258,6 +264,7 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
             "use them after a restore, because the older version does not hold them again"
         ),
     ),
+    "restored-live-copies": (_restored_live_copies, "check the files of these claims, and release or delete them"),
     "volume-groups": (_volume_groups, "add the group to the pods' supplementalGroups, and remove the annotation"),
     "exited-services": (_exited_services, "if a service must not run again, run `steer compose stop SERVICE`"),
     "envoy-sandbox": (
@@ -317,6 +324,7 @@ WARNINGS: Final = frozenset(
         "replicated-classes",
         "sparse-copies",
         "salvaged-claims",
+        "restored-live-copies",
         "backup-retention",
         "incremental-backups",
     )
@@ -343,6 +351,7 @@ SINCE: Final = {
     "replicated-classes": failover.SINCE,
     "sparse-copies": "0.9.0",
     "salvaged-claims": "0.9.0",
+    "restored-live-copies": "0.10.0",
     "incremental-backups": backups.INCREMENTAL_SINCE,
 }
 

@@ -18,6 +18,7 @@ RECORD_NAME: Final = "steersman-last-backup"
 OPT_OUT: Final = "steersman.io/backup"  # "false" leaves its data out
 ACCEPT_LIVE: Final = "steersman.io/backup-accept-live"  # "true": the user accepts copies that are not consistent
 LIVE_COPY: Final = "steersman.io/backup-live-copy"  # why its last copy is not consistent; a backup sets and removes it
+ACCEPT_LIVE_ADVICE: Final = f"If live copies are good enough for a claim, annotate it with {ACCEPT_LIVE}=true"
 
 INCREMENTAL_SINCE: Final = "0.8.0"  # the first version that can read incremental backups
 SCHEDULE_USER: Final = "system:backup-schedule"  # the user that scheduled backups run as

@@ -55,6 +55,11 @@ class SavedCopy(NamedTuple):
         return self.quality == Quality.CONSISTENT
 
     @property
+    def may_be_torn(self) -> bool:
+        """Whether this is a live copy that its claim has not accepted."""
+        return self.quality == Quality.LIVE and not self.is_accepted
+
+    @property
     def is_restorable(self) -> bool:
         return self.quality in (Quality.CONSISTENT, Quality.LIVE)
 

@@ -16,7 +16,7 @@ from steersman_common.images import manifests
 from steersman_common.images.reference import ImageNameError, parse
 from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.volumes import local
-from steersman_common.volumes.data import HELD, is_held_for_lost_files
+from steersman_common.volumes.data import HELD, awaits_acceptance
 from steersman_common.wellknown import (
     BIND_COMPLETED,
     BOUND_BY_CONTROLLER,
@@ -165,7 +165,7 @@ def creatable(saved: Document, namespace: str = "") -> Document:
                     labels.pop(key, None)
         case "PersistentVolumeClaim":
             for key in BINDING_ANNOTATIONS:
-                if key != HELD or not is_held_for_lost_files(document):
+                if key != HELD or not awaits_acceptance(document):
                     metadata.get("annotations", {}).pop(key, None)
         case "Secret" if document.get("type") == SERVICE_ACCOUNT_TOKEN_TYPE:
             document.pop("data", None)  # the token names the old account's UID, so a new one is issued

@@ -7,10 +7,9 @@ from pathlib import PurePath
 
 from steersman.document import annotations_of
 from steersman.types import KubeObject
-from steersman_common.text.shell import shell_command
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.copies import can_switch, competing_copies, relation_of, switch_command
-from steersman_common.volumes.data import HELD, SWAPPING, State, swapping_message, volume_state
+from steersman_common.volumes.data import HELD, SWAPPING, State, held_message, swapping_message, volume_state
 from steersman_common.volumes.lineage import PREDECESSORS, Relation
 from steersman_common.volumes.listing import Listing, Volume
 
@@ -26,8 +25,7 @@ class UseClaim:
         if backup := annotations.get(SWAPPING):
             return swapping_message(self.claim.namespace, self.claim.name, backup)
         if reason := annotations.get(HELD):
-            command = shell_command("steer annotate pvc {} {}-", self.claim.name, HELD, namespace=self.claim.namespace)
-            return f"{reason}. To use the claim {self.claim.name} as it is, run `{command}`"
+            return held_message(self.claim.namespace, self.claim.name, reason)
         return ""
 
 

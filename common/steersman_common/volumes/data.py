@@ -33,7 +33,9 @@ HELD: Final = "steersman.io/held"  # annotation of a claim: why no new pod may u
 SALVAGED_FROM: Final = (
     "steersman.io/salvaged-from"  # annotation of a claim: the damaged backup whose files it partly lacks
 )
-LACKS_FILES: Final = "the claim lacks files, because it was salvaged from a damaged backup"  # a value of HELD
+# The values of HELD that describe the claim's files, and that only its owner ends.
+LACKS_FILES: Final = "the claim lacks files, because it was salvaged from a damaged backup"
+FROM_LIVE_COPY: Final = "the claim was restored from a live copy, so its files may not match each other"
 
 
 class State(StrEnum):
@@ -102,8 +104,22 @@ def awaited_backup(claim: Mapping[str, Any]) -> str:
 
 
 def is_held_for_lost_files(claim: Mapping[str, Any]) -> bool:
-    """Whether a claim waits for its owner to accept the losses of a salvage. No other hold may replace that one."""
     return annotations_of(claim).get(HELD) == LACKS_FILES
+
+
+def is_held_for_live_copy(claim: Mapping[str, Any]) -> bool:
+    return annotations_of(claim).get(HELD) == FROM_LIVE_COPY
+
+
+def awaits_acceptance(claim: Mapping[str, Any]) -> bool:
+    """Whether a claim is held until its owner accepts its files. No other hold may replace that one."""
+    return is_held_for_lost_files(claim) or is_held_for_live_copy(claim)
+
+
+def held_message(namespace: str, claim: str, reason: str) -> str:
+    """Explain a value of the annotation HELD, and how to release the claim."""
+    command = shell_command("steer annotate pvc {} {}-", claim, HELD, namespace=namespace)
+    return f"{reason}. To use the claim {claim} as it is, run `{command}`"
 
 
 def unfinished_restore_advice(namespace: str, claim: str) -> str:

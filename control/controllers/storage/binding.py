@@ -20,7 +20,13 @@ from typing import Any
 
 from control.controllers.framework.ownerreferences import add_finalizer, remove_finalizer
 from control.controllers.storage.claimstatus import initial_conditions, sync_status
-from control.controllers.storage.provisioning import awaits_shared_storage, claim_reference, is_copied, provision
+from control.controllers.storage.provisioning import (
+    awaits_shared_storage,
+    claim_reference,
+    inherited_hold,
+    is_copied,
+    provision,
+)
 from control.controllers.storage.volumeview import View
 from control.scheduler.volumes import class_of, incompatible, other_class, requested_size, size, unfit
 from steersman import quantity
@@ -60,6 +66,8 @@ def reconcile_claim(view: View, claim: PersistentVolumeClaim, now: dt.datetime, 
         plan.add(add_finalizer(claim, CLAIM_FINALIZER), f"{claim.key} has lost its finalizer")
     elif claim.spec.volume_name:
         _sync_claim(claim, view, now, plan)
+    elif hold := inherited_hold(claim, view.source):  # checked until the copy is bound, so no pod can come first
+        plan.add(Patch.of(claim, {"metadata": {"annotations": hold}}), f"the source of {claim.key} is held")
     else:
         _find_volume(view, claim, plan)
 

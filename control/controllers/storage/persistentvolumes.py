@@ -203,7 +203,9 @@ class PersistentVolumeController(Controller[Key, View]):
                 is_moving=self._volumes.get("", journal_name(claim.spec.volume_name)) is not None,
             )
         storage_class = self._classes.get("", class_of(claim))
-        selected, original = claim.metadata.annotations.get(SELECTED_NODE, ""), self._clone_source(claim)
+        selected = claim.metadata.annotations.get(SELECTED_NODE, "")
+        source = self._clone_source(claim)
+        original = self._volumes.get("", source.spec.volume_name) if source and source.spec.volume_name else None
         provisioned = self._volumes.get("", f"pvc-{claim.uid}")
         if provisioned is not None and is_local(provisioned):
             selected = node_of(provisioned)
@@ -220,6 +222,7 @@ class PersistentVolumeController(Controller[Key, View]):
             used=await self._is_in_use(claim),
             placed=self._pod_nodes.get(key, ""),
             default_class=self._default_class(),
+            source=source,
             original=original,
             has_agent=node is not None and not self._is_simulation and not _is_simulated(node),
         )
@@ -271,17 +274,12 @@ class PersistentVolumeController(Controller[Key, View]):
         document = await self._client.get(PersistentVolume.PLURAL, volume.name)
         return Disposal(document, period_s, self._trash.get("", volume.name))
 
-    def _clone_source(self, claim: PersistentVolumeClaim) -> PersistentVolume | None:
-        """Return the volume of the claim that `dataSource` names, if any."""
+    def _clone_source(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim | None:
+        """Return the claim that `dataSource` names, if any."""
         source = claim.spec.data_source
         if source is None or source.kind != claim.KIND:
             return None
-        source_claim = self._claims.get(claim.namespace, source.name)
-        return (
-            self._volumes.get("", source_claim.spec.volume_name)
-            if source_claim is not None and source_claim.spec.volume_name
-            else None
-        )
+        return self._claims.get(claim.namespace, source.name)
 
     def _default_class(self) -> str:
         """The newest class that is marked as the default; "" without any."""

@@ -23,6 +23,7 @@ from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, Sto
 from steersman_common.cluster import versions
 from steersman_common.volumes import builder as volumebuilder
 from steersman_common.volumes import failover
+from steersman_common.volumes.data import HELD, SALVAGED_FROM, awaits_acceptance
 from steersman_common.volumes.local import (
     COPY_OF,
     IMAGE,
@@ -152,6 +153,18 @@ def _clone_problem(claim: PersistentVolumeClaim, original: PersistentVolume | No
             f"{claim.spec.resources.requests['storage']}"
         )
     return ""
+
+
+def inherited_hold(claim: PersistentVolumeClaim, source: PersistentVolumeClaim | None) -> dict[str, str]:
+    """Return the annotations that a clone still needs, because it gets the files of a held claim."""
+    if source is None or not source.metadata.annotations.get(HELD):
+        return {}
+    of_source = source.metadata.annotations
+    hold: dict[str, str] = {key: of_source[key] for key in (HELD, SALVAGED_FROM) if key in of_source}
+    if not awaits_acceptance(source.to_dict()):
+        # Whoever ends such a hold finds it by its text, and would release the clone without knowing its data.
+        hold[HELD] = f"the claim is a clone of {source.name}, which was held: {of_source[HELD]}"
+    return {} if hold.items() <= claim.metadata.annotations.items() else hold
 
 
 def _clear_selected_node(claim: PersistentVolumeClaim) -> Patch:

@@ -23,7 +23,7 @@ class View:
         of_claim: whether the claim is reconciled, and not the volume.
         placed: the node of a pod that uses the claim and bypassed the scheduler.
         default_class: the name of the default StorageClass.
-        original: the source volume, if the claim is a clone.
+        source, original: the source claim and its volume, if the claim is a clone.
         namespace_uid: the UID of the claim's namespace, if the volume does not record it yet.
         disposal: set if the volume is being deleted and goes to the trash.
         is_moving: whether `steer volume move` is replacing the volume, which needs it to have no finalizers.
@@ -41,6 +41,7 @@ class View:
     of_claim: bool = True
     placed: str = ""
     default_class: str = ""
+    source: PersistentVolumeClaim | None = None
     original: PersistentVolume | None = None
     namespace_uid: str = ""
     disposal: Disposal | None = None

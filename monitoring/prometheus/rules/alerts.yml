@@ -258,24 +258,8 @@ groups:
         annotations:
           summary: Scheduled backups are failing
           description: >-
-            A backup, its verification or pruning failed, or the schedule is suspended after a restore.
+            A backup was partial or failed, its verification or pruning failed, or the schedule is suspended after a restore.
             `steer backup schedule status` shows the error.
-
-      - alert: SteersmanBackupNotConsistent
-        expr: |
-          max by (namespace, persistentvolumeclaim) (last_over_time(steersman_persistentvolumeclaim_live_backup[1m])) == 1
-          or ignoring (alertname, object) alert:held{alertname="SteersmanBackupNotConsistent"}
-        for: 5m
-        labels:
-          severity: warning
-          rank: "3"
-          object: "pvc/{{ $labels.persistentvolumeclaim }}"
-          command: "steer why -n {{ $labels.namespace }} pvc/{{ $labels.persistentvolumeclaim }}"
-        annotations:
-          summary: "The last backup of claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} is a live copy"
-          description: >-
-            Pods could write while the claim was copied, so a database that is restored from that copy may lack rows.
-            `steer why` names the cause. To accept live copies, annotate the claim with steersman.io/backup-accept-live=true.
 
       # A new cluster has a day for its first backup.
       - record: cluster:backup:missing

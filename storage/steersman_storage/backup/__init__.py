@@ -23,6 +23,7 @@ pieces.py       gets the intact parts of a damaged archive or layer
 survivors.py    finds the entries that lie outside the damaged parts
 salvage.py      reads what is left of a damaged copy, and says what is lost
 salvagedclaims.py marks and holds a claim that lacks files
+livecopies.py   names live copies as defects, and holds a claim that gets one
 savedfiles.py   lists and fetches single files of a copy
 localfiles.py   writes fetched files to the local disk
 savedcopies.py  which copies of which data the backups have

@@ -15,8 +15,9 @@ bytes than its tag `size` says: an archive was deleted with restic, or an earlie
 Backups are sorted by their tag `order`: the time in seconds, but always more than that of the backups before. So a backup
 with a wrong date neither stays the latest, nor is pruned as the oldest.
 
-The status says whether everything was saved. Whether a volume's files are from one moment is a property of its copy:
-the tag `live` counts a backup's live copies, and the tags `live.VOLUME` name them. Earlier versions ignore these tags.
+A backup is partial if it lacks something, or has a live copy that its claim does not accept. The tag `live` counts a
+backup's live copies, and the tags `live.VOLUME` name them. Earlier versions tagged such a backup as complete, so take the
+status from `savedcopies.History`, which corrects that.
 """
 
 from __future__ import annotations
@@ -49,6 +50,7 @@ TAG: Final = "steersman"
 CLUSTER_FILE: Final = "cluster.tar"
 MANIFEST, STATE, OBJECTS, PKI = "backup.json", "state.snapshot", "objects.json", "pki"
 COMPLETE, PARTIAL, DAMAGED = "Complete", "Partial", "Damaged"
+UNKNOWN: Final = "Unknown"  # never stored: the status of a backup that could not be opened to look for live copies
 LACKS_ONLY_VOLUMES: Final = "lacks=volumes"  # tag of a partial backup that has all objects and images
 DAMAGED_TAG: Final = "damaged"
 LIVE_TAG: Final = "live"
@@ -122,6 +124,11 @@ class SavedVolume(msgspec.Struct, frozen=True, rename="camel"):
     live_accepted: bool = False  # whether the claim accepted live copies
 
     @property
+    def may_be_torn(self) -> bool:
+        """Whether this is a live copy that its claim has not accepted."""
+        return bool(self.live_reason) and not self.live_accepted
+
+    @property
     def liveness(self) -> str:
         """The kind of live copy that this is; "" if it is consistent."""
         if not self.live_reason:
@@ -149,7 +156,7 @@ class Omission(msgspec.Struct, frozen=True):
 class Manifest(msgspec.Struct, rename="camel"):
     """The table of contents of a backup.
 
-    `skipped` lists the items that cannot be backed up at all. Any entry in `failed` makes the backup partial.
+    `skipped` lists the items that cannot be backed up at all, and `failed` those that should have been saved.
     """
 
     id: str
@@ -166,8 +173,12 @@ class Manifest(msgspec.Struct, rename="camel"):
     trash: list[TrashedData] = []
 
     @property
+    def is_partial(self) -> bool:
+        return bool(self.failed) or any(volume.may_be_torn for volume in self.volumes)
+
+    @property
     def status(self) -> str:
-        return PARTIAL if self.failed else COMPLETE
+        return PARTIAL if self.is_partial else COMPLETE
 
     @property
     def parts(self) -> list[Part]:

@@ -185,6 +185,8 @@ def _about_live_copies(choice: Choice, copy: SavedCopy, copies: Sequence[SavedCo
             f"{subject} has a live copy in backup {copy.backup}: it was in use, so its files may not match each other, "
             "and a database may start with missing rows"
         )
+        if copy.may_be_torn:
+            warning += ". No pod starts on it until you release the claim"
         consistent = newest_consistent(choice.candidates) or newest_consistent(filter(choice.holder.owns, copies))
         if consistent is None:
             yield f"{warning}. No backup has a consistent copy"

@@ -44,7 +44,7 @@ from steersman_common.volumes.data import (
 )
 from steersman_common.volumes.lineage import LINEAGE, Ancestry
 from steersman_common.volumes.listing import MISSING, ORPHANED, Volume, compare
-from steersman_storage.backup import ancestry, comparison, salvagedclaims, switching
+from steersman_storage.backup import ancestry, comparison, livecopies, salvagedclaims, switching
 from steersman_storage.backup.catalog import Backup, DamagedError, SavedVolume
 from steersman_storage.backup.destinations import Destinations, Request
 from steersman_storage.backup.restic import BackupError
@@ -92,7 +92,9 @@ class VolumeRestorer:
     salvages: bool = False
     salvaged: SalvagedCopy | None = None
     destinations: Destinations = field(default_factory=Destinations)
-    _commits: dict[str, transfer.Commit] = field(default_factory=dict)  # by PersistentVolume
+    _commits: dict[str, tuple[SavedVolume, Document, transfer.Commit]] = field(
+        default_factory=dict
+    )  # by PersistentVolume
     _swaps: dict[str, asyncio.Future[VolumeEnd]] = field(default_factory=dict)  # by PersistentVolume
 
     async def _destination(self, request: Request) -> Node:
@@ -133,14 +135,21 @@ class VolumeRestorer:
         """
         if swap := self._swaps.get(volume["metadata"]["name"]):
             result = await asyncio.shield(swap)
+            if self.lost_node:  # until now, the node could have returned with its own data
+                await livecopies.hold(self.client, volume, saved)
         else:
             async with self._stage(saved, volume, node, is_own_copy=is_own_copy, moves=moves) as commit:
-                result = await commit()
+                result = await self._commit(saved, volume, commit)
         if not (self.salvaged and self.salvaged.salvage.losses):
             await salvagedclaims.follow_copy(self.client, volume, self.backup, saved, self.progress.warn)
         if result.replaced and not await self._has_no_trash(volume):
             await self._report_replaced(volume, result.replaced)
         return result.layout
+
+    async def _commit(self, saved: SavedVolume, volume: Document, commit: transfer.Commit) -> VolumeEnd:
+        if self.overwrite:  # until now, a failure would have left the claim its own data
+            await livecopies.hold(self.client, volume, saved)
+        return await commit()
 
     def _read(self, saved: SavedVolume) -> Generator[bytes, None, None]:
         return self.salvaged.salvage.read() if self.salvaged else self.backup.read(saved.part)
@@ -180,7 +189,10 @@ class VolumeRestorer:
             # A later run may erase unused data at a marked place, so another copy must not be there.
             if moves and (is_own_copy or not await self._will_rename(volume, node.name)):
                 await self._mark(volume, node.name)
-            if self.salvaged:  # only now has the node confirmed that the volume has no data
+            # Only now has the node confirmed that the volume has no data.
+            if not (self.overwrite or self.lost_node):
+                await livecopies.hold(self.client, volume, saved)
+            if self.salvaged:
                 await self.salvaged.mark(self.client, volume)
             self.progress.begin(f"restoring {label(saved.name, saved.claim)} on {node.name}", saved.part.size)
             chunks = self._read(saved)
@@ -226,12 +238,12 @@ class VolumeRestorer:
                 moves = volume.node not in ("", node.name)
                 is_own_copy = moves and await self._has_own_copy(volume, node.name)
                 staging = self._stage(saved, document, node, is_own_copy=is_own_copy, moves=moves)
-                self._commits[volume.name] = await stack.enter_async_context(staging)
+                self._commits[volume.name] = saved, document, await stack.enter_async_context(staging)
             held = [document for _, document in targets] if hold else []
             async with switching.holding(self.client, held, self.backup.manifest.id):
                 for saved, document in targets:
                     await self._check(saved, document)  # a pod may have started meanwhile
-                for commit in self._commits.values():
+                for _, _, commit in self._commits.values():
                     await commit.check()  # a node may have needed the space of its unpacked data
             try:
                 yield
@@ -241,7 +253,7 @@ class VolumeRestorer:
 
     def swap(self) -> None:
         """Start the swaps of all prepared volumes."""
-        self._swaps = {name: asyncio.ensure_future(commit()) for name, commit in self._commits.items()}
+        self._swaps = {name: asyncio.ensure_future(self._commit(*staged)) for name, staged in self._commits.items()}
 
     async def swapped(self) -> None:
         """Wait until the nodes have swapped all prepared volumes."""
@@ -326,6 +338,7 @@ class VolumeRestorer:
                 await self._compare(saved, document)
             raise
         await self._record_id(saved, document)
+        await livecopies.end_earlier_hold(self.client, document, saved)
         return node
 
     async def _compare(self, saved: SavedVolume, document: Document) -> None:
@@ -499,6 +512,7 @@ class VolumeRestorer:
             )
         except DataExistsError as error:
             raise await self._orphan_error(error, node.name, compare([volume], [], {})[0].path) from None
+        await livecopies.end_earlier_hold(self.client, volume, saved)
         await self.client.create(volume)
         return node.name
 

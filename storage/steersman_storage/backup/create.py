@@ -1,7 +1,7 @@
 """Makes a backup: the state and keys, then the images, then the volumes.
 
 The state is saved first, so every volume that it names is at least as new as the state. A volume or image that fails
-makes the backup partial, and does not stop the others. A failure of the repository stops the backup.
+makes the backup partial, and does not stop the others. So does a live copy. A failure of the repository stops the backup.
 """
 
 from __future__ import annotations
@@ -98,7 +98,7 @@ class Creator:
             self.progress,
             stored=stored,
             layer_snapshots=layer_snapshots,
-            lacks_only_volumes=has_all_else and bool(manifest.failed),
+            lacks_only_volumes=has_all_else and manifest.is_partial,
             is_verified_next=self.is_scheduled,
         )
         await self._report(manifest, state.claims)
@@ -162,9 +162,10 @@ class Creator:
             hook_budget_s=self.hook_budget_s,
         )
         await saver.save(selection.groups, state.claims.accepts_live_copy)
+        manifest.volumes = [state.claims.with_earlier_tear(volume) for volume in manifest.volumes]
         return writer.needed_snapshots
 
     async def _report(self, manifest: Manifest, claims: monitoring.BoundClaims) -> None:
         await claims.mark_live_copies(self.client, manifest.volumes, self.progress.warn)
-        if not manifest.failed and not self.drill_namespace:
+        if not manifest.is_partial and not self.drill_namespace:
             await monitoring.record(self.client, self.restic, manifest, self.progress.warn)

@@ -120,6 +120,8 @@ def _write(restic: Restic, files: Mapping[str, set[str]], layer_ids: set[str], i
 def _tag_changes(snapshot: Document, files: Collection[str], intact_status: str) -> tuple[str, ...]:
     """The flags for `restic tag`."""
     current = {tag for tag in snapshot["tags"] if tag.startswith(("status=", f"{DAMAGED_TAG}="))}
+    if not files and f"status={DAMAGED}" not in current:  # there is no record of damage to remove
+        return ()
     wanted = {f"status={DAMAGED if files else intact_status}", *(f"{DAMAGED_TAG}={file}" for file in files)}
     if not intact_status:
         if current == {f"status={DAMAGED}"}:  # an earlier version's record, which stands for all archives

@@ -1,10 +1,10 @@
 """Decides which backups are too old for a retention. Pure functions. The gate may still keep them.
 
-Only complete backups count, separately for each cluster, and also if they have live copies. A cluster that was installed
-again under the same name is another cluster. Failed backups and backups dated in the future never displace good ones.
-But such a backup stays if it is the last of a period that is kept, because it may be all that is left of that period.
+Only complete backups count, separately for each cluster. A cluster that was installed again under the same name is
+another cluster. Partial and damaged backups, and backups dated in the future, never displace good ones. But such a backup
+stays if it is the last of a period that is kept, because it may be all that is left of that period.
 
-A partial backup goes early once enough newer partial backups have each of its volumes that still exists.
+A partial or damaged backup goes early once enough newer partial backups have each of its volumes that still exists.
 """
 
 from __future__ import annotations
@@ -119,16 +119,24 @@ def contents_of(restic_snapshots: Sequence[Document]) -> dict[str, set[str]]:
 def superseded(
     restic_snapshots: Sequence[Document], backups: Sequence[Summary], keep: int, volumes: Iterable[str]
 ) -> Iterator[str]:
-    """A cluster's partial backups whose copies of the existing `volumes` are all in `keep` newer partial backups.
+    """A cluster's partial and damaged backups whose existing `volumes` are all in `keep` newer partial backups.
 
-    Otherwise one claim that always fails would fill the repository.
+    Otherwise one claim that always fails, or always gets a live copy, would fill the repository.
     """
     contents, existing = contents_of(restic_snapshots), {f"{name}.tar" for name in volumes}
-    tagged = {snapshot["id"] for snapshot in restic_snapshots if catalog.LACKS_ONLY_VOLUMES in snapshot["tags"]}
+    with_all_else = {snapshot["id"] for snapshot in restic_snapshots if _has_all_but_volumes(snapshot)}
     copies = Counter[str]()
     for backup in reversed(backups):
-        if backup.status == PARTIAL and backup.snapshot in tagged:
-            archives = {catalog.CLUSTER_FILE, *(contents[backup.id] & existing)}
-            if all(copies[archive] >= keep for archive in archives):
-                yield backup.id
+        lacks_only_volumes = backup.status == PARTIAL and backup.snapshot in with_all_else
+        if not lacks_only_volumes and backup.status != DAMAGED:
+            continue
+        archives = {catalog.CLUSTER_FILE, *(contents[backup.id] & existing)}
+        if all(copies[archive] >= keep for archive in archives):
+            yield backup.id
+        if lacks_only_volumes:
             copies.update(archives)
+
+
+def _has_all_but_volumes(snapshot: Document) -> bool:
+    """Whether a backup has all objects and images. Earlier versions tagged one with live copies as complete."""
+    return catalog.LACKS_ONLY_VOLUMES in snapshot["tags"] or tags_of(snapshot).get("status") == COMPLETE

@@ -37,14 +37,13 @@ from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.job import STOP_S, WRITABLE_DIRECTORY, Report, Request, sftp_server
-from steersman_common.backups.results import OPT_OUT
+from steersman_common.backups.results import ACCEPT_LIVE_ADVICE, OPT_OUT
 from steersman_common.backups.retention import Retention
 from steersman_common.process import memory
-from steersman_storage.backup import catalog, ownership, pruning, room, rotation, sftp, verification
+from steersman_storage.backup import catalog, livecopies, ownership, pruning, room, rotation, sftp, verification
 from steersman_storage.backup.create import Creator
 from steersman_storage.backup.noderecovery.job import StepReporter, recover
 from steersman_storage.backup.restic import BackupError, Restic
-from steersman_storage.backup.selection import label
 from steersman_storage.backup.volumesaving import Mode
 from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.volumes.orphaned import VolumeError
@@ -215,11 +214,6 @@ def _back_up(
     restic = creator.restic  # with the limits of `room`
     result.backup = manifest.id
     reporter.warnings += [f"{entry.what} is not in the backup: {entry.reason}" for entry in manifest.skipped]
-    reporter.warnings += [
-        f"{label(volume.name, volume.claim)} was copied while it was in use: {volume.live_reason}"
-        for volume in manifest.volumes
-        if volume.live_reason and not volume.live_accepted
-    ]
     verified = rotation.verify(
         restic,
         manifest.id,
@@ -243,11 +237,9 @@ def _back_up(
         )
     except BackupError as error:
         result.prune_error = str(error)
-    if manifest.failed:
-        raise BackupError(
-            f"backup {manifest.id} is partial: {_format_omissions(manifest.failed)}. "
-            f"To leave out a claim, annotate it with {OPT_OUT}=false"
-        )
+    if defects := livecopies.defects(manifest):
+        advice = f"To leave out a claim, annotate it with {OPT_OUT}=false" if manifest.failed else ACCEPT_LIVE_ADVICE
+        raise BackupError(f"backup {manifest.id} is partial: {_format_omissions(defects)}. {advice}")
 
 
 def _cluster(request: Request, name: str) -> ClusterConfig:

@@ -1,8 +1,4 @@
-"""The rows and the data of `steer backup list`. Pure functions.
-
-Programs read `status`, so in the data it keeps its released meaning: whether everything was saved. People read the
-table, where a backup with live copies is not called Complete unless their claims accept them.
-"""
+"""The rows and the data of `steer backup list`. Pure functions."""
 
 from __future__ import annotations
 
@@ -13,7 +9,7 @@ import msgspec
 
 from steersman.clock import rfc3339
 from steersman_common.backups.savedcopies import Quality, SavedCopy
-from steersman_storage.backup.catalog import COMPLETE, DAMAGED
+from steersman_storage.backup.catalog import DAMAGED
 from steersman_storage.backup.savedcopies import Entry
 from steersman_storage.volumes.transfer import format_size
 
@@ -44,15 +40,10 @@ def as_data(entry: Entry, verified: dt.datetime | None) -> dict[str, Any]:
 
 def as_row(entry: Entry, verified: dt.datetime | None) -> tuple[str, ...]:
     backup, live = entry.summary, _live(entry)
-    status = backup.status
-    if status == COMPLETE and any(copy.quality == Quality.UNKNOWN for copy in entry.copies):
-        status = Quality.UNKNOWN
-    elif status == COMPLETE and not all(copy.is_accepted for copy in live):
-        status = Quality.LIVE
     names = [f"{copy.claim or copy.volume}{'(accepted)' if copy.is_accepted else ''}" for copy in live[:MAX_NAMES]]
     if len(live) > MAX_NAMES:
         names.append(f"+{len(live) - MAX_NAMES}")
     size = format_size(backup.size)
     live_copies = ",".join(names) or "<none>"
     last_verified = _verified(entry, verified) or "<none>"
-    return backup.id, backup.cluster, backup.time, status, str(backup.volumes), size, live_copies, last_verified
+    return backup.id, backup.cluster, backup.time, backup.status, str(backup.volumes), size, live_copies, last_verified

@@ -6,15 +6,19 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
+import msgspec
+
 from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman_common.backups import results
+from steersman_common.volumes.data import is_held_for_live_copy
 from steersman_storage.backup.catalog import Manifest, SavedVolume
 from steersman_storage.backup.restic import Restic
 from steersman_storage.backup.selection import claim_key, of_kind
 
 MAX_REASON: Final = 300  # characters of a live copy's reason that a claim's annotation holds
+STILL_HELD: Final = "the claim was restored from a live copy, and its owner has not released it"
 
 Warn = Callable[[str], None]
 
@@ -41,6 +45,15 @@ class BoundClaims:
 
     def accepts_live_copy(self, volume: str) -> bool:
         return volume in self._by_volume and results.accepts_live_copies(annotations_of(self._by_volume[volume]))
+
+    def with_earlier_tear(self, volume: SavedVolume) -> SavedVolume:
+        """Count a copy as live if its claim is held for a live copy, because it has that copy's files."""
+        claim = self._by_volume.get(volume.name)
+        if claim is None or not is_held_for_live_copy(claim):
+            return volume
+        return msgspec.structs.replace(
+            volume, live_reason=STILL_HELD, live_accepted=self.accepts_live_copy(volume.name)
+        )
 
     async def mark_live_copies(self, client: AsyncClient, volumes: Sequence[SavedVolume], warn: Warn) -> None:
         """Record in each claim whether its last copy is live."""

@@ -116,11 +116,12 @@ def _too_old(
     doomed = set(expiry.expired(history.snapshots, backups, keep, now)) - periodic
     for entries in by_cluster:
         intact = _intact(entries)
-        if not intact or (len(intact) <= keep and doomed.isdisjoint(entry.summary.id for entry in entries)):
+        if not intact or (len(entries) <= keep and doomed.isdisjoint(entry.summary.id for entry in entries)):
             continue
         saved = Storage.of_backup(history.open(intact[-1].id))
         volumes = [each["metadata"]["name"] for each in saved.volumes]
-        doomed |= set(expiry.superseded(history.snapshots, intact, keep, volumes)) - periodic
+        own = [entry.summary for entry in entries]
+        doomed |= set(expiry.superseded(history.snapshots, own, keep, volumes)) - periodic
         facts = _facts(history.with_lineages(entries), saved, current)
         for entry in entries:
             if entry.summary.id in doomed:

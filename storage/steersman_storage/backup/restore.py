@@ -27,18 +27,20 @@ from steersman._files import open_atomically
 from steersman._mergepatch import merge_patch
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.types import KubeObject, Pod
-from steersman_common import gate
+from steersman.types import Pod
 from steersman_common.backups import savedobjects as objects
-from steersman_common.gate.mounting import UseClaim
 from steersman_common.images import namespaces
 from steersman_common.images.reference import Reference
 from steersman_common.notfound import or_none
 from steersman_common.pods.references import claim_names
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes.data import (
+    FROM_LIVE_COPY,
+    LACKS_FILES,
     awaited_backup,
     belongs_to,
+    held_message,
+    is_held_for_live_copy,
     is_held_for_lost_files,
     is_provisioned,
     swapping_message,
@@ -79,7 +81,13 @@ class LostFiles(msgspec.Struct, frozen=True):
 
 
 class Outcome(msgspec.Struct):
-    """The result of a restore. `unchanged` lists the items that already existed, and `copies` where data came from."""
+    """The result of a restore.
+
+    Attributes:
+        unchanged: the items that already existed.
+        copies: where the data came from.
+        held: the claims that have a live copy, and on which no pod starts until their owner releases them.
+    """
 
     backup: str
     restored: list[str] = []
@@ -87,6 +95,7 @@ class Outcome(msgspec.Struct):
     failed: list[Omission] = []
     copies: list[UsedCopy] = []
     lost: list[LostFiles] = []
+    held: list[Omission] = []
 
 
 def control_plane(backup: Backup, directory: Path) -> Outcome:
@@ -143,30 +152,38 @@ class Restorer:
         return SECOND_CLAIM_ADVICE if self._volumes.salvages else OVERWRITE_ADVICE
 
     @asynccontextmanager
-    async def _salvaging(self, source: Source, claim: str, *, holds_claim: bool = True) -> AsyncIterator[Source]:
-        """Yield a source as it is, or with `salvages` what is left of it. The block gives its data to a claim."""
+    async def _filling(self, source: Source, claim: str, *, holds_salvaged: bool = True) -> AsyncIterator[Source]:
+        """Yield a source as it is, or with `salvages` what is left of it. The block gives its data to a claim.
+
+        If the claim has that data afterwards, this reports what is wrong with it.
+        """
         volumes, saved = source
-        if not volumes.salvages:
-            yield source
-            return
-        async with salvagedclaims.examined(volumes.backup, saved, self._progress, holds_claim=holds_claim) as copy:
+        losses: Sequence[Loss] = ()
+        async with AsyncExitStack() as stack:
+            if volumes.salvages:
+                examining = salvagedclaims.examined(volumes.backup, saved, self._progress, holds_claim=holds_salvaged)
+                copy = await stack.enter_async_context(examining)
+                source, losses = (replace(volumes, salvaged=copy), copy.saved), copy.salvage.losses
             try:
-                yield replace(volumes, salvaged=copy), copy.saved
+                yield source
             except DataExistsError as error:
                 if not isinstance(error, OtherDataError | ChangedDataError):
-                    await self._report_losses(saved, claim, copy.salvage.losses)
+                    await self._report_flaws(saved, claim, losses)
                 raise
-            await self._report_losses(saved, claim, copy.salvage.losses)
+            await self._report_flaws(saved, claim, losses)
 
-    async def _report_losses(self, saved: SavedVolume, key: str, losses: Sequence[Loss]) -> None:
-        if not losses:
+    async def _report_flaws(self, saved: SavedVolume, key: str, losses: Sequence[Loss]) -> None:
+        if not losses and not saved.may_be_torn:
             return
+        subject = label(saved.name, key)
         namespace, _, name = key.partition("/")
         claim = await or_none(self._client.get(orphaned.CLAIMS, name, namespace)) if key else None
-        advice = ""
-        if claim and is_held_for_lost_files(claim):
-            advice = f"No pod starts on it: {gate.decide(UseClaim(KubeObject.from_dict(claim)))}"
-        self._outcome.lost.append(LostFiles(label(saved.name, key), [loss.printable() for loss in losses], advice))
+        if losses:
+            is_held = claim and is_held_for_lost_files(claim)
+            advice = f"No pod starts on it: {held_message(namespace, name, LACKS_FILES)}" if is_held else ""
+            self._outcome.lost.append(LostFiles(subject, [loss.printable() for loss in losses], advice))
+        if claim and is_held_for_live_copy(claim):
+            self._outcome.held.append(Omission(subject, held_message(namespace, name, FROM_LIVE_COPY)))
 
     async def _is_used(self, namespace: str, claim: str) -> bool:
         return any(claim in claim_names(pod) for pod in await self._client.list(Pod, namespace))
@@ -258,7 +275,7 @@ class Restorer:
         async def fill() -> None:
             nonlocal source
             if source := await self._sources.of_volume(volume.name, subject, volume.claim):
-                async with self._salvaging(source, volume.claim) as (volumes, saved):
+                async with self._filling(source, volume.claim) as (volumes, saved):
                     node = await volumes.into_volume(saved, await self._client.get(VOLUMES, volume.name))
                 namespace, _, name = volume.claim.partition("/")
                 claim = await datacheck.claim_of(self._client, volume.document)
@@ -315,7 +332,7 @@ class Restorer:
         is_second_claim = (into_namespace, into_name) != (namespace, name)
         # A pod that already waits for a second claim would start by itself.
         holds_claim = self._volumes.salvages and (not is_second_claim or await self._is_used(into_namespace, into_name))
-        async with self._salvaging(source, f"{into_namespace}/{into_name}", holds_claim=holds_claim) as salvaged:
+        async with self._filling(source, f"{into_namespace}/{into_name}", holds_salvaged=holds_claim) as salvaged:
             await self._into_claim(salvaged, document, namespace)
         return self._outcome
 
@@ -474,7 +491,7 @@ class Restorer:
     async def _fill_claim(self, claim: Document, original: Document) -> None:
         namespace, name = claim["metadata"]["namespace"], claim["metadata"]["name"]
         if source := await self._sources.of_claim(original):
-            async with self._salvaging(source, claim_key(claim)) as (volumes, saved):
+            async with self._filling(source, claim_key(claim)) as (volumes, saved):
                 await self._create_claim(claim, volumes, saved)
                 node = await volumes.into_claim(saved, namespace, name)
             self._outcome.restored.append(f"data of claim {namespace}/{name} on {node}")

@@ -25,7 +25,6 @@ from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.salvage import Salvage
 from steersman_storage.backup.selection import claim_key, of_kind
 from steersman_storage.volumes import datacheck
-from steersman_storage.volumes.orphaned import CLAIMS
 from steersman_storage.volumes.transfer import Progress
 
 
@@ -44,7 +43,7 @@ class SalvagedCopy:
             annotations: dict[str, str | None] = {SALVAGED_FROM: self.backup_id}
             if self.holds_claim:
                 annotations[HELD] = LACKS_FILES
-            await _annotate(client, claim, annotations)
+            await datacheck.annotate_claim(client, claim, annotations)
 
     async def is_in(self, client: AsyncClient, volume: Document) -> bool:
         """Whether an earlier run has given a volume its data. Raises ApiError."""
@@ -116,10 +115,4 @@ async def follow_copy(
             annotations[HELD] = LACKS_FILES
     elif is_held_for_lost_files(claim):
         annotations[HELD] = None
-    await _annotate(client, claim, annotations)
-
-
-async def _annotate(client: AsyncClient, claim: Document, annotations: dict[str, str | None]) -> None:
-    metadata = claim["metadata"]
-    patch = {"metadata": {"uid": metadata["uid"], "annotations": annotations}}
-    await client.patch(CLAIMS, metadata["name"], patch, metadata["namespace"])
+    await datacheck.annotate_claim(client, claim, annotations)

@@ -168,4 +168,16 @@ def _entry(restic: Restic, summary: Summary, snapshots: Sequence[Document]) -> E
             damaged |= {part.file for part in backup.manifest.parts if part.file not in backup.snapshots}
     copies = [copy._replace(quality=Quality.DAMAGED) if f"{copy.volume}.tar" in damaged else copy for copy in copies]
     cluster_id = next(filter(None, (tags_of(snapshot).get(CLUSTER_ID_TAG) for snapshot in snapshots)), "")
+    summary = msgspec.structs.replace(summary, status=_status(summary.status, copies))
     return Entry(summary, [copy._replace(cluster_id=cluster_id) for copy in copies], has_lineages)
+
+
+def _status(tagged: str, copies: Sequence[SavedCopy]) -> str:
+    """Correct the status of a backup that an earlier version has tagged as complete, whatever its copies were."""
+    if tagged != catalog.COMPLETE:
+        return tagged
+    if any(copy.may_be_torn for copy in copies):
+        return catalog.PARTIAL
+    if any(copy.quality == Quality.UNKNOWN for copy in copies):
+        return catalog.UNKNOWN
+    return tagged

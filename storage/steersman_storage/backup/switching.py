@@ -16,7 +16,7 @@ from steersman.document import Document, annotations_of
 from steersman.types import Node
 from steersman_common.volumes.data import SWAPPING
 from steersman_storage.volumes import datacheck, rehoming
-from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
+from steersman_storage.volumes.orphaned import VOLUMES, VolumeError
 
 MOVED_MEANWHILE: Final = "another command has just moved its volume"
 
@@ -47,10 +47,8 @@ async def _set_hold(client: AsyncClient, volume: Document, value: str | None) ->
     """Set or remove SWAPPING on a volume's claim. Returns whether the claim had it."""
     if (claim := await datacheck.claim_of(client, volume)) is None:
         return False
-    metadata = claim["metadata"]
     if (before := annotations_of(claim).get(SWAPPING)) != value:
-        patch = {"metadata": {"uid": metadata["uid"], "annotations": {SWAPPING: value}}}
-        await client.patch(CLAIMS, metadata["name"], patch, metadata["namespace"])
+        await datacheck.annotate_claim(client, claim, {SWAPPING: value})
     return bool(before)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 from steersman.client import AsyncClient
@@ -30,6 +31,13 @@ async def claim_of(client: AsyncClient, volume: Document) -> Document | None:
     reference = volume["spec"].get("claimRef")
     claim = await or_none(client.get(CLAIMS, reference["name"], reference["namespace"])) if reference else None
     return claim if claim and volumedata.belongs_to(volume, claim) else None
+
+
+async def annotate_claim(client: AsyncClient, claim: Document, annotations: Mapping[str, str | None]) -> None:
+    """Change this claim's annotations, and never those of a new claim with its name. Raises ApiError."""
+    metadata = claim["metadata"]
+    patch = {"metadata": {"uid": metadata["uid"], "annotations": annotations}}
+    await client.patch(CLAIMS, metadata["name"], patch, metadata["namespace"])
 
 
 async def verify(client: AsyncClient, namespace: str, name: str, data_id: str) -> None:

@@ -186,7 +186,7 @@ def test_doctor_reports_a_live_copy_until_the_next_consistent_one(lab: Lab, name
     lab.steer(
         "annotate", "-n", namespace, "pod/db-0", "--overwrite", f"{hook}/command=false", f"{hook}/on-error=Continue"
     )
-    assert not json.loads(lab.steer("backup", "create", "-o", "json", *flags))["consistent"]
+    assert not json.loads(lab.run("backup", "create", "-o", "json", *flags).stdout)["consistent"]
     assert f"{namespace}/data-db-0 is a live copy" in lab.run("doctor").stdout
     lab.steer("annotate", "-n", namespace, "pod/db-0", f"{hook}/command-")
     lab.steer("backup", "create", *flags)

@@ -64,7 +64,7 @@ def test_a_salvaged_claim_is_held_until_its_owner_accepts_the_loss(lab: Lab, nam
     eventually(lambda: "salvaged" in str(lab.client.list("events", namespace).items), "the agent refuses the pod")
     assert not lab.ready_pods(namespace)
     assert "lacks files" in lab.run("why", "pod/db-0", "-n", namespace).stdout
-    follow(lab, result.stderr, "gate.mounting: steer annotate pvc {} {}-")
+    follow(lab, result.stderr, "volumes.data: steer annotate pvc {} {}-")
     lab.wait_count(namespace, "", 1)
     restored = set(lab.in_pod(namespace, "db-0", SUMS).splitlines())
     assert set() < restored < saved

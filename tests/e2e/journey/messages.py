@@ -33,7 +33,6 @@ HEARTBEAT_S: Final = 300
 # These alerts are about the cluster's recent past, so any disruption of a host within this time explains them.
 HISTORY_S: Final = {
     "SteersmanAgentReconnects": 900,
-    "SteersmanBackupNotConsistent": 900,
     "SteersmanFailoverCopyBehind": 300,
     "SteersmanLeaderChanges": 900,
     "SteersmanScheduledBackupFailing": 900,

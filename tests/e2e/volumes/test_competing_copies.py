@@ -18,7 +18,7 @@ from tests.e2e.sampledata import repository_flags, scale, start_database
 
 pytestmark = pytest.mark.suite("data")
 
-USE_AS_IT_IS = "gate.mounting: steer annotate pvc {} {}-"
+USE_AS_IT_IS = "volumes.data: steer annotate pvc {} {}-"
 ADOPT = "volumes.copies: steer volume adopt {} --node={} --claim {}"
 
 

@@ -259,7 +259,7 @@ def test_a_live_copy_is_reported_until_it_is_accepted(lab: Lab, namespace: str, 
     lab.wait_ready(namespace, "user")
     hook = "pre.hook.backup.velero.io"
     lab.steer("annotate", "-n", namespace, "pod/user", f"{hook}/command=false", f"{hook}/on-error=Continue")
-    assert not back_up(lab, flags)["consistent"]
+    assert "has only a live copy" in refusal(lab, "backup", "create", *flags)
     why = ("why", f"pvc/{claim.name}", "-n", namespace)
     follow(lab, " ".join(lab.run(*why).stdout.split()), "backups.results: steer annotate pvc {} {}=true")
     assert "live copy" not in lab.run(*why).stdout

@@ -23,17 +23,26 @@ from steersman_storage.backup.restic import BackupError, Restic
 from steersman_storage.backup.savedcopies import History, lineage_tag
 from steersman_storage.backup.sources import Sources
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
+from tests.integration.backup.twovolumes import steer_backup
 from tests.unit.storage.backup.documents import volume
 
 NO_VOLUMES = Mock(get=AsyncMock(side_effect=ApiError("NotFound", "no such volume")))
 
 
 def save(
-    restic: Restic, number: int, name: str = "data", *, live: bool = False, trash: str = "", lineage: str = ""
+    restic: Restic,
+    number: int,
+    name: str = "data",
+    *,
+    live: bool = False,
+    accepted: bool = False,
+    live_claim: str = "",
+    trash: str = "",
+    lineage: str = "",
 ) -> str:
     """Save the claim shop/data, whose volume and data ID are `name`. By default, it descends from all earlier copies.
 
-    A given `lineage` is only in the manifest, as version 0.7.0 stored it.
+    A given `lineage` is only in the manifest, as version 0.7.0 stored it. `live_claim` adds a claim with a live copy.
     """
     manifest, document = manifest_of(number), volume(name)
     manifest.cluster_uid, document["spec"]["claimRef"]["name"] = "first", "data"
@@ -43,10 +52,23 @@ def save(
         tags.append(lineage_tag(lineage))
     with catalog.writing(restic, manifest, f"{name}.tar", PROGRESS, *tags) as writer:
         writer.write(b"rows")
-    manifest.volumes = [catalog.SavedVolume(name, "shop/data", "a", writer.part, "no space" * live, lineage)]
+    manifest.volumes = [catalog.SavedVolume(name, "shop/data", "a", writer.part, "no space" * live, lineage, accepted)]
+    if live_claim:
+        with catalog.writing(restic, manifest, f"{live_claim}.tar", PROGRESS, f"claim=shop/{live_claim}") as writer:
+            writer.write(b"files")
+        manifest.volumes.append(catalog.SavedVolume(live_claim, f"shop/{live_claim}", "", writer.part, "shared"))
     manifest.trash = [catalog.TrashedData(trash, "shop/data", trash)] if trash else []
-    catalog.finish(restic, manifest, {catalog.OBJECTS: msgspec.json.encode([*json.loads(OBJECTS), document])}, PROGRESS)
+    files = {catalog.OBJECTS: msgspec.json.encode([*json.loads(OBJECTS), document])}
+    catalog.finish(restic, manifest, files, PROGRESS, lacks_only_volumes=manifest.is_partial)
     return manifest.id
+
+
+def tag_as(version: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Tag new backups as a version did."""
+    if version != "this version":
+        monkeypatch.setattr(catalog.Manifest, "is_partial", False)
+    if version == "0.6.0":
+        monkeypatch.setattr(catalog, "MAX_LIVE_TAGS", -1)
 
 
 def prune(restic: Restic, days: float = 0) -> tuple[list[str], str]:
@@ -58,18 +80,44 @@ def prune(restic: Restic, days: float = 0) -> tuple[list[str], str]:
 
 
 @pytest.mark.sample(1)
-@pytest.mark.parametrize("max_tags", [catalog.MAX_LIVE_TAGS, -1], ids=["with tags", "as 0.6.0 made them"])
-def test_a_live_copy_is_listed_and_counts_but_never_displaces_the_consistent_one(
-    restic: Restic, monkeypatch: pytest.MonkeyPatch, max_tags: int
+@pytest.mark.parametrize("version", ["this version", "0.9.0", "0.6.0"])
+def test_a_backup_with_a_live_copy_is_partial_and_never_displaces_a_complete_one(
+    restic: Restic, monkeypatch: pytest.MonkeyPatch, version: str
 ) -> None:
-    monkeypatch.setattr(catalog, "MAX_LIVE_TAGS", max_tags)
+    tag_as(version, monkeypatch)
     good, torn, _ = save(restic, 1), save(restic, 2, live=True), save(restic, 3, live=True)
     assert prune(restic)[0] == [torn]
     history = History.read(restic).of_cluster("first")
-    assert [listing.as_row(entry, None)[3] for entry in history.entries] == ["Complete", "Live"]
+    assert [listing.as_row(entry, None)[3] for entry in history.entries] == ["Complete", "Partial"]
     data = listing.as_data(history.entries[1], None)
-    assert (data["status"], data["consistent"], data["liveCopies"][0]["claim"]) == ("Complete", False, "shop/data")
+    assert (data["status"], data["consistent"], data["liveCopies"][0]["claim"]) == ("Partial", False, "shop/data")
     assert choose(history.copies, Holder("shop/data", "data")).copy.backup == good
+
+
+@pytest.mark.slow
+def test_the_last_complete_backup_stays_although_each_of_its_copies_has_a_successor(restic: Restic) -> None:
+    save(restic, 1)
+    save(restic, 2, live_claim="uploads")
+    assert prune(restic) == ([], "")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("version", ["this version", "0.9.0"])
+def test_a_cluster_with_only_partial_backups_keeps_the_newest(
+    restic: Restic, monkeypatch: pytest.MonkeyPatch, version: str
+) -> None:
+    with monkeypatch.context() as patch:
+        tag_as(version, patch)
+        first, second, _ = (save(restic, number, live=True) for number in (1, 2, 3))
+    assert steer_backup(restic, "verify", first).exit_code == 1
+    assert prune(restic)[0] == [first, second]
+
+
+@pytest.mark.slow
+def test_an_accepted_live_copy_leaves_its_backup_complete(restic: Restic) -> None:
+    first, _ = save(restic, 1, live=True, accepted=True), save(restic, 2, live=True, accepted=True)
+    assert [entry.summary.status for entry in History.read(restic).entries] == ["Complete", "Complete"]
+    assert prune(restic)[0] == [first]
 
 
 @pytest.mark.slow

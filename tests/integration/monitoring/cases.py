@@ -150,12 +150,6 @@ CASES: dict[str, Case] = {
     "SteersmanScheduledBackupFailing": Case(
         {"steersman_backup_schedule_failing": "1x99"}, {"steersman_backup_schedule_failing": "1x23 0x94"}, 10
     ),
-    "SteersmanBackupNotConsistent": Case(
-        {'steersman_persistentvolumeclaim_live_backup{namespace="shop",persistentvolumeclaim="data"}': "1x99"},
-        {'kube_persistentvolumeclaim_info{namespace="shop",persistentvolumeclaim="data"}': "1x99"},
-        5,
-        'namespace="shop",persistentvolumeclaim="data"',
-    ),
     "SteersmanClaimsWithoutBackup": Case(
         {"steersman_backup_last_success_timestamp_seconds": "0x99", BOUND_CLAIM: "1x99"},
         {"steersman_backup_last_success_timestamp_seconds": "1x99", BOUND_CLAIM: "1x99"},

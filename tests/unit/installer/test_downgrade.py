@@ -29,7 +29,7 @@ from steersman_common.newdefaults import API_OVER_IPV6
 from steersman_common.pods import compose, exits
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
 from steersman_common.volumes import failover, local
-from steersman_common.volumes.data import HELD, SALVAGED_FROM
+from steersman_common.volumes.data import FROM_LIVE_COPY, HELD, SALVAGED_FROM
 from tests.support.clusters import bootstrapped
 from tests.unit.installer.checks import checks
 
@@ -201,6 +201,15 @@ async def test_a_held_claim_stops_a_rollback():
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
     assert list(await errors_of_rollback(claim)) == ["held-claims"]
+
+
+async def test_a_claim_that_is_held_for_a_live_copy_warns_before_a_rollback_to_0_9_0():
+    client = await bootstrapped({})
+    metadata = {"name": "data", "namespace": "default", "annotations": {HELD: FROM_LIVE_COPY}}
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    await client.create({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec})
+    report = await downgrade.examine(client, downgrade.lost_features(VERSION, "0.9.0"), [])
+    assert [(finding.check, finding.status) for finding in report.findings] == [("restored-live-copies", "warning")]
 
 
 async def test_a_salvaged_claim_warns_that_version_0_8_0_may_prune_its_backup():

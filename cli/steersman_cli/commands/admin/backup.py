@@ -39,16 +39,16 @@ from steersman_cli.framework.output import (
 from steersman_cli.framework.progress import TransferProgress, on_interrupt
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
+from steersman_common.backups.results import ACCEPT_LIVE_ADVICE
 from steersman_common.gate.pruning import DELETED_PERIOD_S
 from steersman_common.text.shell import shell_command
-from steersman_storage.backup import catalog, clusters, ledger, listing, pruning, room, verification
+from steersman_storage.backup import catalog, clusters, ledger, listing, livecopies, pruning, room, verification
 from steersman_storage.backup import restore as restoring
 from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.create import Creator
 from steersman_storage.backup.holders import Storage
 from steersman_storage.backup.restic import Restic
 from steersman_storage.backup.savedcopies import History
-from steersman_storage.backup.selection import label
 from steersman_storage.backup.volumesaving import Mode
 from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.volumes.transfer import format_size
@@ -71,9 +71,11 @@ def _guarded(session: Session, restic: Restic) -> Restic:
         return restic
 
 
-def _fail_with(problems: list[catalog.Omission], verb: str) -> None:
+def _fail_with(problems: list[catalog.Omission], verb: str, advice: str | None = None) -> None:
     for problem in problems:
         print_line(f"error: {problem.what} {verb}: {problem.reason}", err=True)
+    if advice:
+        print_line(f"{advice}.", err=True)
     if problems:
         sys.exit(1)
 
@@ -114,16 +116,6 @@ def _configured_cluster(
 
 def _warn_of_gaps(manifest: catalog.Manifest) -> None:
     print_warnings(f"{entry.what} is not in the backup: {entry.reason}" for entry in manifest.skipped)
-    _warn_of_live_copies(manifest)
-
-
-def _warn_of_live_copies(manifest: catalog.Manifest) -> None:
-    print_warnings(
-        f"{label(volume.name, volume.claim)} was copied while it was in use, so its files may not match each other: "
-        f"{volume.live_reason}"
-        for volume in manifest.volumes
-        if volume.live_reason and not volume.live_accepted
-    )
 
 
 def _live_copies(manifest: catalog.Manifest) -> int:
@@ -173,7 +165,7 @@ def create(session: Session, /, max_freeze: float, full: bool, output: str, **re
     Nodes send only the files that have changed, and those that were last read more than 30 days ago. A node
     without the disk space for a copy of them sends them in steps.
 
-    Exit code 1: the backup failed, or it lacks a volume or image that it should have.
+    Exit code 1: the backup failed, lacks a volume or image, or has a live copy that its claim does not accept.
 
     \b
     Examples:
@@ -194,9 +186,10 @@ def create(session: Session, /, max_freeze: float, full: bool, output: str, **re
     contents = f"volumes: {len(manifest.volumes)}, images: {len(manifest.image_names)}, new data: {format_size(added)}"
     if live := _live_copies(manifest):
         contents += f", live copies: {live}"
-    text = f"backup/{manifest.id} {'is partial' if manifest.failed else 'created'} ({contents})"
+    text = f"backup/{manifest.id} {'is partial' if manifest.is_partial else 'created'} ({contents})"
     print_outcome(output, {**_manifest_data(manifest), "addedBytes": added}, text)
-    _fail_with(manifest.failed, "failed")
+    has_torn_copy = any(volume.may_be_torn for volume in manifest.volumes)
+    _fail_with(livecopies.defects(manifest), "failed", ACCEPT_LIVE_ADVICE if has_torn_copy else None)
 
 
 @backup.command("list")
@@ -205,8 +198,8 @@ def create(session: Session, /, max_freeze: float, full: bool, output: str, **re
 def list_(session: Session, /, output: str, **repository: Any) -> None:
     """List the backups in a repository, oldest first. With --repo, this needs no cluster.
 
-    The status Live means that everything was saved, but some claims were copied while pods could write to them. In
-    JSON and YAML, such a backup has the status Complete, and "consistent" is false.
+    A backup is Partial if it lacks something, or if a claim that does not accept live copies was copied while pods could
+    write to it.
 
     VERIFIED is the time since which all of a backup's data has been read back. Backups share data, and a schedule reads
     it in turns, so that time can be before the backup was made.
@@ -263,7 +256,7 @@ def verify(session: Session, /, backup_id: str, output: str, **repository: Any) 
     print_outcome(output, data, text)
     print_warnings(filter(None, [verification.repair_advice(result)]))
     _fail_with(result.problems, "failed the check")
-    _fail_with(manifest.failed if manifest else [], "failed when the backup was made")
+    _fail_with(livecopies.defects(manifest) if manifest else [], "failed when the backup was made")
 
 
 def _verdict(result: verification.Verification) -> str:
@@ -273,7 +266,7 @@ def _verdict(result: verification.Verification) -> str:
         return "could not be read"
     if result.repository:
         return "is readable, but the repository failed its check"
-    return "is partial" if result.manifest.failed else "verified"
+    return "is partial" if result.manifest.is_partial else "verified"
 
 
 @backup.command()
@@ -326,13 +319,15 @@ def restore(
     latest backup lacks comes from older backups. So does a claim that has a live copy there, and a consistent copy in an
     older one, unless its volume is shared or it accepts live copies. Warnings name the copies.
 
+    No pod starts on a claim that gets a live copy until you release the claim, unless it accepts live copies.
+
     A copy made with --into does not act on the original: it gets its own hosts and addresses, and its Jobs and CronJobs
     are suspended.
 
     With --salvage, no pod starts on a claim that lacks files until you accept the loss. A new claim that --claim and
     --into make can be used at once. --salvage never replaces a claim's data.
 
-    Exit code 1: something could not be restored, a file is lost, or a claim has other files than the backup.
+    Exit code 1: something could not be restored, a file is lost, or a claim is held or has other files than the backup.
 
     \b
     Examples:
@@ -361,7 +356,7 @@ def restore(
         manifest = opened.manifest
         progress.begin(f"backup {manifest.id} of cluster {manifest.cluster}, made at {manifest.time}")
         if not claim:
-            for entry in manifest.failed:
+            for entry in livecopies.defects(manifest):
                 progress.warn(f"the backup is partial: {entry.what} failed: {entry.reason}")
 
         async def into_cluster(client: AsyncClient) -> restoring.Outcome:
@@ -375,8 +370,6 @@ def restore(
                     return await restorer.claim(namespace or session.namespace, name, into)
                 return await (restorer.everything() if everything else restorer.namespace(session.namespace, into))
 
-        if control_plane:
-            _warn_of_live_copies(manifest)
         outcome = restoring.control_plane(opened, control_plane) if control_plane else session.run(into_cluster)
     if output in DATA_FORMATS:
         print_data(output, msgspec.to_builtins(outcome))
@@ -403,8 +396,10 @@ def restore(
         for loss in lost.files:
             print_line(f"error: {lost.what}: {loss}", err=True)
         print_line(f"error: {lost.what} lacks the files above. {lost.advice}".rstrip(), err=True)
+    for held in outcome.held:
+        print_line(f"error: no pod starts on {held.what}: {held.reason}", err=True)
     _fail_with(outcome.failed, "could not be restored")
-    if outcome.lost:
+    if outcome.lost or outcome.held:
         sys.exit(1)
 
 

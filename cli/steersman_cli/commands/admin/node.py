@@ -13,6 +13,7 @@ from google.protobuf.json_format import MessageToDict
 from steersman import config as configuration
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
+from steersman.document import annotations_of
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
 from steersman.v1 import cluster_pb2 as pb
@@ -38,6 +39,7 @@ from steersman_common.nodes.recovery import (
 from steersman_common.notfound import or_none
 from steersman_common.text.durations import human_duration
 from steersman_common.text.shell import shell_command
+from steersman_common.volumes.data import HELD, awaits_acceptance, held_message
 from steersman_common.volumes.local import OTHER_COPY_FOUND
 
 Plan = pb.NodeRecoveryPlan
@@ -113,7 +115,8 @@ def recover(
     If the node runs but has lost a disk, its replicated volumes whose data is missing get their failover copies. Its
     other pods are left alone.
 
-    Exit code 1: the node runs and has no such volume, a claim cannot be recovered, or a pod did not become ready.
+    Exit code 1: the node runs and has no such volume, a claim cannot be recovered or is held, or a pod did not become
+    ready.
 
     \b
     Examples:
@@ -144,7 +147,7 @@ def recover(
             request.backups.update({claim.name: claim.backup for claim in plan.claims if claim.action != DONE})
         with on_interrupt("The recovery continues in the cluster. Repeat the command to see its result."):
             plan = _merged(plan, _run(session, request))
-            problems = [*_problems(plan), *session.run(lambda client: _wait(client, plan.workloads, timeout))]
+            problems = [*_problems(plan), *session.run(lambda client: _pod_problems(client, plan, timeout))]
         for line in (*_outcome(plan), *session.run(lambda client: _next_steps(client, name, plan))):
             print_line(line, err=output in DATA_FORMATS)
     elif not has_work:
@@ -313,6 +316,18 @@ def _question(name: str, plan: Plan) -> str:
         lines.append("The restored claims will lack everything that was written after their backup.")
     lines.append(f"Is this data on {name} gone for good?" if plan.node_is_running else f"Is {name} switched off?")
     return "\n".join(lines)
+
+
+async def _pod_problems(client: AsyncClient, plan: Plan, timeout_s: float) -> list[str]:
+    """Return why pods do not run again. Waiting is useless if a claim is held for its owner."""
+    holds = []
+    for entry in plan.claims:
+        namespace, _, name = entry.name.partition("/")
+        claim = await or_none(client.get("persistentvolumeclaims", name, namespace))
+        if claim is not None and awaits_acceptance(claim):
+            reason = held_message(namespace, name, annotations_of(claim)[HELD])
+            holds.append(f"no pod starts on claim {entry.name}: {reason}")
+    return holds or await _wait(client, plan.workloads, timeout_s)
 
 
 async def _wait(client: AsyncClient, workloads: Sequence[Plan.Workload], timeout_s: float) -> list[str]:

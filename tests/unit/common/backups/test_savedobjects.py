@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from steersman_common.backups import savedobjects as objects
-from steersman_common.volumes.data import HELD, LACKS_FILES
+from steersman_common.volumes.data import FROM_LIVE_COPY, HELD, LACKS_FILES
 from tests.support.objects import saved
 
 OWNED = [{"kind": "Owner", "name": "o", "uid": "old", "controller": True}]
@@ -27,8 +27,8 @@ def test_transient_objects_are_left_out_and_workloads_come_after_what_they_need(
     assert names == ["of-an-operator", "web", "db", "migrated", "unfinished", "external"]
 
 
-def test_only_the_hold_for_lost_files_is_restored() -> None:
-    for reason, is_kept in ((LACKS_FILES, True), ("its copy is outdated", False)):
+def test_only_the_holds_that_describe_the_files_are_restored() -> None:
+    for reason, is_kept in ((LACKS_FILES, True), (FROM_LIVE_COPY, True), ("its copy is outdated", False)):
         claim = saved("PersistentVolumeClaim", "data", metadata={"annotations": {HELD: reason}}, spec={})
         assert (HELD in objects.creatable(claim)["metadata"].get("annotations", {})) == is_kept
 

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from steersman.document import Document
 from steersman_storage.backup import catalog, expiry
 from steersman_storage.backup.restic import BackupError
 
@@ -78,6 +79,14 @@ def test_a_claim_that_always_fails_does_not_fill_the_repository() -> None:
     for existing, days in (("ab", "3"), ("b", "32")):
         doomed = expiry.superseded(stored, catalog.summaries(stored), 2, existing)
         assert list(doomed) == [f"2026010{day}-000000-prod" for day in days]
+
+
+def test_a_damaged_backup_goes_once_enough_partial_ones_have_its_volumes() -> None:
+    def partial(day: int) -> list[Document]:
+        return backup(day, "Partial", "prod", "a", catalog.LACKS_ONLY_VOLUMES)
+
+    stored = [*backup(1, "Damaged", "prod", "a"), *partial(2), *backup(3, "Damaged", "prod", "a"), *partial(4)]
+    assert list(expiry.superseded(stored, catalog.summaries(stored), 2, "a")) == ["20260101-000000-prod"]
 
 
 def test_a_backup_whose_tagging_was_interrupted_counts_once() -> None:

@@ -36,7 +36,7 @@ from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
 from steersman_common.pods.references import claim_name, claim_names
 from steersman_common.volumes import failover
-from steersman_common.volumes.data import is_held_for_lost_files
+from steersman_common.volumes.data import awaits_acceptance
 from steersman_common.volumes.local import (
     CLASS_MISMATCH,
     DATA_MISSING,
@@ -195,16 +195,16 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         remedy = provisioning.or_restore("create a new claim", claim.namespace, claim.name)
         yield _with_copy(view, claim, wrong("has lost its volume", cause, remedy), cause)
     elif refusal := decide(UseClaim(claim)):
-        lacks_files = is_held_for_lost_files(claim.to_dict())
+        is_up_to_owner = awaits_acceptance(claim.to_dict())
         hold, _, next_step = refusal.partition(". ")
         cause = Cause(
             "claim-held",
             "no new pod may use PersistentVolumeClaim {claim}: {refusal}",
             claim=claim.name,
-            refusal=as_clause(hold if lacks_files else refusal),
+            refusal=as_clause(hold if is_up_to_owner else refusal),
         )
         # Other holds may end by themselves, or keep pods from outdated data, so releasing them is no fix.
-        yield wrong("is held", cause, as_clause(next_step) if lacks_files else "")
+        yield wrong("is held", cause, as_clause(next_step) if is_up_to_owner else "")
     elif problem is not None:
         state = "is not writable"
         cause = Cause(

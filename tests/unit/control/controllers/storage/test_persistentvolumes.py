@@ -15,7 +15,7 @@ from control.scheduler.volumes import unfit
 from steersman._reconciliation.intents import Create, Patch, RecordEvent, UpdateStatus
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from steersman_common.volumes import failover, local
+from steersman_common.volumes import data, failover, local
 from steersman_common.volumes.classes import OLD_CLASS
 from steersman_common.volumes.local import COPY_OF, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
 from steersman_common.wellknown import BIND_COMPLETED, BOUND_BY_CONTROLLER, CLAIM_FINALIZER, VOLUME_FINALIZER
@@ -156,6 +156,30 @@ def test_a_copy_is_made_where_its_original_is_and_bound_when_it_is_whole(now: An
     (bound,) = reconcile(replace(view, volumes=(copy,), node=node("pvc-1", copy.name)), now).intents
     assert isinstance(bound, Patch)
     assert bound.patch["spec"] == {"volumeName": copy.name}
+
+
+@pytest.mark.parametrize(
+    ("of_source", "of_clone"),
+    [
+        ({data.HELD: data.FROM_LIVE_COPY}, None),
+        ({data.HELD: data.LACKS_FILES, data.SALVAGED_FROM: "damaged"}, None),
+        ({data.HELD: "it is outdated"}, {data.HELD: "the claim is a clone of c, which was held: it is outdated"}),
+    ],
+)
+@pytest.mark.parametrize("is_copied", [False, True], ids=["held before the copy", "held during the copy"])
+def test_a_clone_gets_its_sources_hold_before_it_is_bound(now: Any, of_source, of_clone, is_copied) -> None:
+    original = volume("pvc-1", meta=MADE, local={"path": "/volumes/pvc-1"})
+    clone = claim("2Gi", dataSource=SOURCE, storageClassName="local")
+    view = View(clone, storage_class=LOCAL, node=node("pvc-1"), source=claim(), original=original)
+    if is_copied:
+        copy = PersistentVolume.from_dict(reconcile(view, now).intents[0].document)
+        view = replace(view, volumes=(copy,), node=node("pvc-1", copy.name))
+    view_of_held = replace(view, source=claim(meta={"annotations": of_source}))
+
+    (hold,) = reconcile(view_of_held, now).intents
+    assert hold.patch == {"metadata": {"annotations": of_clone or of_source}}
+    held = claim("2Gi", meta=hold.patch["metadata"], dataSource=SOURCE, storageClassName="local")
+    assert reconcile(replace(view_of_held, claim=held), now).intents == reconcile(view, now).intents
 
 
 @pytest.mark.parametrize(
