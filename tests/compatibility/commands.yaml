@@ -226,6 +226,10 @@ steer backup list --password-file: {takes: file}
 steer backup list --repo: {takes: text}
 steer backup list --restic-flag: {takes: text, repeatable: true}
 steer backup list -o: {takes: choice, choices: [text, json, yaml], default: text}
+steer backup open: {does: command}
+steer backup open --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer backup open -o: {takes: choice, choices: [text, json, yaml], default: text}
+steer backup open <1>: {takes: text, required: true}
 steer backup prune: {does: command}
 steer backup prune --dry-run: {takes: nothing}
 steer backup prune --keep: {takes: integer range}

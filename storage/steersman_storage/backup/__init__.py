@@ -50,7 +50,8 @@ claimrestore.py gives one claim its saved data
 switching.py    holds claims while they are switched to restored data together
 writer.py       creates saved objects, with their owners and field managers
 namespacecopy.py adapts saved objects for a namespace copy, which must not act on the original
-helm.py         does the same inside Helm's release records
+closedcopies.py closes such a copy to the outside, and opens it
+helm.py         adapts the objects inside Helm's release records
 noderecovery/   restores a dead node's claims on other nodes, in the leader
 leaderjobs.py   the leader's child process, for scheduled backups and recoveries
 sftp.py         its one connection to an SFTP server

@@ -4,6 +4,9 @@ References to the original namespace are redirected to the copy. The copy also g
 share: hosts, addresses, storage outside claims, and the cluster-wide objects of Helm releases. The same rules apply to
 the manifests that Helm and `kubectl apply` have stored, which may have null in place of any field.
 
+`closedcopies` cuts the copy off from the network. So its pods also lose the ways around a NetworkPolicy: the node's
+namespaces, its sockets, and privileged mode.
+
 - References change inside ConfigMaps and Secrets too, and so does an unrelated setting such as `namespace: shop`.
 - Custom resources lose their status, because it can name the original's external resources.
 - TCP and UDP routes on another namespace's Gateway are detached. Endpoints with fixed addresses keep them.
@@ -25,9 +28,10 @@ from steersman_common.annotations import ACME_ENABLED
 from steersman_common.backups import savedobjects as objects
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.network import ingressproxy, tracing
+from steersman_common.network.podsources import ALLOWED_SOURCES
 from steersman_common.volumes import local
 from steersman_common.wellknown import NAMESPACE_NAME_LABEL
-from steersman_storage.backup import helm
+from steersman_storage.backup import closedcopies, helm
 from steersman_storage.backup.selection import of_kind
 
 NAMES_A_NAMESPACE: Final = re.compile(rf"(?i).*namespace(s|override)?|-n|matchNames|{NAMESPACE_NAME_LABEL}")
@@ -39,6 +43,8 @@ EXCLUSIVE_KEY: Final = re.compile(
     r"steersman\.io/(reserved-hosts|announced-by)|external-dns\..*|metallb\..*/loadBalancerIPs|.*/server-alias"
 )
 NAMESPACE_ROLES: Final = (tracing.LABEL, ingressproxy.NAMESPACE_LABEL)
+HOST_NAMESPACES: Final = ("hostNetwork", "hostPID", "hostIPC")
+SOCKET_PATH: Final = re.compile(r"(/var)?/run(/.*)?|.*\.sock(et)?")
 
 
 class NamespaceCopy:
@@ -110,6 +116,8 @@ class NamespaceCopy:
 
     def _separate(self, original: Document) -> tuple[Document, list[str]]:
         """Return an object's counterpart in the copy, and descriptions of the changes."""
+        if objects.core_kind(original) == "NetworkPolicy":
+            original = closedcopies.opened(original)  # the original may itself be a closed copy
         document, changes = self._redirect(original), []
         kind, metadata, spec = objects.core_kind(document), document["metadata"], document.get("spec") or {}
         if kind == "Secret" and original.get("data"):
@@ -124,6 +132,10 @@ class NamespaceCopy:
                 metadata["name"] = self._target
                 for key in NAMESPACE_ROLES:
                     (metadata.get("labels") or {}).pop(key, None)
+                if annotations.pop(ALLOWED_SOURCES, None):
+                    changes.append(f"lacks the annotation {ALLOWED_SOURCES}, with which pods can bypass policies")
+            case "NetworkPolicy":
+                document = closedcopies.closed(document)
             case "RoleBinding":
                 for subject in document.get("subjects") or ():
                     if subject["name"].startswith("system:"):
@@ -146,9 +158,10 @@ class NamespaceCopy:
             case "TCPRoute" | "UDPRoute" if shared := self._shared_gateways(spec):
                 spec["parentRefs"] = [parent for parent in spec["parentRefs"] if parent not in shared]
                 changes.append("is detached from the Gateways of other namespaces")
-        for pod_spec in objects.mappings(document):
-            if kind and isinstance(pod_spec.get("containers"), list):
-                changes += _detach_from_hosts(pod_spec)
+        for mapping in objects.mappings(document):
+            changes += _without_host_access(mapping)
+            if kind and isinstance(mapping.get("containers"), list):
+                changes += _detach_from_hosts(mapping)
         return document, changes
 
     def _redirect(self, node: Any, field: str = "") -> Any:
@@ -216,20 +229,37 @@ class NamespaceCopy:
         return hosts
 
 
+def _without_host_access(mapping: Document) -> Iterator[str]:
+    """Turn off the fields that let a pod act as its node. Operators use the same names. Yields the changes."""
+    for field in (*HOST_NAMESPACES, "privileged"):
+        if mapping.get(field) is True:
+            mapping[field] = False
+            yield f"has {field} turned off, because no NetworkPolicy confines such a pod"
+    if mapping.get("mountPropagation") == "Bidirectional":  # only a privileged container may have it
+        mapping["mountPropagation"] = "HostToContainer"
+
+
+def _has_sockets(volume: Document) -> bool:
+    """Whether a volume gives access to a program on the node, which a read-only mount does not prevent."""
+    host_path = volume.get("hostPath") or {}
+    return host_path.get("type") == "Socket" or bool(SOCKET_PATH.fullmatch(host_path.get("path") or ""))
+
+
 def _detach_from_hosts(pod_spec: Document) -> Iterator[str]:
-    """Remove the host ports and the writable storage that a pod would share with the original. Yields the changes."""
+    """Remove the host ports, sockets and writable storage that a pod would share with the original. Yields the changes."""
     containers = [*(pod_spec.get("initContainers") or ()), *pod_spec["containers"]]
     mounts = [mount for container in containers for mount in container.get("volumeMounts") or ()]
     written = {mount["name"] for mount in mounts if not mount.get("readOnly")}
     for volume in pod_spec.get("volumes") or ():
+        if _has_sockets(volume):
+            path = volume.pop("hostPath")["path"]
+            volume["emptyDir"] = {}
+            yield f"has an emptyDir in place of the node's {path}, through which it could act on the node"
         for source in ("hostPath", "nfs", "iscsi", "csi"):
             if volume["name"] in written and volume.get(source) and not volume[source].get("readOnly"):
                 del volume[source]
                 volume["emptyDir"] = {}
                 yield f"has an emptyDir in place of the {source} volume {volume['name']}, which holds the original's files"
-    if pod_spec.get("hostNetwork"):
-        yield "uses the node's network, where it competes with the original for ports"
-        return
     for port in (port for container in containers for port in container.get("ports") or ()):
         if number := port.pop("hostPort", None):
             yield f"does not use the host port {number}"

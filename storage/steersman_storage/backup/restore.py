@@ -46,7 +46,7 @@ from steersman_common.volumes.data import (
     swapping_message,
 )
 from steersman_common.volumes.listing import MISSING, Volume, compare, from_backup
-from steersman_storage.backup import catalog, images, salvagedclaims, switching
+from steersman_storage.backup import catalog, closedcopies, images, salvagedclaims, switching
 from steersman_storage.backup.catalog import Backup, Omission, SavedVolume
 from steersman_storage.backup.claimrestore import ChangedDataError, OtherDataError, VolumeRestorer
 from steersman_storage.backup.namespacecopy import NamespaceCopy
@@ -87,6 +87,7 @@ class Outcome(msgspec.Struct):
         unchanged: the items that already existed.
         copies: where the data came from.
         held: the claims that have a live copy, and on which no pod starts until their owner releases them.
+        closed: the namespace that was made as a copy, and cannot connect to the outside.
     """
 
     backup: str
@@ -96,6 +97,7 @@ class Outcome(msgspec.Struct):
     copies: list[UsedCopy] = []
     lost: list[LostFiles] = []
     held: list[Omission] = []
+    closed: str | None = None
 
 
 def control_plane(backup: Backup, directory: Path) -> Outcome:
@@ -392,6 +394,8 @@ class Restorer:
         existing = await or_none(self._client.get("namespaces", into))
         if existing is not None and existing["metadata"].get("deletionTimestamp"):
             raise BackupError(f"the namespace {into} is being deleted: wait until it is gone, or use --into")
+        if into != name:
+            await closedcopies.check_target(self._client, name, existing)
         documents = objects.restorable(self._objects, name)
         prerequisites = objects.prerequisites(self._objects, documents)
         cluster_wide = [document for document in self._objects if "namespace" not in document["metadata"]]
@@ -408,6 +412,9 @@ class Restorer:
 
         if await self._writer.current(namespace) is None:
             return self._outcome
+        if into != name:
+            await closedcopies.close(self._client, name, into)
+            self._outcome.closed = into
         await asyncio.to_thread(self._restore_images, image_target)
         if not await self._claims_of_namespace(name, of_kind(documents, CLAIM_KIND)):
             reason = "pods could start without their data; fix the failures above and repeat the command"
@@ -443,6 +450,8 @@ class Restorer:
             [],
         )
         for document in documents:
+            if closedcopies.is_closing_policy(document):  # the copy of a copy has its own
+                continue
             with self._attempt(objects.display_name(document)):
                 copies.append(copy.convert(document))
         for warning in dict.fromkeys(copy.warnings):

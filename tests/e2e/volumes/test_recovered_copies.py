@@ -15,7 +15,7 @@ from lab.restrictions import BACKUP_DIRECTORY
 from steersman.client import AsyncClient
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.volumes.data import SWAPPING
+from steersman_common.volumes.data import FROM_LIVE_COPY, SWAPPING
 from steersman_storage.backup import switching
 from steersman_storage.backup.noderecovery import job
 from steersman_storage.backup.restic import Restic
@@ -98,6 +98,26 @@ def test_a_bad_bit_in_one_claims_copy_takes_both_claims_to_the_older_backup(clus
     restic.run("tag", "--tag=status=Damaged", "--remove=status=Damaged", "--add=status=Complete")  # as if unnoticed
     lab.steer(*RECOVER)
     assert rows(lab) == ["first", "first"]
+
+
+def test_claims_that_are_recovered_from_live_copies_are_held(cluster: Lab) -> None:
+    lab, hook = cluster, "pre.hook.backup.velero.io"
+    write(lab, "second")
+    lab.steer("annotate", "pod/db-0", "--overwrite", f"{hook}/command=false", f"{hook}/on-error=Continue")
+    failed = lab.run("backup", "schedule", "run")
+    assert (failed.returncode, "has only a live copy" in failed.stderr) == (1, True), failed.stderr
+    live = backups(lab)[1]
+    assert live["status"] == "Partial"
+    power_off(lab)
+
+    result = lab.run(*RECOVER, "--backup", live["id"])
+    holds = [line for line in result.stderr.splitlines() if "no pod starts on claim" in line]
+    assert (result.returncode, len(holds)) == (1, 2), result.stderr
+    eventually(lambda: FROM_LIVE_COPY in str(lab.client.list("events", "default").items), "the agent refuses the pod")
+    assert not lab.ready_pods("default")
+    for line in holds:
+        follow(lab, line, "volumes.data: steer annotate pvc {} {}-")
+    assert rows(lab) == ["second", "second"]
 
 
 def test_a_copy_from_before_an_overwrite_is_taken_only_if_it_is_named(cluster: Lab) -> None:

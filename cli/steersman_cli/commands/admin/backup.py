@@ -30,6 +30,7 @@ from steersman_cli.commands.admin.backupschedule import schedule
 from steersman_cli.framework.options import dry_run_flag
 from steersman_cli.framework.output import (
     DATA_FORMATS,
+    format_option,
     print_data,
     print_line,
     print_outcome,
@@ -42,7 +43,17 @@ from steersman_cli.framework.units import duration_option
 from steersman_common.backups.results import ACCEPT_LIVE_ADVICE
 from steersman_common.gate.pruning import DELETED_PERIOD_S
 from steersman_common.text.shell import shell_command
-from steersman_storage.backup import catalog, clusters, ledger, listing, livecopies, pruning, room, verification
+from steersman_storage.backup import (
+    catalog,
+    closedcopies,
+    clusters,
+    ledger,
+    listing,
+    livecopies,
+    pruning,
+    room,
+    verification,
+)
 from steersman_storage.backup import restore as restoring
 from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.create import Creator
@@ -321,8 +332,8 @@ def restore(
 
     No pod starts on a claim that gets a live copy until you release the claim, unless it accepts live copies.
 
-    A copy made with --into does not act on the original: it gets its own hosts and addresses, and its Jobs and CronJobs
-    are suspended.
+    The copy of a namespace that --into makes cannot connect to anything outside itself until `steer backup open`. It gets
+    its own hosts and addresses, and its Jobs and CronJobs are suspended. A namespace with other workloads is refused.
 
     With --salvage, no pod starts on a claim that lacks files until you accept the loss. A new claim that --claim and
     --into make can be used at once. --salvage never replaces a claim's data.
@@ -392,6 +403,8 @@ def restore(
                 f"4. Delete {control_plane}, because it holds the cluster's private keys.",
                 err=True,
             )
+    if outcome.closed:
+        print_line(closedcopies.closed_message(outcome.closed), err=True)
     for lost in outcome.lost:
         for loss in lost.files:
             print_line(f"error: {lost.what}: {loss}", err=True)
@@ -401,6 +414,25 @@ def restore(
     _fail_with(outcome.failed, "could not be restored")
     if outcome.lost or outcome.held:
         sys.exit(1)
+
+
+@backup.command("open")
+@click.argument("copy", metavar="NAMESPACE")
+@format_option
+@click.pass_obj
+def open_(session: Session, /, copy: str, output: str) -> None:
+    """Let the copy of a namespace connect to the outside, as its original may.
+
+    `steer backup restore --into` makes a copy without egress. This command removes that restriction, and gives the
+    restored NetworkPolicies their egress rules back. The pods have the original's credentials, and may repeat its work.
+
+    \b
+    Examples:
+      steer backup open shop-copy
+    """
+    was_closed = session.run(lambda client: closedcopies.open_copy(client, copy))
+    text = f"namespace/{copy} {'opened' if was_closed else 'is not a closed copy'}"
+    print_outcome(output, {"namespace": copy, "opened": was_closed}, text)
 
 
 @backup.command()

@@ -10,6 +10,7 @@ import pytest
 
 from steersman.goyaml import load
 from steersman_common.changes import LAST_APPLIED
+from steersman_common.network.podsources import ALLOWED_SOURCES
 from steersman_common.volumes.local import PROVISIONED_BY
 from steersman_storage.backup.namespacecopy import NamespaceCopy
 from steersman_storage.backup.restic import BackupError
@@ -83,11 +84,31 @@ def test_only_references_to_the_namespace_are_redirected(text: str) -> None:
             "{containers: [{volumeMounts: [{name: v}]}], volumes: [{name: v, nfs: {path: /}}]}",
             "{containers: [{volumeMounts: [{name: v}]}], volumes: [{name: v, emptyDir: {}}]}",
         ),
+        (
+            "Pod",
+            "{hostNetwork: true, hostPID: true, containers: [{ports: [{hostPort: 80}], securityContext: {privileged: true}}]}",
+            "{hostNetwork: false, hostPID: false, containers: [{ports: [{}], securityContext: {privileged: false}}]}",
+        ),
+        (
+            "Pod",
+            "{containers: [], volumes: [{name: a, hostPath: {path: /run/dbus}}, {name: b, hostPath: {path: /etc/ssl}}]}",
+            "{containers: [], volumes: [{name: a, emptyDir: {}}, {name: b, hostPath: {path: /etc/ssl}}]}",
+        ),
     ],
 )
 def test_a_copy_shares_no_work_storage_host_or_address(kind: str, before: str, after: str) -> None:
     document = saved(kind, "a", "batch/v1" if "Job" in kind else "v1", spec=load(before))
     assert copied(document)["spec"] == load(after)
+
+
+def test_an_operator_is_not_asked_for_the_nodes_network() -> None:
+    document = saved("Database", "main", "example.com/v1", spec={"pods": {"hostNetwork": True}})
+    assert copied(document)["spec"] == {"pods": {"hostNetwork": False}}
+
+
+def test_a_copy_cannot_send_from_other_addresses() -> None:
+    namespace = saved("Namespace", "shop", metadata={"uid": "1", "annotations": {ALLOWED_SOURCES: "10.8.0.0/24"}})
+    assert copied(namespace)["metadata"]["annotations"] == {}
 
 
 def test_a_copy_grants_its_roles_to_its_own_accounts() -> None:
