@@ -131,7 +131,7 @@ class Restic:
     @property
     def display_name(self) -> str:
         """The repository without the password that its URL may have."""
-        return re.sub(r"(://[^/:@]*):[^/]*@", r"\1@", self.repository)
+        return _without_passwords(self.repository)
 
     @property
     def directory(self) -> Path | None:
@@ -519,7 +519,7 @@ class Restic:
         assert process.stderr is not None
         with process.stderr as stream:
             for raw_line in stream:
-                line = raw_line.decode(errors="replace").strip()
+                line = _without_passwords(raw_line.decode(errors="replace").strip())  # restic quotes the address
                 if command in ("cat", "check", "dump") and RETRIES_MISSING_FILE.match(line):
                     messages.append(re.sub(r", retrying after \S+", ":", line))
                     _interrupt(process)
@@ -528,6 +528,10 @@ class Restic:
                     self.warn(f"restic: {line}")
                 elif line and not STACK_FRAME.match(line):
                     messages.append(line)
+
+
+def _without_passwords(text: str) -> str:
+    return re.sub(r"(://[^/:@]*):[^/]*@", r"\1@", text)
 
 
 def _takes_lock(arguments: Sequence[str]) -> bool:

@@ -25,6 +25,7 @@ from steersman_storage.backup.holders import Storage
 from steersman_storage.backup.restic import PASSWORD_VARIABLES, BackupError, Restic
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
 from tests.interruptions import Scenario, interrupt_each_step, run
+from tests.support.patience import PATIENCE_S
 
 FILES = {catalog.OBJECTS: OBJECTS, "pki/ca.key": b"private", "pki/../escape": b"", catalog.STATE: b"state"}
 
@@ -309,3 +310,15 @@ def test_an_ssh_failure_without_a_message_says_what_to_check(monkeypatch: pytest
     monkeypatch.setenv("RESTIC_PASSWORD", "only a test")
     with pytest.raises(BackupError, match="host key is known"):
         Restic("sftp:127.0.0.1:/backups", flags=["--option=sftp.command=false"]).ensure_repository()
+
+
+def test_restics_own_message_does_not_show_the_password_in_an_address(
+    restic: Restic, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """https://github.com/restic/restic/issues/2617. The bucket's name is too short, so restic sends no request."""
+    for variable in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"):  # otherwise it would ask a metadata service
+        monkeypatch.setenv(variable, "test")
+    with_password = replace(restic, repository="s3:http://me:hunter2@127.0.0.1/b")
+    with pytest.raises(BackupError, match="Bucket name") as failure:
+        with_password.read_config(PATIENCE_S)
+    assert "hunter2" not in str(failure.value)
