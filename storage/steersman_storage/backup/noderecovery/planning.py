@@ -196,7 +196,10 @@ async def _with_node(plan: GroupPlan, placer: Placer) -> GroupPlan:
 
 
 def _sizes(plan: GroupPlan) -> dict[str, int]:
-    """Return the disk space that each claim needs at once. A failover copy is on its disk already."""
+    """Return the disk space that each claim needs at once.
+
+    A failover copy is on its disk already. A replicated volume's margin does not count: it shrinks to what the disk spares.
+    """
     sizes = {}
     for claim in plan.unpromoted:
         if annotations_of(claim.volume).get(local.SIZE) == local.RESERVED:
