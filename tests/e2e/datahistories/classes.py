@@ -13,6 +13,7 @@ REPLICATED = "replicated"
 REPLICATED_RESERVED = "replicated-reserved"
 OLD_IMAGE = "old-image"  # a claim of the default class, with the sparse image that 0.9.0 gave it
 WITH_FAILOVER = (REPLICATED, REPLICATED_RESERVED)
+OF_DIRECTORIES = ("local", "local-path", SAFE)
 
 
 class Kind(NamedTuple):

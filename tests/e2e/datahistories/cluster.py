@@ -17,7 +17,7 @@ from steersman.document import Document, annotations_of
 from steersman.types import Node, Pod
 from steersman_common.pods.references import claim_names
 from steersman_common.volumes import local
-from steersman_common.volumes.data import SWAPPING
+from steersman_common.volumes.data import FROM_LIVE_COPY, HELD, SWAPPING
 from steersman_common.volumes.trash import TRASHED, TrashedVolume
 from tests.e2e.datahistories import classes, contents
 from tests.e2e.datahistories.contents import DAMAGED, EMPTY, FILE_BYTES, WAITING
@@ -127,7 +127,9 @@ class SmallDiskLab:
         named = {(copy.place, copy.is_hidden) for copy in copies}
         copies += [copy for copy in on_disk if (copy.place, copy.is_hidden) not in named]
         held = {key_of(claim) for claim in claims if SWAPPING in annotations_of(claim)}
-        seen = Observation({}, {}, copies, held, {node.name: node.ready for node in nodes}, pending, reachable)
+        unaccepted = {key_of(claim) for claim in claims if annotations_of(claim).get(HELD) == FROM_LIVE_COPY}
+        ready = {node.name: node.ready for node in nodes}
+        seen = Observation({}, {}, copies, held, unaccepted, ready, pending, reachable)
         for claim in claims:
             key, name = key_of(claim), claim["spec"].get("volumeName")
             seen.claims[key] = WAITING if name or claim["spec"].get("dataSource") else EMPTY

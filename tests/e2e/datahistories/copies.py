@@ -86,6 +86,7 @@ class Observation(NamedTuple):
         claims: the contents of each claim, by "namespace/name".
         volumes: the volume of each claim that is bound.
         held: the claims on which no pod starts until an interrupted restore is repeated.
+        unaccepted: the claims that have got a live copy, and on which no pod starts until the user accepts it.
         ready: the nodes that the API knows, and whether each is Ready.
         pending: what the cluster is still doing.
         reachable: the nodes that run and have their disks.
@@ -95,6 +96,7 @@ class Observation(NamedTuple):
     volumes: dict[str, Copy]
     copies: list[Copy]
     held: set[str]
+    unaccepted: set[str]
     ready: dict[str, bool]
     pending: set[str]
     reachable: set[str]

@@ -226,6 +226,10 @@ class Client:
         """The rows that it found, and those that were acknowledged before a time of the machine's clock."""
         return [row for row in self.acknowledged if self._acknowledged_at.get(row, 0) < moment]
 
+    @property
+    def last_acknowledged_at(self) -> float:
+        return max(self._acknowledged_at.values())
+
     def is_writing(self) -> bool:
         """Whether the database acknowledges another row."""
         self._has_written.clear()

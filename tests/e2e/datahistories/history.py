@@ -129,9 +129,20 @@ class History:
         step, started = self.random.choices(ACTIONS, weights)[0].step, time.monotonic()
         self.model.action = step.__name__
         step(self)
+        self.accept_live_copies()
         self.check_pods()
         self.model.read_backups()
         self._report.action_seconds[step.__name__] += time.monotonic() - started
+
+    def accept_live_copies(self) -> None:
+        """No pod starts on a restored live copy before the user has released its claim."""
+        for key in sorted(self.model.seen.unaccepted):
+            if self.is_reachable(key):
+                has_started = self.cluster.start(key, may_wait=True)
+                self.model.require(not has_started, f"a pod starts on {key}, although it is held")
+                self.cluster.stop(key)
+            namespace, name = key.split("/")
+            self.steer(f"annotate pvc {name} -n {namespace} {HELD}-")
 
     def check_pods(self) -> None:
         """Run a pod on each claim that a command has given data without a warning, unless its node has failed since."""

@@ -7,9 +7,9 @@
    old bytes or the requested bytes, or it keeps pods waiting.
 3. No other claim changes, and a new claim is empty. So nobody gets another claim's data.
 4. Nothing is written below the mount point of a node's disk.
-5. A claim's volume is what its class promises.
+5. A claim's volume is what its class promises. A new volume of a class without reservations or replicas is a directory.
 6. A database that a claim gets has every acknowledged row, and passes `pg_amcheck`. Only a copy of live files may be
-   torn, and its restore says that it is one.
+   torn. Its restore says that it is one, fails, and holds the claim.
 7. If a command gives a claim data, and exits with 0 and no warning, the claim's pod runs and finds that data. Starting a
    pod changes a volume's lineage, so `History.check_pods` waits until the action ends.
 
@@ -27,7 +27,7 @@ from dataclasses import dataclass, field
 from textwrap import indent
 
 from steersman_common.volumes.trash import TRASHED
-from tests.e2e.datahistories import database
+from tests.e2e.datahistories import classes, database
 from tests.e2e.datahistories.cluster import SmallDiskLab
 from tests.e2e.datahistories.contents import GONE, NO_DATA, REHEARSED, WAITING
 from tests.e2e.datahistories.copies import Copy, Observation
@@ -78,6 +78,8 @@ class Model:
         self.last_data: dict[str, str] = {}  # by claim and by directory: the last label that it had
         self.last_claim: dict[str, str] = {}  # by directory
         self.must_run: dict[str, str] = {}  # by claim: the command after which its pod must run
+        self.old_images: set[str] = set()  # the directories to which the test has given an image of 0.9.0
+        self._present: set[tuple[tuple[str, str], str]] = set()  # the place and contents of each copy before this step
         self.ancestry = Ancestry()
         self.promises = Promises(self.ancestry)
         self.ledger = database.Ledger(self.ancestry.parents)
@@ -134,6 +136,11 @@ class Model:
 
     def with_data(self) -> dict[str, str]:
         return {key: contents for key, contents in self.seen.claims.items() if contents not in NO_DATA}
+
+    def has_live_copies(self, wants: Mapping[str, str]) -> bool:
+        """Whether a restore has given all claims their data, and fails only because some of it is from live copies."""
+        is_restored = all(self.contents(key) == contents for key, contents in wants.items())
+        return is_restored and not self.seen.unaccepted.isdisjoint(wants)
 
     def descends(self, label: str, ancestor: str) -> bool:
         """Whether data is `ancestor`, or came from it through pods' writes."""
@@ -238,13 +245,19 @@ class Model:
         """Check a volume that a claim has just got, or whose data was replaced."""
         if promise := volume.broken_promise():
             self.require(False, f"{key} has the class {volume.storage_class}, but its volume {promise}")
+        is_new = volume.directory not in self.last_data and volume.directory not in self.old_images
+        if is_new and volume.has_ext4 and volume.storage_class in classes.OF_DIRECTORIES:
+            self.require(False, f"{key} has the class {volume.storage_class}, but its new volume is a disk image")
         if is_written:
             return
         if volume.contents.startswith(REHEARSED) and volume.contents not in self.last_data.values():
             is_chosen = any(backup in self._step for backup in self._repository.rehearsed)
             self.require(is_chosen, f"{key} has got the rows of a rehearsal, although the user did not name its backup")
-        if not status and RESTORES.match(self._step) and self._repository.is_only_live(volume.contents):
-            self.require(LIVE.search(self._output), f"nothing says that {key} gets a copy of live files")
+        is_restored = RESTORES.match(self._step) and (volume.place, volume.contents) not in self._present
+        if is_restored and self._repository.is_only_live(volume.contents):
+            self.require(key in self.seen.unaccepted | self.seen.held, f"{key} has got a live copy, and is not held")
+            self.require(status, f"the exit code is 0, although {key} has got a live copy")
+            self.require(status < 0 or LIVE.search(self._output), f"nothing says that {key} gets a copy of live files")
         if (rows := self.ledger.rows(volume.contents)) is not None and volume.node in self.seen.reachable:
             problem = database.examine(volume.source, rows)
             print(
@@ -290,5 +303,6 @@ class Model:
         self.previous |= self.seen.claims
         self.last_data |= self.with_data() | {copy.directory: copy.contents for copy in self.seen.with_data}
         self.last_claim |= {copy.directory: copy.claim for copy in self.seen.copies if copy.claim}
+        self._present = {(copy.place, copy.contents) for copy in self.seen.with_data}
         self.promises.renew(map(_stored, self.seen.volumes.values()))
         self._seen_at = time.monotonic()

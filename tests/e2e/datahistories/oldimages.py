@@ -12,12 +12,13 @@ IMAGE_BYTES = 2_403_991_552
 MKFS_FLAGS = "-q -m 0 -b 4096 -i 4096 -I 256 -O ^fast_commit -J size=64 -E lazy_itable_init=0,lazy_journal_init=1"
 
 
-def create(parent: Path, claim: Document) -> None:
-    """Give a new claim its image. The claim's first pod must then run on the node that has the directory `parent`."""
-    image = parent / f"pvc-{claim['metadata']['uid']}.img"
+def create(parent: Path, claim: Document) -> str:
+    """Give a new claim its image, and return the name of its directory. Its first pod must run on the node of `parent`."""
+    name = f"pvc-{claim['metadata']['uid']}"
     unfinished = parent / "unfinished-image"
     unfinished.touch(0o600)
     with unfinished.open("wb") as file:
         file.truncate(IMAGE_BYTES)
     subprocess.run(["/sbin/mkfs.ext4", *MKFS_FLAGS.split(), unfinished], check=True)
-    unfinished.rename(image)
+    unfinished.rename(parent / f"{name}.img")
+    return name

@@ -16,7 +16,7 @@ from tests.e2e.datahistories.history import LARGE_DISKS, History
 from tests.e2e.datahistories.model import Report
 from tests.e2e.labs import raised
 
-SHARED = "shared"  # a theme without actions: the lab has shared storage
+SHARED = "shared"  # a theme: the lab has shared storage
 SAMPLE_IMAGES = ("frontend:v1", "frontend:v2", "store:v1")  # every backup would save them
 LAB_FLAGS = ("--offline", "--node-flag=--eviction-pressure-transition-period=1s")
 

@@ -7,8 +7,8 @@ STEERSMAN_DATA_STEPS is the least number of steps, and STEERSMAN_DATA_SEED the s
 STEERSMAN_DATA_THEMES and STEERSMAN_DATA_ACTIONS are regular expressions that select the themes and the actions.
 STEERSMAN_DATA_FULL=1 adds the themes that take longer or need PostgreSQL or GlusterFS, as the suite `data-histories` does.
 
-- `database`: PostgreSQL writes during backups. Each copy is compared with a ledger of acknowledged rows, and checked
-  with `pg_amcheck`.
+- `database`: PostgreSQL writes during backups and clones. Each copy is compared with a ledger of acknowledged rows,
+  and checked with `pg_amcheck`.
 - `levels`: Disks are 60% to 88% full, without disk pressure.
 - `full-disks`: A disk is briefly 80% to 100% full. A large reserved claim is deleted and created again. A node is
   rebooted while its disk is full.
@@ -16,8 +16,8 @@ STEERSMAN_DATA_FULL=1 adds the themes that take longer or need PostgreSQL or Glu
   volumes. Some resizes are impossible.
 - `hand-made`: A hand-made volume uses a trashed directory, whose trash period then ends.
 - `dead-nodes`: A dead node's claims are recovered, created again, restored elsewhere or salvaged from its disk.
-- `schedules`: The cluster makes and prunes its own backups. Nodes are recovered after live backups, restores, a
-  rehearsal in a second cluster, damage and a restore of the state. A node returns during its recovery.
+- `schedules`: The cluster makes and prunes its own backups. Nodes are recovered after backups of crowded disks,
+  restores, a rehearsal in a second cluster, damage and a restore of the state. A node returns during its recovery.
 - `failover`: PostgreSQL writes to a replicated volume. Either node dies during rounds, promotions and planned moves,
   and the volume and the disks fill. Disks are replaced and stall, four recoveries follow each other, and the state is
   restored after a failback. The other actions also use replicated volumes.

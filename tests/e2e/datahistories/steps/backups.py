@@ -11,10 +11,10 @@ from tests.e2e.datahistories import classes
 from tests.e2e.datahistories.contents import EMPTY, GONE, NO_DATA, WAITING
 from tests.e2e.datahistories.disks import FULL_SHARE
 from tests.e2e.datahistories.history import History, action
-from tests.e2e.datahistories.model import LIVE
 from tests.e2e.datahistories.promises import BACKUP_PERIOD_S
 from tests.e2e.datahistories.repository import Backup
 from tests.e2e.datahistories.steps import advice, claims, pruning, volumes
+from tests.e2e.raised import eventually
 from tests.support.patience import wait_until
 
 NEVER = "0 0 29 2 *"  # a backup that starts by itself would belong to no step
@@ -50,20 +50,27 @@ def judge_new(user: History, status: int) -> list[Backup]:
     is_healthy &= user.is_up() and not model.seen.held
     is_healthy &= all(disk.used_share() < FULL_SHARE for disk in user.cluster.disks.values())
     by_hand = {key for key, volume in model.seen.volumes.items() if volume.is_hand_made}  # the user has excluded them
-    model.require(status <= 0 or not is_healthy, "the backup failed, although no data is missing")
+    is_live = any(backup.live and backup.claims.keys() >= model.with_data().keys() - by_hand for backup in backups)
+    model.require(status <= 0 or not is_healthy or is_live, "the backup failed, although no data is missing")
     for backup in backups:
         user.count_copies(backup)
         wrong = {key: saved for key, saved in backup.claims.items() if saved != model.contents(key)}
         model.require(not wrong, f"the backup has other data than the claims: {wrong}")
         lacking = model.with_data().keys() - backup.claims.keys() - by_hand
         model.require(not (lacking and backup.is_complete), f"the backup is Complete without {sorted(lacking)}")
-        if backup.live and user.repository.is_readable:
-            lines = [line for line in user.steer("backup list").output.splitlines() if backup.id in line]
-            # A partial backup has another status, so only the column of claims shows its live copies.
-            claims = {key for key, label in backup.claims.items() if label in backup.live}
-            is_shown = any(LIVE.search(line) or any(key in line for key in claims) for line in lines)
-            model.require(is_shown, f"nothing says that {backup.id} has copies of live files")
+        if backup.live:
+            _judge_live(user, backup, status)
     return backups
+
+
+def _judge_live(user: History, backup: Backup, status: int) -> None:
+    """The volumes are small enough to be read while their writes are stopped. Only shared ones have many writers."""
+    model = user.model
+    model.require(status and not backup.is_complete, f"{backup.id} passes for complete, but has copies of live files")
+    for key, volume in model.seen.volumes.items():
+        if volume.name in backup.archives and backup.archives[volume.name].is_live:
+            may_be_live = volume.storage_class == classes.SHARED or key in model.seen.unaccepted
+            model.require(may_be_live, f"{backup.id} has a live copy of {key}, whose writes could be stopped")
 
 
 @action(0.5)
@@ -140,6 +147,8 @@ def restore(user: History, arguments: str, wants: dict[str, str], may: Mapping[s
         if is_calm and user.chance(0.2):
             model.require(not user.steer(f"backup restore {arguments}", wants, may).status, "a repeat fails")
     elif result.status > 0:
+        if model.has_live_copies(wants):
+            return
         replaced = [key for key in before if model.contents(key) != before[key]]
         model.require(is_stopped or not replaced, f"the failed restore replaced {replaced}")
         model.require(not ("--claim" in arguments and is_free and is_calm), "the saved data cannot be restored")
@@ -189,12 +198,30 @@ def restore_into_class(user: History) -> None:
     key = claims.create(user, kind, kind, claims.size_for(user, saved[source]))
     result = user.steer(f"backup restore {backup} --claim {source} --into {key}", {key: saved[source]}, writes=14)
     may_fail = not is_calm or kind == classes.HAND_MADE or (kind == "block") != (saved[source] in user.block_labels)
+    may_fail |= model.has_live_copies({key: saved[source]})
     model.require(result.status <= 0 or may_fail, f"the data cannot be restored into a claim of the kind {kind}")
     if not result.status:
         claims.fill(user, key)
     if result.status or user.chance(0.6):
         user.cluster.stop(key)
         user.steer(f"delete {claims.named(key)}", {key: GONE})
+
+
+@action(1, classes.SHARED)
+def restore_live_copy(user: History) -> None:
+    """A shared volume is in use during its backup. The claim that gets this copy is held, and so is its clone."""
+    if not user.is_calm():
+        return
+    claims.fill(user, key := claims.create(user, classes.SHARED, classes.SHARED, "16Mi"))
+    label = user.model.contents(key)
+    user.cluster.start(key)
+    saved = [backup for backup in back_up_now(user) if label in backup.live]
+    user.model.require(saved, f"no backup has a live copy of {key}")
+    claims.remove(user, key)
+    if saved:
+        restore(user, f"{saved[-1].id} --claim {key}", {key: label}, {})
+    if key in user.model.seen.unaccepted and user.chance(0.5):
+        claims.clone_as(user, key, user.random.choice(["local", classes.SHARED]), 16 << 20)
 
 
 def _restore_all(user: History, target: str) -> None:
@@ -220,10 +247,31 @@ def restore_everything(user: History) -> None:
         advice.follow(user, "backup restore --all" + " --overwrite" * user.chance(0.3))
 
 
+def _require_closed(user: History, key: str, *, is_opened: bool) -> None:
+    """A pod in the copy of a namespace cannot reach the API, as an example of the world, until the user opens the copy."""
+    model, cluster = user.model, user.cluster
+
+    def reaches_api() -> bool:
+        return b"open" in cluster.run_script(
+            key, "if nc -w 2 $KUBERNETES_SERVICE_HOST 443 </dev/null; then echo open; fi"
+        )
+
+    model.begin(f"a pod on {key} connects to the outside")
+    assert cluster.start(key), "the pod does not start"
+    model.require(not reaches_api(), f"the copy {user.copy} is open")
+    if is_opened:
+        model.require(not user.steer(f"backup open {user.copy}").status, "the copy cannot be opened")
+        eventually(reaches_api, "the opened copy reaches the API")
+    cluster.stop(key)
+
+
 @action(0.4)
 def copy_namespace(user: History) -> None:
     _restore_all(user, user.copy)
     copied = [key for key in user.model.seen.claims if key.startswith(user.copy)]
-    if copied and user.chance(0.8):
+    is_deleted = user.chance(0.8)
+    if usable := [key for key in copied if key in user.model.with_data() and claims.must_start(user, key)]:
+        _require_closed(user, user.random.choice(usable), is_opened=is_deleted and user.chance(0.5))
+    if copied and is_deleted:
         user.cluster.stop(*copied)
         user.steer(f"delete namespace {user.copy}", dict.fromkeys(copied, GONE))

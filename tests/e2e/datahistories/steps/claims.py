@@ -20,8 +20,8 @@ from tests.e2e.datahistories.history import History, action
 from tests.e2e.raised import eventually
 from tests.support.patience import PATIENCE_S
 
-# The application's claims: a disk image, and a directory that may hold more than its size.
-CLAIM_KINDS = {"db": ("local", "8Mi"), "files": ("directory", "1Mi")}
+# The application's claims: a disk image or a default volume, and a directory that may hold more than its size.
+CLAIM_KINDS = {"db": ((classes.RESERVED, "local"), "8Mi"), "files": (("directory",), "1Mi")}
 SHAPE_BYTES, SHAPE_INODES = 12 << 20, 1100  # the most that a write of any shape adds to a disk
 PRESSURE_SHARE = 0.01  # of a disk: this close to its eviction threshold, the user frees space after a write
 NEWER = re.compile("newer|other.?copy|other changes", re.IGNORECASE)
@@ -52,7 +52,7 @@ def create(user: History, prefix: str, kind: str, size: str, node: str = "") -> 
         kind = "directory"
     key = _apply(user, classes.claim(name, kind, size), EMPTY)
     if kind == classes.OLD_IMAGE:
-        oldimages.create(user.cluster.disks[node].directory, user.claim(key))
+        user.model.old_images.add(oldimages.create(user.cluster.disks[node].directory, user.claim(key)))
     return key
 
 
@@ -128,7 +128,11 @@ def require_event(user: History, key: str, word: str, fault: str) -> None:
 def must_start(user: History, key: str) -> bool:
     """Whether nothing gives a claim's pod a reason to wait."""
     model, volume = user.model, user.model.seen.volumes.get(key)
-    if model.contents(key) in (GONE, WAITING) or key in model.seen.held or not user.is_reachable(key):
+    if (
+        model.contents(key) in (GONE, WAITING)
+        or key in model.seen.held | model.seen.unaccepted
+        or not user.is_reachable(key)
+    ):
         return False
     if volume and any(c.directory == volume.directory and c.is_moving for c in model.seen.copies):
         return False
@@ -161,6 +165,7 @@ def fill(user: History, key: str, node: str = "") -> None:
     has_started = user.cluster.start(key, may_wait=not is_due, node=node)
     _require_warning_if_outdated(user, key)
     if has_started:
+        model.require(key not in model.seen.unaccepted, "the pod starts on a live copy that nobody has accepted")
         overwrite(user, key, expected, stop=user.chance(0.8))
         return
     model.require(not is_due or user.is_outdated(key), f"the pod does not start: {_warnings(user, key)[-2:]}")
@@ -219,10 +224,10 @@ def write(user: History) -> None:
 @action(urgent_if=lambda user: not user.model.with_data())
 def reinstall(user: History) -> None:
     user.cluster.lab.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": user.namespace}})
-    for name, (kind, size) in CLAIM_KINDS.items():
+    for name, (kinds, size) in CLAIM_KINDS.items():
         if user.model.contents(key := f"{user.namespace}/{name}") == GONE:
             is_first = key not in user.model.previous
-            _apply(user, classes.claim(name, kind, size), EMPTY)
+            _apply(user, classes.claim(name, user.random.choice(kinds), size), EMPTY)
             if is_first or user.chance(0.5):
                 fill(user, key)
 
@@ -241,7 +246,7 @@ def add_old_image(user: History) -> None:
         fill(user, create(user, classes.OLD_IMAGE, classes.OLD_IMAGE, oldimages.CLAIM_SIZE, node), node)
 
 
-def _clone(user: History, source: str, kind: str, size: int) -> None:
+def clone_as(user: History, source: str, kind: str, size: int) -> None:
     """The clone is made for its first pod. It is deleted if that pod does not start, so that it cannot appear later."""
     model, (namespace, name) = user.model, source.split("/")
     key, contents = f"{namespace}/clone-{model.steps}", model.contents(source)
@@ -250,6 +255,7 @@ def _clone(user: History, source: str, kind: str, size: int) -> None:
     model.begin(f"clone {source} as {key}, of the kind {kind}")
     user.client.create(classes.claim(key.partition("/")[2], kind, str(size), dataSource=reference), namespace=namespace)
     has_started = user.cluster.start(key, may_wait=True)
+    model.require(not (has_started and source in model.seen.unaccepted), "the clone lacks the hold of its source")
     if not has_started and is_calm:
         with suppress(AssertionError):
             eventually(lambda: _is_bound(user, key) or _warnings(user, key), "a result", PATIENCE_S / 4)
@@ -270,14 +276,14 @@ def _clone(user: History, source: str, kind: str, size: int) -> None:
 @action(0.7, urgent_if=lambda user: any(disk.is_crowded for disk in user.cluster.disks.values()))
 def clone(user: History) -> None:
     if source := user.choose(user.model.with_data()):
-        _clone(user, source, classes.kind_of(user.claim(source)), _size(user, source))
+        clone_as(user, source, classes.kind_of(user.claim(source)), _size(user, source))
 
 
 @action(1.5, "classes")
 def clone_into_class(user: History) -> None:
     if source := user.choose(user.model.with_data()):
         size = max(_size(user, source), quantity.units(size_for(user, user.model.contents(source))))
-        _clone(user, source, user.random.choice([kind for kind in user.kinds if kind != classes.HAND_MADE]), size)
+        clone_as(user, source, user.random.choice([kind for kind in user.kinds if kind != classes.HAND_MADE]), size)
 
 
 def request(user: History, key: str, size: int, writes: int = 2) -> int:

@@ -1,10 +1,11 @@
-"""PostgreSQL runs on a claim while it is backed up. It runs only during this action, so other steps stay cheap."""
+"""PostgreSQL runs on a claim while it is backed up or cloned. It runs only during these actions, so other steps stay cheap."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 
+from steersman import quantity
 from steersman.types import Pod
 from tests.e2e.datahistories import classes, database
 from tests.e2e.datahistories.contents import EMPTY, GONE
@@ -91,3 +92,18 @@ def back_up_database(user: History) -> None:
         if user.chance(0.5):
             user.steer(f"delete {claims.named(key)}", {key: GONE})
         backups.restore(user, f"{saved[-1].id} --claim {key}", {key: label}, {})
+
+
+@action(0.6, "database")
+def clone_database(user: History) -> None:
+    """The model examines the database in the clone, which must have the rows from before it was asked for."""
+    hosts.make_room(user)
+    if not user.is_calm() or not can_run(user, key := _choose_claim(user)):
+        return
+    if (kind := classes.kind_of(user.claim(key))) == classes.SHARED:  # the pods of other nodes cannot be paused
+        return
+    with writing(user, key) as (label, client):
+        user.model.ledger.record(label, client.acknowledged)
+        claims.clone_as(user, key, kind, quantity.units(database.CLAIM_SIZE))
+        user.model.require(client.is_writing(), "the database has stopped")
+    stop(user, key, client)

@@ -1,6 +1,7 @@
 """PostgreSQL writes to a replicated volume, while either node dies and the volume and the disks fill.
 
 - A failover copy, promoted or not, has every row that was acknowledged before its stated time.
+- The loss that a recovery states is never too low.
 - A planned move loses no row, and neither does the copy of a node that returns.
 - A complete failover copy stays until a later one replaces it.
 - The database continues, whatever happens to the failover copy.
@@ -35,6 +36,7 @@ POLL_S = 0.02
 LONGEST_DELAY_S = 0.6  # about as long as a round or a promotion takes
 ROOM_BYTES = 400 << 20  # for a database's failover copy beside its orphan
 STATED_TIME = r"claim {} has its failover copy on \S+, from (\S+)"
+STATED_LOSS = r"claim {} has lost the writes since (\S+) \(up to (?:(\d+)m)?(?:(\d+)s)?\)"
 
 
 def prepare(user: History) -> str:
@@ -202,13 +204,26 @@ def recover(user: History, volume: Copy, label: str, client: database.Client) ->
         with _failing(user, keeper, lambda: failover.PROMOTE in _annotations(user, volume)):
             output = user.execute(command).output
     output += user.execute(command).output
-    return judge_promotion(user, volume, label, client.acknowledged_before(_copy_time(recorded, key, output)))
+    if not judge_promotion(user, volume, label, client.acknowledged_before(_copy_time(recorded, key, output))):
+        return False
+    _judge_stated_loss(user, key, output, client.last_acknowledged_at)
+    return True
+
+
+def _judge_stated_loss(user: History, key: str, output: str, written_at: float) -> None:
+    """The result states a loss that lasts at least until the last row was acknowledged."""
+    stated = re.findall(STATED_LOSS.format(key), output)
+    user.model.require(stated, f"the result does not state what {key} has lost")
+    for since, minutes, seconds in stated:
+        missing_s = written_at - parse_time(since).timestamp() - 60 * int(minutes or 0) - int(seconds or 0)
+        user.model.require(missing_s <= 0, f"the stated loss of {key} is too low by {missing_s:.1f} s")
 
 
 def _copy_time(recorded: FailoverCopy, key: str, output: str) -> float:
     """The later of the times that the keeper has recorded and that the command has stated."""
-    stated = [parse_time(text).timestamp() for text in re.findall(STATED_TIME.format(key), output)]
-    return max([recorded.time, *stated])
+    stated = re.findall(STATED_TIME.format(key), output)
+    stated += [since for since, _, _ in re.findall(STATED_LOSS.format(key), output)]
+    return max([recorded.time, *(parse_time(text).timestamp() for text in stated)])
 
 
 def judge_promotion(user: History, volume: Copy, label: str, rows: Collection[int]) -> bool:

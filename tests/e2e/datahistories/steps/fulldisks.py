@@ -6,7 +6,7 @@ import time
 
 from steersman.types import Node
 from steersman_common.volumes.trash import TRASHED
-from tests.e2e.datahistories import classes
+from tests.e2e.datahistories import classes, oldimages
 from tests.e2e.datahistories.contents import EMPTY, GONE
 from tests.e2e.datahistories.disks import DISK_MIB
 from tests.e2e.datahistories.history import History, action
@@ -18,7 +18,6 @@ from tests.support.patience import PATIENCE_S
 PERCENTS = (80, 84, 87, 87, 90, 93, 95, 97, 100)
 TRASH_PERCENTS = (3, 12, 30)  # of a disk
 RESERVED_PERCENTS = (30, 47, 47, 60)
-SPARSE_SIZE = "2Gi"  # too large to be reserved by default
 # Each file changes the metadata, so the journal has work that needs new blocks of the image.
 WRITE_FILES = (
     "cd /data; for n in $(seq {} {}); do mkdir -p new/$n && echo $n >new/$n/row && sync new/$n/row || true; done"
@@ -85,10 +84,7 @@ def recreate_reserved_claim(user: History) -> None:
     manifest, node = user.claim(key), model.seen.volumes[key].node
     if user.chance(0.4):
         user.cluster.start(key)
-        for backup in backups.back_up_now(user):
-            is_roomy = user.cluster.disks[node].spare()[0] > 2 * claims.SHAPE_BYTES
-            is_live = model.contents(key) in backup.live
-            model.require(not (is_live and is_roomy), f"{key} has a live copy, although its data fits on the disk")
+        backups.back_up_now(user)
     claims.remove(user, key)
     claims.recreate(user, manifest)
     claims.fill(user, key, node)
@@ -103,24 +99,31 @@ def recreate_reserved_claim(user: History) -> None:
 
 @action(0.6, "full-disks")
 def reboot_while_full(user: History) -> None:
-    """A sparse volume's writes fail, and the user may reboot its node before freeing space. The synced files survive."""
+    """A volume's writes fail, and the user may reboot its node before freeing space. The synced files survive."""
     model, cluster = user.model, user.cluster
     hosts.make_room(user)
     if not user.is_calm():
         return
-    is_replicated = classes.REPLICATED in user.kinds and user.chance(0.5)
-    key = claims.create(user, "sparse", classes.REPLICATED if is_replicated else "local", SPARSE_SIZE)
-    claims.fill(user, key)
+    kinds = [
+        classes.OLD_IMAGE,
+        classes.OLD_IMAGE,
+        "local",
+        *(kind for kind in user.kinds if kind == classes.REPLICATED),
+    ]
+    node = user.choose_node(cluster.disks)
+    key = claims.create(user, "sparse", user.random.choice(kinds), oldimages.CLAIM_SIZE, node)
+    claims.fill(user, key, node)
     if key not in model.with_data():
         return
-    node = model.seen.volumes[key].node
     is_rebooted = user.chance(0.75)
     model.begin(f"a pod writes to {key} until the disk of {node} is full{', and the node is rebooted' * is_rebooted}")
     cluster.stop(*model.seen.claims)
     assert cluster.start(key, sidecar={"priorityClassName": "system-node-critical"}), "the pod does not start"
     cluster.run_script(key, WRITE_FILES.format(1, SYNCED_FILES))
+    # In the background, because the node pauses the pods of an old image.
+    cluster.run_script(key, f"({WRITE_FILES.format(SYNCED_FILES + 1, 4 * SYNCED_FILES)}; sync -f .) >/dev/null 2>&1 &")
     cluster.disks[node].fill_completely()
-    cluster.run_script(key, WRITE_FILES.format(SYNCED_FILES + 1, 4 * SYNCED_FILES) + "; sync -f . || true")
+    time.sleep(ERASURE_S)
     if is_rebooted:
         user.world.power_off(node)
         cluster.disks[node].top_up()

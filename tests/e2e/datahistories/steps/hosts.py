@@ -6,6 +6,7 @@ import time
 from copy import deepcopy
 
 from steersman_common.volumes.trash import TRASHED
+from tests.e2e.datahistories import classes
 from tests.e2e.datahistories.contents import EMPTY, FILE_BYTES, GONE, WAITING
 from tests.e2e.datahistories.copies import ORPHANED
 from tests.e2e.datahistories.disks import DISK_MIB
@@ -209,7 +210,7 @@ def fill_disks(user: History) -> None:
 def delete_on_full_disk(user: History) -> None:
     """Nothing writes after the deletion, so the trash keeps the data."""
     if user.is_calm() and user.chance(0.5):
-        claims.fill(user, claims.create(user, "large", "local", LARGE_SIZE))
+        claims.fill(user, claims.create(user, "large", classes.RESERVED, LARGE_SIZE))
     if not (key := user.choose(filter(user.is_reachable, user.model.with_data()))):
         return
     fill_disks(user)

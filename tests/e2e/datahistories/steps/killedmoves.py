@@ -13,8 +13,6 @@ from tests.e2e.datahistories import classes, oldimages
 from tests.e2e.datahistories.history import History, action
 from tests.e2e.datahistories.steps import claims, hosts, volumes
 
-MOST_STEPS = 24  # of the command
-
 
 class Move(NamedTuple):
     kind: str
@@ -76,4 +74,4 @@ def kill_move(user: History) -> None:
     hosts.make_room(user)
     if user.is_calm():
         (name,) = user.least_tried("killed move", list(MOVES))
-        kill_and_repeat(user, MOVES[name], user.random.randint(1, MOST_STEPS))
+        kill_and_repeat(user, MOVES[name], user.random.randint(1, volumes.MOVE_STEPS))

@@ -130,8 +130,8 @@ def recover_node(user: History) -> None:
 
 
 @action(0.4, "schedules")
-def recover_after_live_backup(user: History) -> None:
-    """The newest rows are only in a live copy, because the disk had no space for a consistent one."""
+def recover_after_crowded_backup(user: History) -> None:
+    """The newest rows were read from the volume itself, because its disk had no space for a copy."""
     if not (key := _prepare(user)):
         return
     claims.fill(user, key)

@@ -12,6 +12,7 @@ from tests.e2e.datahistories.history import UNCONFIRMED, History, action
 from tests.e2e.datahistories.steps import claims
 
 MAY_BE_NEWEST = re.compile(r"newest|only copy")
+MOVE_STEPS = 52  # at which a move to another node can be killed
 UNCLAIMED = (TRASHED, ORPHANED, "Released", "Available")
 
 
@@ -113,7 +114,8 @@ def move(user: History) -> None:
         may_fail = not is_stopped or not user.is_calm() or is_taken or volume.contents == WAITING
         may_fail |= volume.is_hand_made or volume.node == STORAGE_HOST
         give_up_leftovers(user, key)
-        result = user.steer(f"volume move {key}", {key: user.model.contents(key)}, writes=22)
+        target = f" --to {volume.node}" if volume.is_old_image and user.chance(0.6) else ""
+        result = user.steer(f"volume move {key}{target}", {key: user.model.contents(key)}, writes=MOVE_STEPS)
         user.model.require(result.status <= 0 or may_fail, "an unused volume cannot be moved")
 
 
