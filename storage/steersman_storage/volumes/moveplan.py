@@ -18,6 +18,7 @@ from steersman_storage.volumes.orphaned import VolumeError
 from steersman_storage.volumes.placement import Fit, NodeFinder, has_replicated, ready_node
 
 DIRECTORY_AGENTS: Final = (0, 10, 0)  # older agents store a default volume in a sparse disk image
+TOO_OLD: Final = "the agent of {} is too old to store a volume as a directory: upgrade it"
 
 
 @dataclass(slots=True)
@@ -33,7 +34,7 @@ class MovePlan:
 
 
 async def plan_moves(client: AsyncClient, volumes: Sequence[Volume], target: str | None) -> MovePlan:
-    """Raises ApiError, or VolumeError if the user has named no `target` and a pod fits on no other node."""
+    """Raises ApiError, or VolumeError if the user has named no `target` and no other node suits a pod's volumes."""
     plan, movable = MovePlan(), []
     nodes = {node.name: node for node in await client.list(Node)}
     if target is not None:
@@ -45,8 +46,8 @@ async def plan_moves(client: AsyncClient, volumes: Sequence[Volume], target: str
             continue
         try:
             moving.check_movable(volume)
-            if target is not None and _needs_new_agent(volume, nodes):
-                _check_makes_directories(nodes[target])
+            if target in _outdated_nodes([volume], nodes):
+                raise VolumeError(TOO_OLD.format(target))
             await usage.check_unused(client, volume)
         except VolumeError as error:
             plan.obstacles.append((volume, str(error)))
@@ -60,11 +61,12 @@ async def plan_moves(client: AsyncClient, volumes: Sequence[Volume], target: str
         for group in waiting:
             keys = set(map(_key, group))
             fit = await finder.fit(keys, needs_btrfs=has_replicated(volume.document for volume in group))
-            if (node := target or _best_node(fit, group, listing)) is None:
+            outdated = _outdated_nodes(group, nodes)
+            if (node := target or _best_node(fit, group, listing, outdated)) is None:
                 refused.append((group, fit))
                 continue
-            if any(_needs_new_agent(volume, nodes) for volume in group):
-                _check_makes_directories(finder.nodes[node])
+            if node in outdated:
+                raise VolumeError(TOO_OLD.format(node))
             finder.place(keys, node)
             plan.nodes |= {volume.name: node for volume in group}
             if warning := fit.warning(keys, node):
@@ -79,7 +81,8 @@ async def _plan_conversion(client: AsyncClient, volume: Volume, node: Node, plan
     """The pods are checked last, so that nobody stops them for a move that the node then refuses."""
     try:
         moving.check_movable(volume)
-        _check_makes_directories(node)
+        if not _makes_directories(node):
+            raise VolumeError(TOO_OLD.format(node.name))
         await transfer.check_conversion(client, volume.node, volume.document)
         await usage.check_unused(client, volume)
     except VolumeError as error:
@@ -92,15 +95,14 @@ def _makes_directories(node: Node) -> bool:
     return versions.of_agent(node.status.node_info.kubelet_version) >= DIRECTORY_AGENTS
 
 
-def _needs_new_agent(volume: Volume, nodes: Mapping[str, Node]) -> bool:
-    """Whether a move must not make a volume a sparse image. Between two older agents, a move stays possible."""
-    is_default = builder.wants_directory(volume.document) and local.SIZE not in annotations_of(volume.document)
-    return is_default and volume.node in nodes and _makes_directories(nodes[volume.node])
-
-
-def _check_makes_directories(node: Node) -> None:
-    if not _makes_directories(node):
-        raise VolumeError(f"the agent of {node.name} is too old to store a volume as a directory: upgrade it")
+def _outdated_nodes(group: Sequence[Volume], nodes: Mapping[str, Node]) -> set[str]:
+    """The nodes that would make one of the volumes a sparse image. Between older agents, a move stays possible."""
+    outdated = {name for name, node in nodes.items() if not _makes_directories(node)}
+    for volume in group:
+        is_default = builder.wants_directory(volume.document) and local.SIZE not in annotations_of(volume.document)
+        if is_default and volume.node not in outdated:
+            return outdated
+    return set()
 
 
 def _key(volume: Volume) -> str:
@@ -120,8 +122,8 @@ def _groups(finder: NodeFinder, volumes: Sequence[Volume]) -> list[list[Volume]]
     return [*groups, unused] if unused else groups
 
 
-def _best_node(fit: Fit, group: Sequence[Volume], listing: Listing) -> str | None:
-    """Prefer a node without another copy at the volumes' paths, and then one with their failover copy."""
+def _best_node(fit: Fit, group: Sequence[Volume], listing: Listing, outdated: set[str]) -> str | None:
+    """Prefer a node that is not outdated and has no other copy at the volumes' paths, and then their failover node."""
     annotations = [annotations_of(volume.document) for volume in group]
     keepers = [each.get(failover.NODE) for each in annotations]
     attempted = {each.get(local.COPIED_TO, "").partition("/")[0] for each in annotations}
@@ -131,7 +133,9 @@ def _best_node(fit: Fit, group: Sequence[Volume], listing: Listing) -> str | Non
     sources = {volume.node for volume in group}
     candidates = [node for node in fit.nodes if node not in sources]
     return min(
-        candidates, key=lambda node: (node in occupied, -keepers.count(node), node not in attempted), default=None
+        candidates,
+        key=lambda node: (node in outdated, node in occupied, -keepers.count(node), node not in attempted),
+        default=None,
     )
 
 

@@ -238,6 +238,28 @@ async def test_a_move_avoids_a_node_with_an_old_copy(world, monkeypatch):
     assert (await plan_moves(client_of(world), [volume], None)).nodes == {volume.name: free}
 
 
+async def test_a_directory_does_not_move_to_an_agent_that_would_make_it_a_sparse_image(world):
+    await start(world, database())
+    source = world.pods()[0].spec.node_name
+    await drain(world, source)
+    (volume,) = await volumes_on(world, source)
+    *old, new = sorted(set(NODES) - {source})
+
+    async def plan_with(upgraded: list[str], target: str | None = None):
+        for node in NODES:
+            version = f"v1.37.0+steersman.{'0.10.0' if node in upgraded else '0.9.0'}"
+            status = {"status": {"nodeInfo": {"kubeletVersion": version}}}
+            await world.client.patch(Node, node, status, subresource="status")
+        return await plan_moves(client_of(world), [volume], target)
+
+    assert (await plan_with([], old[0])).nodes == {volume.name: old[0]}
+    assert (await plan_with([source, new])).nodes == {volume.name: new}
+    refused = await plan_with([source, new], old[0])
+    assert (refused.nodes, "too old" in refused.obstacles[0][1]) == ({}, True)
+    with pytest.raises(VolumeError, match="too old"):
+        await plan_with([source])
+
+
 @pytest.mark.parametrize("refusal", ["Forbidden", "MethodNotAllowed"])
 async def test_without_the_scheduler_a_move_works_and_says_that_it_has_not_checked(world, refusal):
     await start(world, database())
