@@ -1,7 +1,8 @@
 """System calls that Linux has but some builds of Python lack.
 
 conda's and uv's Pythons are compiled against old C libraries and kernel headers, so they have no `os.memfd_create`,
-`os.pidfd_open` or `signal.pidfd_send_signal`. These functions call the running system's C library instead.
+`os.pidfd_open` or `signal.pidfd_send_signal`. No build has the others.
+These functions call the running system's C library instead.
 """
 
 from __future__ import annotations
@@ -13,6 +14,8 @@ from typing import Final
 MFD_CLOEXEC: Final = 1
 SYS_PIDFD_SEND_SIGNAL: Final = 424  # both system call numbers are the same on x86-64 and arm64
 SYS_PIDFD_OPEN: Final = 434
+SYNC_FILE_RANGE_WRITE_AND_WAIT: Final = 7
+FALLOC_FL_PUNCH_HOLE_KEEP_SIZE: Final = 3
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -37,3 +40,14 @@ def pidfd_open(pid: int) -> int:
 def pidfd_send_signal(pidfd: int, number: int) -> None:
     """Send a signal to the process of a descriptor from `pidfd_open`. Raises OSError."""
     _checked(_libc.syscall(SYS_PIDFD_SEND_SIGNAL, pidfd, number, None, 0))
+
+
+def write_back(file: int) -> None:
+    """Write a file's dirty pages, without the journal commit and the cache flush of `fsync`. Raises OSError."""
+    whole_file = (ctypes.c_int64(0), ctypes.c_int64(0))
+    _checked(_libc.sync_file_range(file, *whole_file, SYNC_FILE_RANGE_WRITE_AND_WAIT))
+
+
+def punch_hole(file: int, offset: int, length: int) -> None:
+    """Free a part of a file, which then reads as zeros. Raises OSError."""
+    _checked(_libc.fallocate(file, FALLOC_FL_PUNCH_HOLE_KEEP_SIZE, ctypes.c_int64(offset), ctypes.c_int64(length)))

@@ -1,11 +1,12 @@
 """Clones volumes on this host (a claim's `dataSource`).
 
-A clone of a disk image is a point-in-time copy: its file system is frozen during the copy, which blocks its pods'
-writes. Plain directories and block volumes cannot be frozen, so stop their writers before cloning them.
+A clone is from one moment. To get that, the source's own file system is frozen, or else its pods are paused. An image is
+copied in that time. Files are copied beforehand, and only the last changes in that time (`mirror`). Pods on other nodes
+and programs on the host cannot be paused.
 
 If the source or the clone is reserved, they share no blocks (`filecopy`).
 
-A clone has the layout of its own class. If the source's layout differs, its files are copied one by one.
+A clone has the layout of its own class. Only if both are images of one layout is the image itself copied.
 
 A clone gets only free space (`room`), and appears when it is complete and synced. If the agent is killed meanwhile,
 `freezing` thaws the original, and `staging` deletes the partial copy.
@@ -14,9 +15,13 @@ A clone gets only free space (`room`), and appears when it is complete and synce
 from __future__ import annotations
 
 import errno
+import logging
 import os
 from collections.abc import Iterable, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass
 from pathlib import Path
+from typing import Final
 
 from node.host import mounts as kernel
 from node.state.persistentvolumes import PersistentVolume
@@ -28,18 +33,22 @@ from node.volumes import (
     layouts,
     loopdevices,
     provisioned,
-    quota,
     reservations,
     shared,
     staging,
 )
 from node.volumes.interface import make_directory
 from node.volumes.room import Allowance, Room
+from node.volumes.transfer.export import CgroupsOf
+from node.volumes.transfer.mirror import Mirror, catch_up
 from steersman._files import sync_directory
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.volumes import failover
-from steersman_common.volumes.local import COPY_OF, IMAGE, SIZE, WATCHED, is_local
+from steersman_common.volumes.local import COPY_OF, is_local
 from steersman_common.volumes.room import NoRoomError
+
+log = logging.getLogger(__name__)
+
+NO_LIMIT_BYTES: Final = 1 << 50
 
 
 def is_clone(volume: PersistentVolume) -> bool:
@@ -47,10 +56,17 @@ def is_clone(volume: PersistentVolume) -> bool:
     return is_local(volume) and not volume.deleting and COPY_OF in volume.metadata.annotations
 
 
-def create(volume: PersistentVolume, notes: Path, room: Room, volumes: Iterable[PersistentVolume] = ()) -> None:
+def create(
+    volume: PersistentVolume,
+    notes: Path,
+    room: Room,
+    volumes: Iterable[PersistentVolume] = (),
+    pod_cgroups: CgroupsOf = lambda _volume: (),
+) -> None:
     """Create a clone, unless it already exists. `volumes` are the node's. Raises ConfigError, NoRoomError, OSError."""
     original, path = Path(volume.metadata.annotations[COPY_OF]), provisioned.path_of(volume)
-    with provisioned.lock_at(original), provisioned.volume_lock(volume):
+    # The source's lock keeps it from being deleted during the copy.
+    with provisioned.lock_at(original), freezing.about_to_freeze(original), provisioned.volume_lock(volume):
         if provisioned.expected_layout(volume, notes):
             return  # it was already copied; if that copy is lost, the source's newer data must not replace it
         if not layouts.unopened_at(path).data.exists():
@@ -63,7 +79,8 @@ def create(volume: PersistentVolume, notes: Path, room: Room, volumes: Iterable[
                 room.writing([path.parent], namespace=namespace) as allowance,
                 staging.staged(path, "clone", notes) as temporary,
             ):
-                _copy(volume, original, temporary, notes, allowance, sources)
+                layout = layouts.at(original, is_block=provisioned.is_block(volume))
+                _copy(volume, _Source(layout, sources, pod_cgroups, notes), temporary, allowance)
         sync_directory(path.parent)
         provisioned.record_layout(volume, notes)
 
@@ -78,64 +95,58 @@ def _check_source(original: Path, notes: Path, sources: Sequence[PersistentVolum
         raise ConfigError(f'the clone source "{original}" no longer exists')
 
 
-def _is_unlimited_like(volume: PersistentVolume, original: Path, sources: Sequence[PersistentVolume]) -> bool:
-    """Whether a clone stays in the class of a directory that predates size limits, and may exceed its capacity."""
-    if layouts.unopened_at(original).kind == IMAGE or quota.project_of(original) or SIZE in volume.metadata.annotations:
-        return False
-    if failover.is_replicated(volume):
-        return False
-    own_class = volume.spec.get("storageClassName")
-    is_beside = original.parent == provisioned.path_of(volume).parent
-    return is_beside and all(source.spec.get("storageClassName") == own_class for source in sources)
+@dataclass(frozen=True)
+class _Source:
+    """The volume that is cloned. `volumes` are the PersistentVolumes with its path, which is usually one."""
+
+    layout: layouts.Layout
+    volumes: Sequence[PersistentVolume]
+    pod_cgroups: CgroupsOf
+    notes: Path
+
+    def writes_stopped(self) -> AbstractContextManager[object]:
+        cgroups = {cgroup for volume in self.volumes for cgroup in self.pod_cgroups(volume)}
+        if isinstance(self.layout, layouts.FileSystemImage):
+            return freezing.frozen([self.layout.path], self.notes, waiting=cgroups)
+        if any(map(shared.is_shared, self.volumes)):
+            return nullcontext()  # pods on other nodes would write anyway
+        return freezing.frozen([], self.notes, pausing=cgroups)
 
 
-def _copy(
-    volume: PersistentVolume,
-    original: Path,
-    temporary: Path,
-    notes: Path,
-    allowance: Allowance,
-    sources: Sequence[PersistentVolume],
-) -> None:
+def _copy(volume: PersistentVolume, source: _Source, temporary: Path, allowance: Allowance) -> None:
     """Fill the temporary volume in the layout of the clone's class, and rename it into place."""
-    is_unlimited = _is_unlimited_like(volume, original, sources)
-    is_plain = is_unlimited or shared.is_shared(volume) or volume.metadata.annotations.get(SIZE) == WATCHED
-    source = layouts.at(original, is_block=provisioned.is_block(volume))
+    size = provisioned.size_of(volume)
+    copy = layouts.Directory(temporary) if shared.is_shared(volume) else layouts.for_new(volume, temporary)
     suits_image = (
-        isinstance(layouts.for_new(volume, temporary), layouts.Ext4Image)
-        and isinstance(source, layouts.Ext4Image)
-        and source.can_grow_unmounted(provisioned.size_of(volume))
+        isinstance(copy, layouts.Ext4Image)
+        and isinstance(source.layout, layouts.Ext4Image)
+        and source.layout.can_grow_unmounted(size)
     )
     if provisioned.is_block(volume) or suits_image:
-        may_share = not any(map(provisioned.requires_reservation, (volume, *sources)))
-        _clone_image(volume, original, temporary, notes, allowance, may_share=may_share)
+        _clone_image(volume, source, temporary, allowance)
         return
     with allowance.enforced():
-        if is_plain:
-            temporary.mkdir()
-        else:
-            layout = layouts.for_new(volume, temporary)
-            layout.create(provisioned.size_of(volume))
-            layout.mount(discard=not reservations.is_wanted(volume))
-    _clone_files(volume, original, temporary, notes, allowance)
+        # The source may have outgrown its size. So a directory gets its quota only when it has all files.
+        copy.create(size if isinstance(copy, layouts.DiskImage) else NO_LIMIT_BYTES)
+        copy.mount(discard=not reservations.is_wanted(volume))
+    _clone_files(volume, source, copy, allowance)
 
 
-def _clone_image(
-    volume: PersistentVolume, original: Path, place: Path, notes: Path, allowance: Allowance, *, may_share: bool
-) -> None:
+def _clone_image(volume: PersistentVolume, source: _Source, place: Path, allowance: Allowance) -> None:
     formatted = not provisioned.is_block(volume)
     copy = layouts.Ext4Image(place) if formatted else layouts.BlockImage(place)
-    image, temporary = diskimage.image_at(original), copy.image
+    image, temporary = source.layout.data, copy.image
     size = provisioned.size_of(volume)
     is_reserved = provisioned.requires_reservation(volume)
     if is_reserved:
         allowance.check(image.stat().st_size)
     if formatted:
-        layouts.at(original).mount()
+        source.layout.mount()
+        kernel.sync_file_system(source.layout.path)  # otherwise freezing writes all of it, while writes wait
     with allowance.enforced():
-        with freezing.frozen([original], notes) if formatted else filecopy.flushed(loopdevices.attach(image)):
+        with source.writes_stopped(), filecopy.flushed(loopdevices.attach(image)):
             filecopy.copy_image(image, temporary, allowance.check, formatted=formatted)
-        if not may_share:
+        if any(map(provisioned.requires_reservation, (volume, *source.volumes))):
             filecopy.separate(temporary, allowance.check, formatted=formatted)
         if is_reserved:
             allowance.check(copy.grown_size(size) - diskimage.allocated(temporary))
@@ -157,17 +168,19 @@ def _grow(copy: layouts.DiskImage, size: int) -> None:
         raise NoRoomError(f"the copy cannot get the requested size: {error}") from None
 
 
-def _clone_files(volume: PersistentVolume, original: Path, temporary: Path, notes: Path, allowance: Allowance) -> None:
-    source, copy = layouts.at(original), layouts.at(temporary)
-    source.mount()
+def _clone_files(volume: PersistentVolume, source: _Source, copy: layouts.Layout, allowance: Allowance) -> None:
+    original, temporary = source.layout.mount(), copy.path
 
     def check_room() -> None:
         allowance.check(copy.unwritten())
 
     try:
         with allowance.enforced():
-            with freezing.frozen([original] if source.kind == IMAGE else [], notes):
-                filecopy.copy_directory(original, temporary, check_room)
+            mirror = Mirror(original, temporary, check_room)
+            catch_up(mirror.advance)
+            with source.writes_stopped():
+                mirror.take()
+            mirror.finish()
             kernel.sync_file_system(temporary)
     except OSError as error:
         if not any(os.strerror(code) in str(error) for code in (errno.ENOSPC, errno.EDQUOT)):
@@ -176,7 +189,10 @@ def _clone_files(volume: PersistentVolume, original: Path, temporary: Path, note
         raise NoRoomError(
             f"the source's files do not fit into {capacity}: create the claim with a larger size"
         ) from None
+    if mirror.is_torn:
+        log.warning("the clone %s is not from one moment: a program that was not paused wrote to it", volume.name)
     if not isinstance(copy, layouts.DiskImage):
+        copy.grow(provisioned.size_of(volume))
         temporary.rename(provisioned.path_of(volume))
         return
     image = copy.image

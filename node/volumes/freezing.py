@@ -9,9 +9,10 @@ Pauses of one pod may overlap. It runs again when the last one ends. `PAUSES` te
 
 from __future__ import annotations
 
+import math
 import subprocess
 import sys
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Final
@@ -23,7 +24,8 @@ from steersman.clock import SystemClock
 
 NOTE_PREFIX: Final = ".frozen-"
 CGROUP_ROOT: Final = Path("/sys/fs/cgroup")
-PAUSES: Final = Pauses(SystemClock())
+_clock = SystemClock()
+PAUSES: Final = Pauses(_clock)
 _frozen: list[Path] = []  # by this agent
 
 Check = Callable[[], None]
@@ -34,8 +36,18 @@ class TooLongError(OSError):
 
 
 def is_frozen(target: Path) -> bool:
-    """Whether this agent has stopped the writes to a target on purpose."""
+    """Whether this agent has stopped the writes to a target on purpose, or is `about_to_freeze` it."""
     return target in _frozen
+
+
+@contextmanager
+def about_to_freeze(mount_point: Path) -> Iterator[None]:
+    """Tell those who wait for a volume's lock that the block holds it for a copy, and not because a disk hangs."""
+    _frozen.append(mount_point)
+    try:
+        yield
+    finally:
+        _frozen.remove(mount_point)
 
 
 def cgroup_target(cgroup: str) -> Path | None:
@@ -45,58 +57,50 @@ def cgroup_target(cgroup: str) -> Path | None:
     return next(filter(Path.exists, candidates), None)
 
 
-def cgroup_targets(cgroups: Iterable[str]) -> list[Path]:
-    """Return the targets of those cgroups that exist."""
-    return [target for cgroup in sorted(cgroups) if (target := cgroup_target(cgroup))]
-
-
 @contextmanager
-def paused(cgroups: Collection[str]) -> Iterator[Check]:
-    """Pause pods, without a time limit. This writes nothing to any disk. See `frozen`."""
-    with _freezing(cgroup_targets(cgroups), cgroups, 0) as check:
-        yield check
+def frozen(
+    mount_points: Sequence[Path],
+    notes: Path,
+    limit_s: int = 0,
+    *,
+    pausing: Collection[str] = (),
+    waiting: Collection[str] = (),
+) -> Iterator[Check]:
+    """Pause pods and freeze file systems, for at most `limit_s` seconds (0: no limit).
 
-
-@contextmanager
-def frozen(targets: Sequence[Path], notes: Path, limit_s: int = 0, cgroups: Collection[str] = ()) -> Iterator[Check]:
-    """Freeze mount points and cgroups in the given order, for at most `limit_s` seconds (0: no limit).
-
-    `cgroups` are those of all pods that have to wait, whether they are targets or only write to one. Yields a function
-    that raises OSError once the targets have been thawed.
+    `pausing` has the cgroups to pause, and `waiting` those of the pods that use the file systems. Yields a function that
+    raises OSError once the writes have resumed.
 
     Raises:
         TooLongError: the limit passed before the block ended.
         OSError: a target cannot be frozen, or was thawed for another reason.
     """
     with ExitStack() as stack:
-        if mount_points := [target for target in targets if not _is_cgroup(target)]:
+        if mount_points:
             notes.mkdir(parents=True, exist_ok=True)
             note = notes / f"{NOTE_PREFIX}{mount_points[-1].parent.name}-{mount_points[-1].name}"
             write_atomically(note, "\n".join(map(str, mount_points)))
             stack.callback(note.unlink, missing_ok=True)
-        yield stack.enter_context(_freezing(targets, cgroups, limit_s))
-
-
-@contextmanager
-def _freezing(targets: Sequence[Path], cgroups: Collection[str], limit_s: int) -> Iterator[Check]:
-    freezers: dict[str, Path | None] = {_uid_of(Path(cgroup)): None for cgroup in cgroups}
-    freezers |= {_uid_of(target.parent): target for target in targets if _is_cgroup(target)}
-    with PAUSES.recording(freezers):
-        if not targets:
-            yield lambda: None
-            return
-        with _freezer(targets, limit_s) as check:
-            yield check
+        # From here on no container starts, so a pod that has no cgroup yet cannot write.
+        stack.enter_context(PAUSES.recording({_uid_of(Path(cgroup)): None for cgroup in (*pausing, *waiting)}))
+        pods = [target for cgroup in sorted(pausing) if (target := cgroup_target(cgroup))]
+        stack.enter_context(PAUSES.recording({_uid_of(target.parent): target for target in pods}))
+        targets = [*pods, *mount_points]  # pods first: a process that waits for a frozen file system cannot be paused
+        yield stack.enter_context(_freezer(targets, limit_s)) if targets else lambda: None
 
 
 @contextmanager
 def _freezer(targets: Sequence[Path], limit_s: int) -> Iterator[Check]:
     command = (sys.executable, "-I", "-S", "-B", freezer.__file__, str(limit_s), *map(str, targets))
     pipe = subprocess.PIPE
+    deadline = _clock.monotonic() + (limit_s or math.inf)  # earlier than the process's own, whose exit is seen too late
+    too_long = TooLongError(f"the copy took longer than the {limit_s} s that writes may be frozen")
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, text=True, start_new_session=True) as process:
         assert process.stdout is not None
 
         def check() -> None:
+            if _clock.monotonic() >= deadline:
+                raise too_long
             if process.poll() is not None:
                 raise OSError("the volumes have been thawed")
 
@@ -112,7 +116,7 @@ def _freezer(targets: Sequence[Path], limit_s: int) -> Iterator[Check]:
                 _thaw_abandoned(targets)
             # These errors replace one from the block, which may have failed only because the writes resumed.
             if process.returncode == freezer.TOO_LONG:
-                raise TooLongError(f"the copy took longer than the {limit_s} s that writes may be frozen")
+                raise too_long
             if process.returncode:
                 raise OSError(reason.strip() or "the process that froze the volumes was killed")
 

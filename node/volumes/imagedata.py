@@ -81,18 +81,24 @@ def without(ranges: Iterable[range], excluded: Iterable[range]) -> Iterator[rang
 
 
 def _written(file: BinaryIO) -> list[range]:
-    """Return the parts of a file that are not holes."""
+    return data_ranges(file.fileno(), os.fstat(file.fileno()).st_size)
+
+
+def data_ranges(file: int, size: int) -> list[range]:
+    """Return the parts of a file's first `size` bytes that are not holes. The file may be changing."""
     parts: list[range] = []
     stop = 0
-    while True:
+    while stop < size:
         try:
-            start = file.seek(stop, os.SEEK_DATA)
+            start = os.lseek(file, stop, os.SEEK_DATA)
+            stop = min(size, os.lseek(file, start, os.SEEK_HOLE))
         except OSError as error:
             if error.errno == errno.ENXIO:  # the rest of the file is a hole
-                return parts
+                break
             raise
-        stop = file.seek(start, os.SEEK_HOLE)
-        parts.append(range(start, stop))
+        if start < stop:
+            parts.append(range(start, stop))
+    return parts
 
 
 def _write_sparse(file: BinaryIO, offset: int, chunk: bytes) -> None:

@@ -11,7 +11,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes.provisioned import to_delete
 from steersman.types.core import Pod, Volume
 from steersman_common.gate.erasing import PathUser
-from steersman_common.pods.references import claim_name
+from steersman_common.pods.references import claim_name, claim_names
 from steersman_common.volumes.local import is_local, node_of
 from steersman_common.volumes.mountpoints import normalized
 
@@ -74,3 +74,13 @@ def beside_deleted(
     staying = [volume for volume in volumes if not to_delete(volume) and node_of(volume) == node_of(deleted)]
     others = [volume for volume in staying if volume.name != deleted.name]
     return [*provisioned(others), *of_users(volumes, pods)]
+
+
+def pods_using(volume: PersistentVolume, pods: Iterable[Pod]) -> list[Pod]:
+    """Return the unfinished pods that have a volume's claim."""
+    claim = volume.spec.get("claimRef") or {}
+    return [
+        pod
+        for pod in pods
+        if pod.namespace == claim.get("namespace") and claim.get("name") in claim_names(pod) and not pod.finished
+    ]

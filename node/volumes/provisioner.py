@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from node.host.isolation import InThread, Sleep
+from node.runtime.oci.cgroups import pod_path
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import clones, erasure, freezing, pathusers, staging
 from node.volumes.provisioned import RETRY_S, path_of, to_delete
@@ -126,10 +127,14 @@ class ProvisionedVolumes:
             ):
                 raise NoRoomError(misfit.message)
         try:
-            clones.create(volume, self._notes, self._room, volumes)
+            clones.create(volume, self._notes, self._room, volumes, self._cgroups_of)
         except NoRoomError as error:
             self._misfits[volume.uid] = _Misfit(spare, str(error))
             raise
+
+    def _cgroups_of(self, volume: PersistentVolume) -> list[str]:
+        pods = pathusers.pods_using(volume, list(self._pods.values()))
+        return [pod_path(self._cgroup_parent, pod.uid) for pod in pods]
 
     async def run(self) -> None:
         """Delete the volumes that are marked for deletion, until cancelled."""

@@ -1,46 +1,61 @@
-"""Copies volumes at one point in time, so that a backup can read the copies while pods continue to write.
+"""Gives a backup its volumes as they are at one point in time. It gets the first of these that is possible:
+
+1. Copies (`volumecopy`), which it reads while pods write again.
+2. The volumes themselves while their writes wait, if the copies do not fit into the free space (`room`), even after
+   `steps`. The client must allow that, and reading must fit into the time limit.
+3. The volumes themselves while pods write. `Sources.live_reason` says why. Such a live copy has all files, and no stamps.
 
 A disk image's file system is frozen. A directory or a block volume has no file system of its own to freeze, so its pods
-are paused instead. All volumes of one export are frozen together, because a database may keep its log on a second volume.
-
-Where no such copy is possible, the volumes themselves are read, and `Sources.live_reason` says why.
-That is the case on shared storage, and if the copy does not fit into the free space (`room`), even after `steps`.
-It also says so if something that was not paused could write during the copy. Such a live copy has all files, and no stamps.
+are paused instead. All volumes of one export are stopped together, because a database may keep its log on a second one.
+Pods on other nodes cannot be paused, so shared storage is always read live. Only the client knows whether a pod used it.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import filecopy, freezing, layouts, loopdevices, provisioned, shared, staging
 from node.volumes.room import Allowance, Room
+from node.volumes.transfer import mirror, volumecopy
 from node.volumes.transfer.changes import Layer
-from node.volumes.transfer.volumecopy import VolumeCopy, snapshot_place
+from node.volumes.transfer.volumecopy import FileCopy, ImageCopy, Original, SnapshotCopy, VolumeCopy
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import failover
-from steersman_common.volumes.room import NoRoomError
+from steersman_common.volumes.room import NoRoomError, mebibytes
 
 CgroupsOf = Callable[[PersistentVolume], Sequence[str]]  # returns the cgroups of the pods that have a volume now
 Known = Mapping[str, Container[bytes]]  # by volume: the stamps of the files that a backup has already
+
+READ_BYTES_PER_S: Final = 50_000_000  # a cautious guess of how fast a backup takes a volume in
 
 
 class DataMissingError(ConfigError):
     """The node does not have the volume's data."""
 
 
+class MomentLostError(OSError):
+    """Says why the volumes themselves could not be read to their end while their writes waited."""
+
+
+class _NoMomentError(Exception):
+    """Says why the volumes have to be read live."""
+
+
 class Sources(NamedTuple):
-    """What to send of each volume: a directory, the image of a block volume, or the finished archive of a layer."""
+    """What to send of each volume: a directory, the image of a block volume, or a finished archive."""
 
     paths: list[Path]
     live_reason: str = ""
-    check: filecopy.Check = lambda: None  # call it while reading: it raises OSError if pods need the space of a copy
+    check: filecopy.Check = lambda: None  # call it between reading and sending: it raises OSError if the data is void
     layers: Mapping[str, Layer] = {}  # by volume
     plain_reasons: Mapping[str, str] = {}  # by volume: why its files could not be compared
+    stops_writes: bool = False  # until the sources have been read
+    confirm: Callable[[str], None] = lambda _volume: None  # like `check`, for the end of a volume
 
 
 def unused(volumes: Sequence[PersistentVolume], notes: Path) -> Sources:
@@ -74,10 +89,12 @@ def captured(
     limit_s: int,
     room: Room,
     known: Known | None = None,
+    *,
+    may_stop_writes: bool = False,
 ) -> Iterator[Sources]:
-    """Yield copies of the volumes, and delete them when the block ends. The volumes in `known` get layers if possible.
+    """Yield the sources, and delete any copies when the block ends. The volumes in `known` get layers if possible.
 
-    Raises ConfigError, NoRoomError, OSError.
+    Raises ConfigError, MomentLostError, NoRoomError, OSError.
     """
     originals = unused(volumes, notes).paths
     if any(map(shared.is_shared, volumes)):
@@ -85,14 +102,17 @@ def captured(
         return
     with ExitStack() as cleanup:
         try:
-            sources = cleanup.enter_context(_copied(volumes, pod_cgroups, notes, limit_s, room, known or {}))
-        except (NoRoomError, _TornError) as error:
+            try:
+                sources = cleanup.enter_context(_copied(volumes, pod_cgroups, notes, limit_s, room, known or {}))
+            except NoRoomError as error:
+                if not may_stop_writes:
+                    raise _NoMomentError(error) from None
+                sources = cleanup.enter_context(
+                    _uncopied(volumes, pod_cgroups, notes, limit_s, known or {}, str(error))
+                )
+        except _NoMomentError as error:
             sources = Sources(originals, str(error))
         yield sources
-
-
-class _TornError(Exception):
-    """Says why a copy that lacks some files may not be from one moment."""
 
 
 @contextmanager
@@ -103,16 +123,22 @@ def planning(
     with ExitStack() as cleanup:
         snapshots = {}
         for volume in volumes:
-            snapshots[volume.name] = cleanup.enter_context(snapshot_place(volume))
+            snapshots[volume.name] = cleanup.enter_context(volumecopy.snapshot_place(volume))
         directories = [provisioned.path_of(volume).parent for volume in volumes if snapshots[volume.name] is None]
         allowance = cleanup.enter_context(room.writing(directories))
-        planned = []
+
+        def plan(volume: PersistentVolume) -> VolumeCopy:
+            original, stamps = provisioned.path_of(volume), known.get(volume.name)
+            if snapshot := snapshots[volume.name]:
+                return SnapshotCopy(volume, stamps, snapshot)
+            place = cleanup.enter_context(staging.staged(original, "backup", notes))
+            if not volumecopy.needs_image_copy(volume, place):
+                return FileCopy(volume, stamps, place, allowance.check)
+            archive_place = cleanup.enter_context(staging.staged(original, "layer", notes))
+            return ImageCopy(volume, stamps, place, archive_place, allowance.check)
+
         with allowance.enforced():
-            for volume in volumes:
-                original = provisioned.path_of(volume)
-                place = cleanup.enter_context(staging.staged(original, "backup", notes))
-                archive_place = cleanup.enter_context(staging.staged(original, "layer", notes))
-                planned.append(VolumeCopy(volume, place, archive_place, known.get(volume.name), snapshots[volume.name]))
+            planned = [plan(volume) for volume in volumes]
         yield planned, allowance
 
 
@@ -122,32 +148,34 @@ def _copied(
 ) -> Iterator[Sources]:
     with planning(volumes, notes, room, known) as (planned, allowance):
         with allowance.enforced():
-            _prepare(planned, room)
-            live_reason = copy_frozen(planned, pod_cgroups, notes, limit_s, allowance)
-            if live_reason and any(copy.is_archive for copy in planned):
-                raise _TornError(live_reason)
-            paths = []
-            for copy in planned:
-                paths.append(copy.open())
-        layers = {copy.volume.name: copy.layer for copy in planned if copy.layer and not live_reason}
-        reasons = {copy.volume.name: copy.plain_reason for copy in planned if copy.plain_reason}
+            _require_room(planned, room)
+            mirror.catch_up(lambda: sum(copy.advance() for copy in planned))
+            with _writes_stopped(planned, pod_cgroups, notes, limit_s):
+                for copy in planned:
+                    copy.take()
+            paths = [copy.finish() for copy in planned]
+        if any(copy.is_torn for copy in planned):
+            raise _NoMomentError("a program outside its pods changed files during the copy")
 
         def check() -> None:
             allowance.check()
             for copy in planned:
                 copy.check()
 
-        yield Sources(paths, live_reason, check, layers, reasons)
+        yield _sources(planned, paths, check)
 
 
-def _prepare(planned: Sequence[VolumeCopy], room: Room) -> None:
-    """Raise NoRoomError if the disks cannot take the copies, so that pods need not wait for a hopeless one.
+def _sources(copies: Sequence[VolumeCopy], paths: list[Path], check: filecopy.Check) -> Sources:
+    layers = {copy.volume.name: copy.layer for copy in copies if copy.layer}
+    reasons = {copy.volume.name: copy.plain_reason for copy in copies if copy.plain_reason}
+    return Sources(paths, "", check, layers, reasons)
 
-    If an estimate is too low, the allowance stops the copy.
-    """
+
+def _require_room(planned: Sequence[VolumeCopy], room: Room) -> None:
+    """Raise NoRoomError if the disks cannot take the copies. If an estimate is too low, the allowance stops the copy."""
     needed: Counter[int] = Counter()  # bytes, by device
     for copy in planned:
-        if not (size := copy.prepare()):
+        if not (size := copy.estimate()):
             continue
         directory = copy.original.parent
         device = directory.stat().st_dev
@@ -159,29 +187,48 @@ def _prepare(planned: Sequence[VolumeCopy], room: Room) -> None:
             )
 
 
-def copy_frozen(
-    planned: Sequence[VolumeCopy], pod_cgroups: CgroupsOf, notes: Path, limit_s: int, allowance: Allowance
-) -> str:
-    """Copy the volumes. Returns why the copies may not be from one moment, or ""."""
+@contextmanager
+def _uncopied(
+    volumes: Sequence[PersistentVolume], pod_cgroups: CgroupsOf, notes: Path, limit_s: int, known: Known, no_room: str
+) -> Iterator[Sources]:
+    """Yield the volumes themselves, and keep their writes stopped. `no_room` says why there is no copy."""
+    originals = {volume.name: Original(volume, known.get(volume.name)) for volume in volumes}
+    copies = list(originals.values())
+    size = sum(copy.bytes_to_read() for copy in copies)
+    if limit_s and size > limit_s * READ_BYTES_PER_S:
+        raise _NoMomentError(f"{no_room}; and reading {mebibytes(size)} MiB would stop its writes for over {limit_s} s")
+    for copy in copies:
+        copy.advance()
+    is_read = False
+    try:
+        with _writes_stopped(copies, pod_cgroups, notes, limit_s) as check:
+            for copy in copies:
+                copy.take()
+
+            def confirm(volume: str) -> None:
+                originals[volume].confirm()
+                check()
+
+            sources = _sources(copies, [copy.finish() for copy in copies], check)
+            yield sources._replace(stops_writes=True, confirm=confirm)
+            is_read = True
+    except OSError as error:
+        if not is_read:
+            raise MomentLostError(f"{no_room}; and reading the volume itself failed: {error}") from None
+
+
+@contextmanager
+def _writes_stopped(
+    copies: Sequence[VolumeCopy], pod_cgroups: CgroupsOf, notes: Path, limit_s: int
+) -> Iterator[filecopy.Check]:
+    """Yield a function that raises OSError unless the writes have been stopped until now."""
     with ExitStack() as locks:
-        for copy in sorted(planned, key=lambda copy: copy.volume.name):
-            # During the copy, the lock keeps the volume from being expanded, deleted or mounted by a new pod.
+        for copy in sorted(copies, key=lambda copy: copy.volume.name):
+            # The lock keeps the volume from being expanded, deleted or mounted by a new pod.
             locks.enter_context(provisioned.volume_lock(copy.volume))
-        mount_points = [copy.original for copy in planned if copy.has_file_system]
-        cgroups = {cgroup for copy in planned if not copy.has_file_system for cgroup in pod_cgroups(copy.volume)}
-        pods = _targets(cgroups)
-        # Pods first: a process that waits for a frozen file system cannot be paused.
-        with freezing.frozen([*pods, *mount_points], notes, limit_s):
-            for copy in planned:
-                copy.take(allowance.check)
-        # A pod that had mounted its volumes before the locks were taken may have had no cgroup yet.
-        has_new_pod = bool(set(_targets(cgroups)) - set(pods))
-        for copy in planned:
-            copy.release_blocks(allowance.check)
-    if has_new_pod:
-        return "a pod started during the copy"
-    return "a program outside its pods changed files during the copy" if any(copy.is_torn for copy in planned) else ""
-
-
-def _targets(cgroups: Iterable[str]) -> list[Path]:
-    return [target for cgroup in sorted(cgroups) if (target := freezing.cgroup_target(cgroup))]
+            _source(copy.volume, notes)  # it may have been unmounted or deleted meanwhile
+        mount_points = [copy.original for copy in copies if copy.freezes]
+        waiting = {cgroup for copy in copies if copy.freezes for cgroup in pod_cgroups(copy.volume)}
+        pausing = {cgroup for copy in copies if not copy.freezes for cgroup in pod_cgroups(copy.volume)}
+        with freezing.frozen(mount_points, notes, limit_s, pausing=pausing, waiting=waiting) as check:
+            yield check

@@ -3,15 +3,14 @@
 Each step is a copy of as many files as fit, which is deleted before the next one is made. The ordinary export follows as
 the last step. It leaves out only the files whose stamps are still the same, so the result is from that one moment.
 
-Writes wait during each step, for two reasons: a stamp must belong to the contents that were read, and tar would follow a
-link that replaces a directory. The files that have not changed for the longest time go first, and hard links stay together.
+Pods continue to write, and a step leaves out the files that change meanwhile (`mirror`). The files that have not changed
+for the longest time go first, and hard links stay together.
 
-No step is made unless the last one would fit. The volumes then get a live copy.
+No step is made unless the last one would fit.
 """
 
 from __future__ import annotations
 
-import math
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
@@ -20,15 +19,15 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import shared
+from node.volumes import provisioned, shared, staging
 from node.volumes.room import Room
 from node.volumes.transfer import changes, export
 from node.volumes.transfer.changes import Inode
+from node.volumes.transfer.mirror import Mirror
 from node.volumes.transfer.volumecopy import VolumeCopy
 from steersman_common.volumes.room import mebibytes
 
 STEP_SHARE: Final = 0.75  # of the largest possible copy. The rest is for pods that write meanwhile
-SLOW_DISK_BYTES_PER_S: Final = 50_000_000  # a step is small enough to be copied at this speed while writes may wait
 
 
 class NoStepsError(OSError):
@@ -80,9 +79,7 @@ class Stepper:
     """Makes the steps of one export. `known` has the stamps that the backup has already, by volume."""
 
     volumes: Sequence[PersistentVolume]
-    pod_cgroups: export.CgroupsOf
     notes: Path
-    limit_s: int
     room: Room
     known: Mapping[str, AbstractSet[bytes]]
 
@@ -90,6 +87,12 @@ class Stepper:
         """Call `send` with each step. There is none if one copy fits. Raises NoStepsError, OSError."""
         if any(map(shared.is_shared, self.volumes)):
             return
+        try:
+            self._run(max_steps, send)
+        except changes.NotComparableError as error:
+            raise NoStepsError(str(error)) from None
+
+    def _run(self, max_steps: int, send: Callable[[PersistentVolume, export.Sources], None]) -> None:
         steps = self._plan()
         if len(steps) > max_steps:
             raise NoStepsError(f"that needs {len(steps)} steps, and the limit is {max_steps}")
@@ -105,43 +108,38 @@ class Stepper:
         with export.planning(self.volumes, self.notes, self.room, self.known) as (copies, _):
             disks = defaultdict[int, list[tuple[VolumeCopy, int]]](list)
             for copy in copies:
-                if size := copy.prepare():
-                    size = max(
-                        size, copy.layer.size if copy.layer else 0
-                    )  # an image lacks the files that are not synced yet
+                if size := copy.estimate():
+                    # An image lacks the files that are not synced yet.
+                    size = max(size, copy.layer.size if copy.layer else 0)
                     disks[copy.original.parent.stat().st_dev].append((copy, size))
             steps = []
             for sized in disks.values():
                 spare = self.room.spare(sized[0][0].original.parent).size
                 if sum(size for _, size in sized) > spare:
-                    in_time = self.limit_s * SLOW_DISK_BYTES_PER_S or math.inf
-                    steps += plan([self._need(copy, size) for copy, size in sized], int(min(spare, in_time)))
+                    steps += plan([self._need(copy, size) for copy, size in sized], spare)
             return steps
 
     def _need(self, copy: VolumeCopy, size: int) -> Need:
         name = copy.volume.name
         if copy.layer is None:
             return Need(name, size, ())
-        try:
-            inodes = changes.unknown_inodes(changes.scan(copy.original, may_change=True), self.known[name])
-        except changes.NotComparableError as error:
-            raise NoStepsError(str(error)) from None
+        inodes = changes.unknown_inodes(changes.scan(copy.original, may_change=True), self.known[name])
         return Need(name, copy.layer.size if inodes else size, inodes)
 
     def _take(
         self, step: Step, known_at_end: export.Known, send: Callable[[PersistentVolume, export.Sources], None]
     ) -> None:
         volume = next(volume for volume in self.volumes if volume.name == step.volume)
-        with export.planning([volume], self.notes, self.room, known_at_end) as ((copy,), allowance):
-            spare = self.room.spare(copy.original.parent).size
-            if copy.prepare() > spare:  # the last step's size
+        original = provisioned.path_of(volume)
+        with export.planning([volume], self.notes, self.room, known_at_end) as ((last,), allowance):
+            spare = self.room.spare(original.parent).size
+            if last.estimate() > spare:
                 raise NoStepsError("too many files have changed during the steps")
             if step.size > spare:
                 raise NoStepsError("the disk has filled up during the steps")
-            copy.chosen = step.stamps
-            with allowance.enforced():
-                live_reason = export.copy_frozen([copy], self.pod_cgroups, self.notes, self.limit_s, allowance)
-            if live_reason or copy.layer is None:
-                raise NoStepsError(live_reason or copy.plain_reason)
-            if copy.layer.files:
-                send(volume, export.Sources([copy.open()], check=allowance.check, layers={volume.name: copy.layer}))
+            with staging.staged(original, "step", self.notes) as place:
+                with allowance.enforced():
+                    place.mkdir(mode=0o700)
+                    layer = Mirror(original, place, allowance.check).copy_settled(step.stamps)
+                if layer.files:
+                    send(volume, export.Sources([place], check=allowance.check, layers={volume.name: layer}))

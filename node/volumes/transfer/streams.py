@@ -33,7 +33,6 @@ from steersman.types.core import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_common.gate.erasing import Overwrite, PathUser
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.pods.references import claim_names
 from steersman_common.volumes import stamps
 from steersman_common.volumes.lineage import Lineage
 from steersman_common.volumes.local import is_local
@@ -114,6 +113,8 @@ class VolumeStreams:
             last = Frame(refused=Frame.Refused(code=409, reason="AlreadyExists", message=str(error)))
         except export.DataMissingError as error:
             last = Frame(refused=Frame.Refused(code=410, reason="Gone", message=str(error)))
+        except export.MomentLostError as error:
+            last = Frame(refused=Frame.Refused(code=410, reason="Expired", message=str(error)))
         except ConfigError as error:
             last = Frame(refused=Frame.Refused(code=400, reason="BadRequest", message=str(error)))
         except OSError as error:
@@ -159,12 +160,7 @@ class VolumeStreams:
         return Stage.READING if path in self._busy else Stage.NONE
 
     def _pods_using(self, volume: PersistentVolume) -> list[Pod]:
-        claim = volume.spec.get("claimRef") or {}
-        return [
-            pod
-            for pod in list(self._assignments.pods.values())
-            if pod.namespace == claim.get("namespace") and claim.get("name") in claim_names(pod) and not pod.finished
-        ]
+        return pathusers.pods_using(volume, list(self._assignments.pods.values()))
 
     def _cgroups_of(self, volume: PersistentVolume) -> list[str]:
         return [pod_path(self._cgroup_parent, pod.uid) for pod in self._pods_using(volume)]
@@ -190,7 +186,15 @@ class VolumeStreams:
             opened = nullcontext(export.unused(volumes, self._notes))
         else:
             limit_s = start.max_freeze_seconds
-            opened = export.captured(volumes, self._cgroups_of, self._notes, limit_s, self._room, known)
+            opened = export.captured(
+                volumes,
+                self._cgroups_of,
+                self._notes,
+                limit_s,
+                self._room,
+                known,
+                may_stop_writes=start.may_stop_writes,
+            )
         with opened as sources:
             self._uncopied -= set(map(provisioned.path_of, volumes))
             ready = pb.VolumesReady(
@@ -198,8 +202,9 @@ class VolumeStreams:
                 lineages=lineages,
                 layered=list(sources.layers),
                 plain_reasons=sources.plain_reasons,
+                stops_writes=sources.stops_writes,
             )
-            peer.send(Frame(volumes_ready=ready))
+            peer.send(Frame(volumes_ready=ready), sources.check)
             for volume, path in zip(volumes, sources.paths, strict=True):
                 _send_volume(peer, volume, path, sources)
 
@@ -210,8 +215,7 @@ class VolumeStreams:
 
         export.unused(volumes, self._notes)
         known = _ask_for_stamps(peer, volumes)
-        stepper = steps.Stepper(volumes, self._cgroups_of, self._notes, start.max_freeze_seconds, self._room, known)
-        stepper.run(start.max_steps, send)
+        steps.Stepper(volumes, self._notes, self._room, known).run(start.max_steps, send)
 
     def _overwrite_request(self, volume: PersistentVolume) -> Overwrite:
         """Collect the current facts for the gate. Raises ConfigError if another command has created the volume."""
@@ -297,11 +301,14 @@ def _send_volume(peer: _BlockingPeer, volume: PersistentVolume, path: Path, sour
         files = io.BytesIO(stamps.encode(layer.files))
         sha256 = _send_chunks(peer, iter(lambda: files.read(archives.CHUNK), b""), sources.check)
         peer.send(Frame(volume_end=pb.VolumeEnd(sha256=sha256)))
-        archive = archives.packing(path, names=layer.names) if path.is_dir() else archives.reading(path)
+    if provisioned.is_block(volume) or path.is_dir():
+        names = layer.names if layer else None
+        archive = archives.packing(path, block=provisioned.is_block(volume), changed=changed, names=names)
     else:
-        archive = archives.packing(path, block=provisioned.is_block(volume), changed=changed)
+        archive = archives.reading(path)
     with archive as chunks:
         sha256 = _send_chunks(peer, chunks, sources.check)
+    sources.confirm(volume.name)
     peer.send(Frame(volume_end=pb.VolumeEnd(sha256=sha256, files_changed=changed is not None and changed.is_set())))
 
 

@@ -1,11 +1,12 @@
 """The temporary copy of one volume that a backup reads. `export` decides when its steps run.
 
-The copy is a reflink where the disk supports them, which takes no time and no space. Otherwise it needs the space of the
-volume's data. So does the copy of a reserved volume, which must keep its blocks to itself (`filecopy`).
+| Volume | Copy | Space that it needs |
+|---|---|---|
+| Replicated | A snapshot inside its own image | None |
+| Block; ext4 image on a disk with reflinks | A copy of the image | None with reflinks, unless it is reserved (`filecopy`) |
+| Any other | A `mirror` of its files | None with reflinks |
 
-If an earlier backup has some of the files (`changes`), a copy that needs space is only an archive of the others.
-
-The copy of a replicated volume is a snapshot inside its own image, and needs no space on the disk.
+If an earlier backup has some of the files (`changes`), a copy that needs space has only the others.
 """
 
 from __future__ import annotations
@@ -13,18 +14,240 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
+from abc import ABC, abstractmethod
 from collections.abc import Container, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import archives, btrfs, diskimage, filecopy, imagedata, layouts, loopdevices, provisioned, staging
+from node.volumes.filecopy import Check
 from node.volumes.transfer import changes
+from node.volumes.transfer.mirror import Mirror
 from node.volumes.usage import tree_size
 
 ARCHIVE: Final = "layer.tar"
+
+
+class VolumeCopy(ABC):
+    """The steps of a copy, in the order of its methods. They block, and raise OSError.
+
+    `known` has the stamps of the files that the backup has already, and is None if the backup wants a plain archive.
+
+    Attributes:
+        freezes: whether its writes are stopped by freezing its own file system, and not by pausing its pods.
+        layer: None if the copy has all files, and no stamps. It is only an estimate until `finish`.
+        plain_reason: why there is no layer, although one was wanted.
+        is_torn: something that was not stopped changed files while they were copied.
+    """
+
+    def __init__(self, volume: PersistentVolume, known: Container[bytes] | None) -> None:
+        self.volume = volume
+        self.original = provisioned.path_of(volume)
+        self._layout = provisioned.layout_of(volume)
+        self.freezes = isinstance(self._layout, layouts.FileSystemImage)
+        self.layer: changes.Layer | None = None
+        self.plain_reason = ""
+        self.is_torn = False
+        self._known = None if provisioned.is_block(volume) else known
+
+    def estimate(self) -> int:
+        """Return the bytes that the copy needs on the volume's disk."""
+        return 0
+
+    def advance(self) -> int:
+        """Do what shortens `take`, while pods write. Returns the cost for `mirror.catch_up`."""
+        return 0
+
+    @abstractmethod
+    def take(self) -> None:
+        """Copy the volume, whose writes must be stopped."""
+
+    @abstractmethod
+    def finish(self) -> Path:
+        """Return the copied directory, the archive of its layer, or the image of a block volume. Writes have resumed."""
+
+    def check(self) -> None:  # noqa: B027 - only a snapshot can vanish
+        """Fail if the copy is gone."""
+
+    def _compare(self, directory: Path, moment: changes.Moment | None = None) -> None:
+        """Set `layer` for the files in a directory as they were at a moment, or else estimate it."""
+        self.layer = None
+        if self._known is None:
+            return
+        try:
+            found = changes.scan(directory, may_change=moment is None)
+            self.layer = changes.layer_of(found._replace(moment=moment or found.moment), self._known)
+        except changes.NotComparableError as error:
+            self._known, self.plain_reason = None, str(error)
+
+    def _size_of_files(self) -> int:
+        self._compare(self.original)
+        return self.layer.size if self.layer is not None else tree_size(self.original)[0]
+
+
+class SnapshotCopy(VolumeCopy):
+    """A Btrfs snapshot at a path from `snapshot_place`."""
+
+    def __init__(self, volume: PersistentVolume, known: Container[bytes] | None, snapshot: Path) -> None:
+        super().__init__(volume, known)
+        self.freezes = False  # Btrfs takes no snapshot while it is frozen
+        self._snapshot = snapshot
+        self._taken: changes.Moment | None = None
+
+    def advance(self) -> int:
+        mounts.sync_file_system(self.original)
+        return 0
+
+    def take(self) -> None:
+        self._taken = changes.now()
+        mounts.sync_file_system(self.original)
+        btrfs.snapshot(self._snapshot.with_name(btrfs.DATA), self._snapshot)
+
+    def finish(self) -> Path:
+        self._compare(self._snapshot, self._taken)
+        return self._snapshot
+
+    def check(self) -> None:
+        """Tar may take a deleted snapshot for an empty one."""
+        if not self._snapshot.exists():
+            raise OSError("the backup's snapshot was deleted, because the volume was nearly full: expand the claim")
+
+
+class FileCopy(VolumeCopy):
+    """A mirror at the unused path `place`."""
+
+    def __init__(self, volume: PersistentVolume, known: Container[bytes] | None, place: Path, check: Check) -> None:
+        super().__init__(volume, known)
+        self._place = place
+        self._has_reflinks = isinstance(self._layout, layouts.Directory) and _supports_reflinks(place)
+        place.mkdir(mode=0o700)
+        self._mirror = Mirror(self.original, place, check, known)
+
+    def estimate(self) -> int:
+        return 0 if self._has_reflinks else self._size_of_files()
+
+    def advance(self) -> int:
+        cost = self._mirror.advance()
+        if self.freezes:  # otherwise freezing writes all of it, while writes wait
+            mounts.sync_file_system(self.original)
+        return cost
+
+    def take(self) -> None:
+        self._mirror.take()
+
+    def finish(self) -> Path:
+        self._mirror.finish()
+        self.layer = self._mirror.layer
+        self.plain_reason = self._mirror.plain_reason
+        self.is_torn = self._mirror.is_torn
+        return self._place
+
+
+class ImageCopy(VolumeCopy):
+    """A copy of a disk image. `place` and `archive_place` are unused paths."""
+
+    def __init__(
+        self, volume: PersistentVolume, known: Container[bytes] | None, place: Path, archive_place: Path, check: Check
+    ) -> None:
+        super().__init__(volume, known)
+        self._place = place
+        self._image = diskimage.image_at(place)
+        self._archive = archive_place / ARCHIVE
+        self._check = check
+        self._taken: changes.Moment | None = None
+        self._has_reflinks = _supports_reflinks(place)
+        is_reserved = provisioned.requires_reservation(volume)
+        self._must_separate = self._has_reflinks and is_reserved and diskimage.sharing_ends_reservations(place.parent)
+
+    def estimate(self) -> int:
+        if self._must_separate:
+            self._compare(self.original)
+            if self.layer is not None and self.layer.omits_files:
+                return self.layer.size
+        elif self._has_reflinks:
+            return 0
+        written = imagedata.written_bytes(self._layout.data)
+        return min(written, shutil.disk_usage(self.original).used) if self.freezes else written
+
+    def advance(self) -> int:
+        if self.freezes:
+            mounts.sync_file_system(self.original)
+        with filecopy.flushed(loopdevices.attach(self._layout.data)):
+            return 0
+
+    def take(self) -> None:
+        self._taken = changes.now()
+        with filecopy.flushed(loopdevices.attach(self._layout.data)):
+            filecopy.copy_image(self._layout.data, self._image, self._check, formatted=self.freezes)
+
+    def finish(self) -> Path:
+        if self._must_separate and not (self.layer is not None and self.layer.omits_files):
+            filecopy.separate(self._image, self._check, formatted=self.freezes)
+            self._must_separate = False
+        if provisioned.is_block(self.volume):
+            return self._image
+        layouts.Ext4Image(self._place).mount(discard=False)
+        self._compare(self._place, self._taken)
+        if not self._must_separate:
+            return self._place
+        with self._image.open("r+b") as file:
+            self._pack()
+            staging.remove(self._place)
+            os.truncate(file.fileno(), 0)  # XFS would release the blocks of a deleted file only later
+        return self._archive
+
+    def _pack(self) -> None:
+        names = None if self.layer is None else self.layer.names
+        self._archive.parent.mkdir(mode=0o700)
+        with self._archive.open("xb") as file, archives.packing(self._place, names=names) as chunks:
+            for chunk in chunks:
+                self._check()
+                file.write(chunk)
+
+
+class Original(VolumeCopy):
+    """No copy at all. The volume itself is read between `finish` and `confirm`, while its writes are still stopped."""
+
+    def __init__(self, volume: PersistentVolume, known: Container[bytes] | None) -> None:
+        super().__init__(volume, known)
+        self._synced: changes.Moment | None = None
+        self._fingerprint: bytes | None = None
+
+    def bytes_to_read(self) -> int:
+        if isinstance(self._layout, layouts.BlockImage):
+            return imagedata.written_bytes(self._layout.image)
+        return self._size_of_files()
+
+    def advance(self) -> int:
+        """A file gets a stamp only if it has not changed since shortly before its pages were written back."""
+        if self._known is not None:
+            self._synced = changes.now()
+            mounts.sync_file_system(self.original)
+        return 0
+
+    def take(self) -> None:
+        if isinstance(self._layout, layouts.BlockImage):
+            with filecopy.flushed(loopdevices.attach(self._layout.image)):
+                return
+        self._fingerprint = self._current_fingerprint()
+        self._compare(self.original, self._synced)
+
+    def finish(self) -> Path:
+        return self._layout.image if isinstance(self._layout, layouts.BlockImage) else self.original
+
+    def confirm(self) -> None:
+        """Fail if files have changed since `take`. Pausing pods does not stop the host's own programs."""
+        if self._fingerprint is not None and self._current_fingerprint() != self._fingerprint:
+            raise OSError("a program outside its pods changed files")
+
+    def _current_fingerprint(self) -> bytes | None:
+        if not self.freezes:
+            with suppress(changes.NotComparableError):
+                return changes.scan(self.original, may_change=True).fingerprint()
+        return None
 
 
 @contextmanager
@@ -43,156 +266,12 @@ def snapshot_place(volume: PersistentVolume) -> Iterator[Path | None]:
             btrfs.delete(top, btrfs.subvolumes(top) & {btrfs.BACKUP})
 
 
-class VolumeCopy:
-    """The steps of a copy, in the order of its methods. They block, and raise OSError.
-
-    `place` and `archive_place` are unused temporary paths. `known` has the stamps of the files that the backup has
-    already, and is None if the backup wants a plain archive. `snapshot` is from `snapshot_place`.
-
-    Attributes:
-        layer: None if the copy has all files, and no stamps.
-        chosen: set it before `take` to copy only the files with these stamps.
-        plain_reason: why there is no layer, although one was wanted.
-        is_torn: something changed files that were not frozen while they were copied.
-    """
-
-    def __init__(
-        self,
-        volume: PersistentVolume,
-        place: Path,
-        archive_place: Path,
-        known: Container[bytes] | None,
-        snapshot: Path | None,
-    ) -> None:
-        self.volume = volume
-        self.original = provisioned.path_of(volume)
-        # Btrfs takes no snapshot while it is frozen, so such a volume is treated like a directory.
-        layout = provisioned.layout_of(volume)
-        has_btrfs = isinstance(layout, layouts.BtrfsImage)
-        self._has_image = isinstance(layout, layouts.DiskImage) and not has_btrfs
-        self.has_file_system = isinstance(layout, layouts.Ext4Image)
-        self._snapshot = snapshot
-        self.layer: changes.Layer | None = None
-        self.chosen: Container[bytes] | None = None
-        self.plain_reason = ""
-        self.is_torn = False
-        self._image = layout.data
-        self._place = place
-        self._archive = archive_place / ARCHIVE
-        self._known = None if provisioned.is_block(volume) else known
-        self._has_reflinks = snapshot is not None or (not has_btrfs and _supports_reflinks(place))
-        self._needs_own_blocks = (
-            provisioned.requires_reservation(volume)
-            and self._has_image
-            and diskimage.sharing_ends_reservations(self._image.parent)
-        )
-
-    @property
-    def _needs_space(self) -> bool:
-        return self._needs_own_blocks or not self._has_reflinks
-
-    @property
-    def is_archive(self) -> bool:
-        return self.layer is not None and self.layer.omits_files and self._needs_space
-
-    def prepare(self) -> int:
-        """Estimate the bytes that the copy needs. This also fills the kernel's caches, which shortens the pause."""
-        self._compare(may_change=True)
-        if not self._needs_space:
-            return 0
-        if self.layer is not None and self.is_archive:
-            return self.layer.size
-        if not self._has_image:
-            return tree_size(self.original)[0]
-        written = imagedata.written_bytes(self._image)
-        return min(written, shutil.disk_usage(self.original).used) if self.has_file_system else written
-
-    def _compare(self, *, may_change: bool) -> bytes:
-        """Set `layer`. Returns the fingerprint of files that could change although the pods are paused, or nothing."""
-        self.layer = None
-        if self._known is None:
-            return b""
-        try:
-            if not self.has_file_system:  # freezing a file system syncs it
-                mounts.sync_file_system(self.original)
-            found = changes.scan(self.original, may_change=may_change)
-        except changes.NotComparableError as error:
-            self._known, self.plain_reason = None, str(error)
-            return b""
-        self.layer = changes.layer_of(found, self._known)
-        if self.chosen is not None:
-            self.layer = self.layer.only(self.chosen)
-        return b"" if self.has_file_system else found.fingerprint()
-
-    def take(self, check: filecopy.Check) -> None:
-        """Copy the volume, whose writes must be stopped."""
-        fingerprint = self._compare(may_change=False)
-        try:
-            if self._snapshot is not None:
-                btrfs.snapshot(self._snapshot.with_name(btrfs.DATA), self._snapshot)
-            elif self.is_archive and not self._has_reflinks:
-                self._pack(self.original, check)
-            elif self._has_image:
-                with filecopy.flushed(loopdevices.attach(self._image)):
-                    filecopy.copy_image(
-                        self._image, diskimage.image_at(self._place), check, formatted=self.has_file_system
-                    )
-            else:
-                self._place.mkdir(mode=0o700)
-                filecopy.copy_directory(self.original, self._place, check)
-        except OSError:
-            if not (self.is_archive and self._has_changed(fingerprint)):
-                raise
-            self.is_torn = True
-        else:
-            self.is_torn = self._has_changed(fingerprint)
-
-    def _has_changed(self, fingerprint: bytes) -> bool:
-        """Pausing pods does not stop the host's own programs."""
-        if not fingerprint:
-            return False
-        try:
-            return changes.scan(self.original).fingerprint() != fingerprint
-        except changes.NotComparableError:
-            return True
-
-    def release_blocks(self, check: filecopy.Check) -> None:
-        """Stop sharing blocks with a reserved volume. Writes may have resumed."""
-        if not (self._needs_own_blocks and self._has_reflinks):
-            return
-        image = diskimage.image_at(self._place)
-        if not self.is_archive:
-            filecopy.separate(image, check, formatted=self.has_file_system)
-            return
-        layouts.Ext4Image(self._place).mount(discard=False)
-        with image.open("r+b") as file:
-            self._pack(self._place, check)
-            staging.remove(self._place)
-            os.truncate(file.fileno(), 0)  # XFS would release the blocks of a deleted file only later
-
-    def open(self) -> Path:
-        """Return the archive, the copied directory, or the image of a block volume."""
-        image = diskimage.image_at(self._place)
-        if self._snapshot is not None:
-            return self._snapshot
-        if self.is_archive:
-            return self._archive
-        if provisioned.is_block(self.volume):
-            return image
-        return layouts.at(self._place).mount(discard=False)
-
-    def check(self) -> None:
-        """Fail if the copy is gone. tar may take a deleted snapshot for an empty one."""
-        if self._snapshot is not None and not self._snapshot.exists():
-            raise OSError("the backup's snapshot was deleted, because the volume was nearly full: expand the claim")
-
-    def _pack(self, directory: Path, check: filecopy.Check) -> None:
-        assert self.layer is not None
-        self._archive.parent.mkdir(mode=0o700)
-        with self._archive.open("xb") as file, archives.packing(directory, names=self.layer.names) as chunks:
-            for chunk in chunks:
-                check()
-                file.write(chunk)
+def needs_image_copy(volume: PersistentVolume, free_path: Path) -> bool:
+    """Whether to copy a volume's image. An unknown file system of the host might not keep all attributes of files."""
+    layout = provisioned.layout_of(volume)
+    if isinstance(layout, layouts.Ext4Image):
+        return _supports_reflinks(free_path) or mounts.type_at(free_path.parent) not in changes.FILE_SYSTEMS
+    return isinstance(layout, layouts.BlockImage)
 
 
 def _supports_reflinks(free_path: Path) -> bool:

@@ -9,6 +9,7 @@ import asyncio
 import enum
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 import msgspec
 
@@ -33,6 +34,19 @@ class Mode(enum.Enum):
     INCREMENTAL = enum.auto()  # the changed files, as layers
     FULL = enum.auto()  # all files, as layers
     PLAIN = enum.auto()  # all files, in the only format that 0.7 can read
+
+
+class _Copying(NamedTuple):
+    """A group whose pre-backup hooks have run. `offered` has the layers that each volume can build on."""
+
+    group: Group
+    offered: Mapping[str, Sequence[Layer]]
+    hooks: Hooks
+    users: Users
+
+
+class _LiveError(Exception):
+    """Says why a node offers only live copies."""
 
 
 @dataclass
@@ -62,7 +76,7 @@ class VolumeSaver:
             namespace = group.volumes[0].claim.partition("/")[0]
             budget = budgets.setdefault(namespace, Budget(self.hook_budget_s))
             try:
-                await self._save_group(group, budget)
+                await self._save_group(group, budget, accepts_live_copy)
             except ResticError:
                 raise
             except Exception as error:  # no input of one namespace may stop the backup of the others
@@ -84,7 +98,7 @@ class VolumeSaver:
             else:
                 self.manifest.failed.append(Omission(subject, str(error) or repr(error)))
 
-    async def _save_group(self, group: Group, budget: Budget) -> None:
+    async def _save_group(self, group: Group, budget: Budget, accepts_live_copy: Callable[[str], bool]) -> None:
         subjects = ", ".join(label(volume.name, volume.claim) for volume in group.volumes)
         self.progress.begin(f"copying {subjects} on {group.node}")
         offered = await self._layers_to_build_on(group)
@@ -93,7 +107,7 @@ class VolumeSaver:
             hooks = Hooks(self.client, users.pods, budget)
             try:
                 await hooks.before()
-                await self._copy(group, offered, hooks, users)
+                await self._copy_group(_Copying(group, offered, hooks, users), accepts_live_copy)
             finally:
                 await self._end_hooks(hooks)
 
@@ -116,28 +130,70 @@ class VolumeSaver:
                 self.progress.warn(warning)
             self.manifest.failed += [Omission("a hook", failure) for failure in hooks.errors]
 
-    async def _copy(self, group: Group, offered: Mapping[str, Sequence[Layer]], hooks: Hooks, users: Users) -> None:
+    async def _copy_group(self, copying: _Copying, accepts_live_copy: Callable[[str], bool]) -> None:
+        """Without room for a copy, writes wait only while the volumes are read that accept no live copy."""
+        volumes = copying.group.volumes
+        accepting = [volume for volume in volumes if accepts_live_copy(volume.name)]
+        strict = [volume for volume in volumes if volume not in accepting]
+        if not accepting:
+            await self._copy_or_stop(copying, strict)
+        elif not strict:
+            await self._copy(copying, accepting)
+        else:
+            try:
+                await self._copy(copying, volumes, refuses_live=True)
+            except _LiveError as error:
+                await self._copy_or_stop(copying, strict)
+                await self._copy(copying, accepting, live_reason=str(error))
+
+    async def _copy_or_stop(self, copying: _Copying, volumes: Sequence[Volume]) -> None:
+        """If the writes cannot wait until the end, read the remaining volumes again, as live copies."""
+        first = len(self._readings)
+        try:
+            await self._copy(copying, volumes, may_stop_writes=True)
+        except transfer.MomentLostError as error:
+            stored = [reading._replace(unfrozen=str(error)) for reading in self._readings[first:]]
+            self._readings[first:] = stored  # they do not match the others
+            await self._copy(copying, volumes[len(stored) :], live_reason=str(error))
+
+    async def _copy(
+        self,
+        copying: _Copying,
+        volumes: Sequence[Volume],
+        *,
+        may_stop_writes: bool = False,
+        refuses_live: bool = False,
+        live_reason: str = "",
+    ) -> None:
+        """Store some volumes of a group. With `live_reason`, they are not from the moment of the others."""
+        group, offered, hooks, users = copying
         async with transfer.exported(
             self.client,
             group.node,
-            [volume.document for volume in group.volumes],
+            [volume.document for volume in volumes],
             max_freeze_s=self.max_freeze_s,
             wants_lineage=True,
             known=None if self.mode is Mode.PLAIN else incremental.stamps_of(offered),
+            may_stop_writes=may_stop_writes,
         ) as export:
+            if export.live_reason and refuses_live:
+                raise _LiveError(export.live_reason)
+            live_reason = live_reason or export.live_reason
             pods = users.pods
-            if not export.live_reason:
+            if export.stops_writes:  # a hook cannot run in a paused pod
+                self.progress.begin(f"writes wait during the backup, because a copy does not fit on {group.node}")
+            elif not live_reason:
                 await hooks.after()
-            for volume in group.volumes:
+            for volume in volumes:
                 saved = await self._store(volume, export, offered[volume.name])
-                if export.live_reason:
+                if live_reason:
                     await users.catch_up()
                     pods = users.pods
                 reading = Reading(
                     volume.name,
                     bound_claim(volume),
                     moment=group.volumes[0].name if volume.node else None,
-                    unfrozen=export.live_reason,
+                    unfrozen=live_reason,
                     pods=pods,
                     may_have_changed=export.files_changed or not users.is_complete,
                     failed_hooks=hooks.unprepared,

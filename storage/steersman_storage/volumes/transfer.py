@@ -33,6 +33,10 @@ class NoDataError(VolumeError):
     """The node does not have the volume's data."""
 
 
+class MomentLostError(VolumeError):
+    """An export that `stops_writes` could not be read to its end as it was at one moment."""
+
+
 class Progress(Protocol):
     """Receives the progress of a long operation. Its methods may be called from any thread."""
 
@@ -72,6 +76,7 @@ class _Call:
         renames_orphan: bool = False,
         wants_layers: bool = False,
         max_steps: int = 0,
+        may_stop_writes: bool = False,
     ) -> pb.VolumesReady:
         documents = [json.dumps(volume).encode() for volume in volumes]
         await self.send(
@@ -88,6 +93,7 @@ class _Call:
                     renames_orphan=renames_orphan,
                     wants_layers=wants_layers,
                     max_steps=max_steps,
+                    may_stop_writes=may_stop_writes,
                 )
             )
         )
@@ -107,8 +113,8 @@ class _Call:
                 raise
             if "streams of the kind" in error.message:  # only agents that cannot transfer volumes say this
                 raise VolumeError(f"the agent of {self._node} is too old to transfer volumes: upgrade it") from None
-            kind = {"AlreadyExists": DataExistsError, "Gone": NoDataError}.get(error.reason, VolumeError)
-            raise kind(f"{self._node}: {error.message}") from None
+            kinds = {"AlreadyExists": DataExistsError, "Gone": NoDataError, "Expired": MomentLostError}
+            raise kinds.get(error.reason, VolumeError)(f"{self._node}: {error.message}") from None
         if frame is None or frame.WhichOneof("frame") not in expected:
             raise VolumeError(f"{self._node} ended the transfer unexpectedly")
         return frame
@@ -144,6 +150,7 @@ class Export:
     def __init__(self, call: _Call, ready: pb.VolumesReady, names: Sequence[str]) -> None:
         self._call = call
         self.live_reason = ready.live_reason
+        self.stops_writes = ready.stops_writes  # until the last archive has been read
         self.layered = frozenset(ready.layered)  # call `next_files` before `next_archive` for these volumes
         self.plain_reasons = dict(ready.plain_reasons)  # by volume: why its files could not be compared
         self.files_changed = False  # whether the node saw files change while it read the last archive
@@ -190,18 +197,25 @@ async def exported(
     unused: bool = False,
     wants_lineage: bool = False,
     known: Mapping[str, Iterable[bytes]] | None = None,
+    may_stop_writes: bool = False,
 ) -> AsyncIterator[Export]:
     """Have a node copy PersistentVolumes at one point in time. Volumes that are `unused` are read without a copy.
 
     With `known`, which has stamps for each volume by its name, the node may leave out the files that have them.
+    With `may_stop_writes`, a node without room for a copy may stop the writes while the volumes themselves are read.
 
-    Raises ApiError, NoDataError, VolumeError.
+    Raises ApiError, MomentLostError, NoDataError, VolumeError.
     """
     call = _Call(client, node)
     try:
         mode = Start.EXPORT_UNUSED if unused else Start.EXPORT
         ready = await call.start(
-            mode, volumes, max_freeze_s, wants_lineage=wants_lineage, wants_layers=known is not None
+            mode,
+            volumes,
+            max_freeze_s,
+            wants_lineage=wants_lineage,
+            wants_layers=known is not None,
+            may_stop_writes=may_stop_writes,
         )
         names = [volume["metadata"]["name"] for volume in volumes]
         if known is not None and ready.wants_stamps:

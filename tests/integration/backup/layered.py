@@ -137,6 +137,7 @@ class Volume:
         self.expected: dict[str, dict[str, object]] = {}
         self.plain_reason = ""
         self.uses_steps = False
+        self.may_stop_writes = False
         self.progress = Mock()
 
     def shell(self, script: str) -> None:
@@ -172,7 +173,9 @@ class Volume:
             if self.uses_steps:
                 offered = await writer.save_steps(client, "node-1", [self.document], offered, max_freeze_s=0)
             known = incremental.stamps_of(offered)
-            async with transfer.exported(client, "node-1", [self.document], known=known) as export:
+            async with transfer.exported(
+                client, "node-1", [self.document], known=known, may_stop_writes=self.may_stop_writes
+            ) as export:
                 self.plain_reason = export.live_reason or export.plain_reasons.get(self.name, "")
                 part = await writer.save(self.name, export, offered[self.name], tags)
         finally:

@@ -17,8 +17,9 @@ from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, loopdevices, ownership, provisioned
-from node.volumes.transfer import changes, volumecopy
+from node.volumes.transfer import changes
 from steersman_common.volumes import local, stamps
+from steersman_common.volumes.room import Space
 from steersman_storage.backup.restic import Restic
 from tests.integration.backup.layered import Volume, describe
 from tests.integration.volumes.transfers import TransferHost
@@ -133,22 +134,29 @@ async def test_a_second_write_to_a_mapped_page_is_seen(host: TransferHost, resti
         await volume.assert_restores(await volume.back_up_and_record())
 
 
+def later(found: changes.Scan) -> changes.Scan:
+    return found._replace(moment=found.moment._replace(time=found.moment.time + 60))
+
+
 def test_two_writes_within_one_tick_of_the_clock_are_seen(tmp_path: Path) -> None:
     """Both scans see the same times, as they do if the second write comes in the tick of the first."""
     (tmp_path / "file").write_text("first")
     found = changes.scan(tmp_path)
     known = {file.stamp for file in changes.layer_of(found, ()).files}
-    assert b"./file" in changes.layer_of(found._replace(started_at=found.started_at + 60), known).names
+    assert b"./file" in changes.layer_of(later(found), known).names
 
 
 @pytest.mark.parametrize("field", [2, 3, 5, 6, 7], ids=["inode", "size", "mtime", "ctime", "name"])
-def test_each_part_of_a_stamp_shows_a_change(field: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    fields = b"f 1 12 100 8 1000.5 2000.5 ./file".split()
-    monkeypatch.setattr(changes, "_records", lambda *_, **__: [b" ".join(fields)])
-    known = {file.stamp for file in changes.layer_of(changes.scan(tmp_path), ()).files}
-    assert not changes.layer_of(changes.scan(tmp_path), known).names
+def test_each_part_of_a_stamp_shows_a_change(field: int) -> None:
+    fields = b"f 1 7:12 100 8 1000.5 2000.5 ./file".split()
+
+    def scan() -> changes.Scan:
+        return changes.Scan([changes.entry_of(b" ".join(fields))], changes.now())
+
+    known = {file.stamp for file in changes.layer_of(scan(), ()).files}
+    assert not changes.layer_of(scan(), known).names
     fields[field] += b"1"
-    assert changes.layer_of(changes.scan(tmp_path), known).names
+    assert changes.layer_of(scan(), known).names
 
 
 def test_only_regular_files_get_stamps_and_sockets_are_left_out(tmp_path: Path) -> None:
@@ -156,7 +164,7 @@ def test_only_regular_files_get_stamps_and_sockets_are_left_out(tmp_path: Path) 
     (tmp_path / "link").symlink_to("file")
     os.mknod(tmp_path / "socket", stat.S_IFSOCK)
     found = changes.scan(tmp_path)
-    layer = changes.layer_of(found._replace(started_at=found.started_at + 60), ())
+    layer = changes.layer_of(later(found), ())
     assert layer.names == [b".", b"./file", b"./link"]
     assert [file.name for file in layer.files] == [b"./file"]
 
@@ -232,19 +240,21 @@ async def test_the_room_for_a_copy_is_that_of_the_changes(
     assert "a copy needs" in volume.plain_reason
 
 
-@pytest.mark.parametrize("script", ["echo more >>rewritten", "rm -r fifo"])
+@pytest.mark.parametrize("script", ["echo more >>rewritten", "mv $(ls -d fifo*) fifo$RANDOM"])
 @pytest.mark.sample(1)
 async def test_a_writer_that_was_not_paused_makes_the_copy_live(
     host: TransferHost, restic: Restic, script: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     volume = await saved_volume(host, restic)
-    pack = volumecopy.VolumeCopy._pack
+    list_files = changes.list_files
 
-    def write_and_pack(*arguments: object) -> None:
+    def list_while_it_writes(directory: Path) -> changes.Listing:
+        began = changes.now()
+        volume.settle()
         volume.shell(script)
-        pack(*arguments)
+        return list_files(directory)._replace(moment=began)
 
-    monkeypatch.setattr(volumecopy.VolumeCopy, "_pack", write_and_pack)
+    monkeypatch.setattr(changes, "list_files", list_while_it_writes)
     assert describe(await volume.restored(await volume.back_up())) == describe(volume.path)
     assert "outside its pods" in volume.plain_reason
 
@@ -300,3 +310,21 @@ async def test_on_a_disk_with_reflinks(
     assert volume.sent < PHOTO_BYTES / 20
     assert not (shared and size == local.RESERVED), "a reserved volume keeps its blocks to itself"
     assert describe(await volume.restored(last)) == expected
+
+
+@both_layouts
+@pytest.mark.slow
+async def test_a_volume_that_is_read_without_a_copy_stays_incremental(
+    host: TransferHost, restic: Restic, watched: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    volume = Volume(host, restic, watched=watched)
+    volume.may_stop_writes = True
+    volume.shell(FILL)
+    monkeypatch.setattr(host.room, "spare", lambda _: Space(0, 0))
+    with (volume.path / "mapped").open("r+b") as file, mmap.mmap(file.fileno(), 0) as page:
+        for value in (1, 2):
+            page[0] = value
+            volume.settle()
+            await volume.assert_restores(await volume.back_up_and_record())
+    assert not volume.plain_reason
+    assert volume.sent < PHOTO_BYTES / 20

@@ -6,7 +6,7 @@ import datetime as dt
 import os
 import random
 import subprocess
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -158,26 +158,28 @@ async def test_the_script_follows_no_link_that_a_node_has_passed_off_as_a_file(
     volume: Volume, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (outside := tmp_path / "outside").mkdir()
-    pack = volumecopy.VolumeCopy._pack
+    finish = volumecopy.FileCopy.finish
 
-    def pack_a_link(copy: volumecopy.VolumeCopy, _directory: Path, check: Callable[[], None]) -> None:
+    def pack_a_link(copy: volumecopy.FileCopy) -> Path:
+        finish(copy)
         (forged := tmp_path / "forged").mkdir()
         (forged / "trap").symlink_to(outside)
-        pack(copy, forged, check)
+        return forged
 
     volume.shell("touch trap")
     volume.settle()
     with monkeypatch.context() as patches:
-        patches.setattr(volumecopy.VolumeCopy, "_pack", pack_a_link)
+        patches.setattr(volumecopy.FileCopy, "finish", pack_a_link)
         await volume.back_up()
 
-    def pack_a_file_below_it(copy: volumecopy.VolumeCopy, _directory: Path, check: Callable[[], None]) -> None:
+    def pack_a_file_below_it(copy: volumecopy.FileCopy) -> Path:
+        finish(copy)
         (tmp_path / "below/trap").mkdir(parents=True)
         (tmp_path / "below/trap/file").touch()
         copy.layer = copy.layer._replace(names=[b"./trap/file"])
-        pack(copy, tmp_path / "below", check)
+        return tmp_path / "below"
 
-    monkeypatch.setattr(volumecopy.VolumeCopy, "_pack", pack_a_file_below_it)
+    monkeypatch.setattr(volumecopy.FileCopy, "finish", pack_a_file_below_it)
     last = await volume.back_up()
     with pytest.raises(subprocess.CalledProcessError):
         volume.restored_by_hand(last)

@@ -28,35 +28,28 @@ def group(tmp_path: Path) -> Iterator[str]:
     cgroups.remove(parent)
 
 
-def test_overlapping_pauses_end_with_the_last_one(group: str) -> None:
+def test_overlapping_pauses_end_with_the_last_one(group: str, tmp_path: Path) -> None:
     with ExitStack() as first:
-        first.enter_context(freezing.paused([group]))
-        with freezing.paused([group]):
+        first.enter_context(freezing.frozen([], tmp_path, pausing=[group]))
+        with freezing.frozen([], tmp_path, pausing=[group]):
             first.close()
             assert cgroups.is_frozen(group)
     assert not cgroups.is_frozen(group)
 
 
 def test_the_time_limit_of_one_pause_does_not_end_another(group: str, tmp_path: Path) -> None:
-    def has_ended() -> bool:
-        try:
-            check()
-        except OSError:
-            return True
-        return False
-
-    with freezing.paused([group]):
+    with freezing.frozen([], tmp_path, pausing=[group]):
         with (
             pytest.raises(freezing.TooLongError),
-            freezing.frozen(freezing.cgroup_targets([group]), tmp_path, 1) as check,
+            freezing.frozen([], tmp_path, 1, pausing=[group]) as check,
         ):
-            wait_until(has_ended)
+            wait_until(check)
         assert cgroups.is_frozen(group)
 
 
-def test_a_new_agent_resumes_only_the_pods_whose_pause_was_abandoned(group: str) -> None:
+def test_a_new_agent_resumes_only_the_pods_whose_pause_was_abandoned(group: str, tmp_path: Path) -> None:
     parent = group.partition("/")[0]
-    with freezing.paused([group]):
+    with freezing.frozen([], tmp_path, pausing=[group]):
         freezing.resume_pods(parent)
         assert cgroups.is_frozen(group)
     cgroups.freeze(group, frozen=True)
@@ -65,6 +58,6 @@ def test_a_new_agent_resumes_only_the_pods_whose_pause_was_abandoned(group: str)
 
 
 def test_the_workers_learn_of_a_pause_by_the_pods_uid(group: str, tmp_path: Path) -> None:
-    with freezing.paused([group]):
+    with freezing.frozen([], tmp_path, pausing=[group]):
         assert freezing.PAUSES.freezer_of(tmp_path.name) == freezing.cgroup_target(group)
     assert not freezing.PAUSES.is_paused(tmp_path.name)

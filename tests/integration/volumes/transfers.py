@@ -5,10 +5,15 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import json
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
 
+from lab import cgroups
 from node.host.commands import run
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
@@ -40,6 +45,21 @@ def shell(directory: Path, script: str) -> str:
 
 def room_without_trash() -> Room:
     return Room(lambda _: (0, 0), {}, ManualClock())
+
+
+@contextmanager
+def pod(tmp_path: Path, *command: object) -> Iterator[str]:
+    """Run a command in a cgroup, and yield that once it has printed a line."""
+    group = f"steersman-test-{os.getpid()}-{tmp_path.name}"
+    with subprocess.Popen(list(map(str, command)), stdout=subprocess.PIPE) as process:
+        try:
+            for file in cgroups.create(group):
+                file.write_text(str(process.pid))
+            assert process.stdout.readline()
+            yield group
+        finally:
+            cgroups.signal_all(group)
+    cgroups.remove(group)
 
 
 class Peer:

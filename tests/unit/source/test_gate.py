@@ -19,6 +19,7 @@ NOT_ON_USER_DATA = {
     "node.volumes.btrfs": "a new, temporary image",
     "node.volumes.filecopy": "an unfinished temporary copy",
     "node.volumes.layouts.ext4": "a new, temporary image",
+    "node.volumes.transfer.inodestore": "its own store, inside a temporary copy",
     "node.volumes.transfer.volumecopy": "its own probe for reflinks",
     "node.volumes.volumes": "the emptyDir volumes of a deleted pod",
     "steersman_storage.backup.leaderjobs": "its own temporary directory",
