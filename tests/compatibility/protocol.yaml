@@ -952,6 +952,7 @@ steersman.v1.VolumesReady.lineages: 10 repeated string
 steersman.v1.VolumesReady.live_reason: 1 string
 steersman.v1.VolumesReady.plain_reasons: 13 repeated steersman.v1.VolumesReady.PlainReasonsEntry
 steersman.v1.VolumesReady.total_bytes: 30 uint64
+steersman.v1.VolumesReady.stops_writes: 14 bool
 steersman.v1.VolumesReady.wants_stamps: 11 bool
 steersman.v1.VolumesStart.Mode.CONVERT: '9'
 steersman.v1.VolumesStart.Mode.EXPORT: '1'
@@ -964,6 +965,7 @@ steersman.v1.VolumesStart.hold: 5 bool
 steersman.v1.VolumesStart.lineage: 11 string
 steersman.v1.VolumesStart.max_freeze_seconds: 4 uint32
 steersman.v1.VolumesStart.max_steps: 20 uint32
+steersman.v1.VolumesStart.may_stop_writes: 21 bool
 steersman.v1.VolumesStart.mode: 3 steersman.v1.VolumesStart.Mode
 steersman.v1.VolumesStart.node: 1 string
 steersman.v1.VolumesStart.renames_orphan: 12 bool
