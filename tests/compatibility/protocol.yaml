@@ -951,8 +951,8 @@ steersman.v1.VolumesReady.layered: 12 repeated string
 steersman.v1.VolumesReady.lineages: 10 repeated string
 steersman.v1.VolumesReady.live_reason: 1 string
 steersman.v1.VolumesReady.plain_reasons: 13 repeated steersman.v1.VolumesReady.PlainReasonsEntry
-steersman.v1.VolumesReady.total_bytes: 30 uint64
 steersman.v1.VolumesReady.stops_writes: 14 bool
+steersman.v1.VolumesReady.total_bytes: 30 uint64
 steersman.v1.VolumesReady.wants_stamps: 11 bool
 steersman.v1.VolumesStart.Mode.CONVERT: '9'
 steersman.v1.VolumesStart.Mode.EXPORT: '1'
