@@ -18,7 +18,7 @@ def remove(path: Path) -> None:
         with suppress(FileNotFoundError):
             path.rmdir()
     elif path.exists():
-        project = quota.project_of(path)
+        project = quota.project_of(path) if quota.is_limited(path) else None
         run("rm", "--recursive", "--force", "--one-file-system", str(path))  # shutil fails on very deep directories
-        if project and project != quota.project_of(path.parent):
+        if project is not None:
             quota.release(path.parent, project)

@@ -34,7 +34,13 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def available(directory: Path) -> bool:
-    """Whether a directory's file system enforces project quotas."""
+    """Whether the kernel enforces a quota of their own for a directory's subdirectories.
+
+    If the directory is in a project, they inherit that, and its limit belongs to the administrator. With another
+    project, they could not be renamed.
+    """
+    if project_of(directory):
+        return False
     state = bytearray(STATE.pack(1, 0))
     with _opened(directory) as handle:
         try:
@@ -52,6 +58,11 @@ def project_of(directory: Path) -> int:
         except OSError:  # the file system does not support projects
             return 0
     return project if flags & INHERIT else 0
+
+
+def is_limited(directory: Path) -> bool:
+    """Whether a directory has a project of its own, whose limit the kernel enforces."""
+    return bool(project_of(directory)) and available(directory.parent)
 
 
 def limit(directory: Path, size: int) -> None:

@@ -40,7 +40,7 @@ class Directory(Layout):
         """Nothing was mounted."""
 
     def grow(self, size: int) -> None:
-        if self.path.exists() and quota.project_of(self.path):
+        if self.path.exists() and quota.is_limited(self.path):
             quota.limit(self.path, size)
 
     def rename(self, new_path: Path) -> None:
@@ -53,4 +53,4 @@ class Directory(Layout):
         return size, inodes - 1
 
     def enforces_size(self) -> bool:
-        return self.path.is_mount() or bool(quota.project_of(self.path))
+        return self.path.is_mount() or quota.is_limited(self.path)
