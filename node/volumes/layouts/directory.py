@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+from contextlib import suppress
 from pathlib import Path
 
 from node.host import mounts
@@ -28,6 +30,7 @@ class Directory(Layout):
     def create(self, size: int) -> None:
         temporary = self.path.with_name(f".{self.path.name}")  # renamed into place once its mode and limit are set
         temporary.mkdir(exist_ok=True)
+        _remove_inherited_acls(temporary)
         temporary.chmod(0o777)
         if self._gets_quota:
             quota.limit(temporary, size)
@@ -54,3 +57,10 @@ class Directory(Layout):
 
     def enforces_size(self) -> bool:
         return self.path.is_mount() or quota.is_limited(self.path)
+
+
+def _remove_inherited_acls(directory: Path) -> None:
+    """A default ACL of the parent would replace the umask of the pods, and name users of the host."""
+    for name in ("system.posix_acl_default", "system.posix_acl_access"):
+        with suppress(OSError):  # it has none, or its file system has no ACLs
+            os.removexattr(directory, name)
