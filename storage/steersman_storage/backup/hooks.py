@@ -64,6 +64,8 @@ def hook_of(pod: Pod, phase: str) -> Hook | None:
         command = []
     if not command:
         raise invalid("command", 'a JSON list such as ["sh", "-c", "sync"]')
+    if any("fsfreeze" in word for word in command):  # the post hook could not even start on a frozen disk
+        raise invalid("command", "removed, because fsfreeze would stop the node's whole disk, and not only the volume")
     try:
         timeout_s = parse_duration(annotations.get(f"{prefix}timeout") or DEFAULT_TIMEOUT)
     except ValueError:

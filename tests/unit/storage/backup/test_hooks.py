@@ -89,6 +89,8 @@ async def test_post_hooks_finish_when_the_backup_is_cancelled_meanwhile(monkeypa
         {"pre": "x", "timeout": "1" * 5000 + "h"},
         {"pre": "x", "timeout": "soon"},
         {"pre": "x", "on_error": "no"},
+        {"pre": '["/sbin/fsfreeze", "--freeze", "/data"]'},
+        {"pre": '["sh", "-c", "sync; fsfreeze -f /data"]', "on_error": "Continue"},
     ],
 )
 def test_an_invalid_annotation_is_named(invalid: dict[str, str]) -> None:
