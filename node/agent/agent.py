@@ -98,6 +98,7 @@ class Agent:
         records = parts.checkpoint.load()
         parts.fencer.restore_lease()
         await self._restore_assignments(records)
+        parts.disk_guard.restore()
         try:
             async with asyncio.TaskGroup() as group:
                 self._start_loops(group, self._network_loops())
@@ -146,6 +147,7 @@ class Agent:
             "status reports": partial(parts.reporter.run, parts.workers.observe),
             "event reports": parts.reporter.run_events,
             "fencing": parts.fencer.run,
+            "disk guard": parts.disk_guard.run,
             "eviction manager": parts.evictions.run,
             **({"shutdown manager": parts.shutdown.run} if parts.shutdown else {}),
             "node status": parts.status.run,
@@ -296,6 +298,7 @@ class Agent:
             parts.local_volumes.wake()
         if difference.volumes or difference.pods:
             parts.volume_monitor.wake()
+            parts.disk_guard.wake()
         if changes.synced:
             parts.object_files.synced()
             parts.housekeeping.wake()

@@ -56,7 +56,9 @@ from node.pods.exits import ExitWatch
 from node.pods.fencer import Fencer
 from node.pods.host import NodeFacts, PodHost
 from node.pods.podworkers import PodWorkers
+from node.pressure.diskguard import DiskGuard
 from node.pressure.eviction import EvictionManager
+from node.pressure.pausing import ContainerPauser
 from node.pressure.shutdown import ShutdownManager
 from node.pressure.signals import Signals, device_of
 from node.pressure.usage import PodUsage
@@ -303,6 +305,8 @@ class Parts:
         )
         self.workers = workers = PodWorkers(self.pod_host, self.reporter, self.kept_logs)
         self.fencer = Fencer(self.control.lease, workers, self.checkpoint, facts.boot_id, self.clock, self.sleep)
+        pauser = ContainerPauser(self.pod_host, workers, config.cgroup_parent)
+        self.disk_guard = DiskGuard(self.pod_host, pauser, self.room, self.volumes.notes, self._hold_changed)
         self.volume_monitor = VolumeMonitor(
             self.config.name,
             self.assignments.volumes,
@@ -315,6 +319,7 @@ class Parts:
             self.room.is_low,
             self.reservations.obstacle,
             self.failover_sender.problem,
+            self.disk_guard.report_of,
         )
 
     def _build_reclaiming(self) -> None:
@@ -346,6 +351,8 @@ class Parts:
             self.clock,
             self.sleep,
             self.image_room.remove_unused,
+            self.disk_guard.measure_afresh,
+            self.disk_guard.needed_by_images,
         )
         self.storage_usage = StorageUsage(
             signals.directories, self.assignments.objects["TrashedVolume"], in_thread, self.clock, self.trash.disk_usage
@@ -360,6 +367,7 @@ class Parts:
             self.images.remove_unused,
             self.status_changed,
             self.trash.freeable,
+            self.disk_guard.measure_afresh,
         )
 
     def _build_shutdown(self) -> None:
@@ -476,6 +484,9 @@ class Parts:
 
     def _node_status_stored(self, status: bytes) -> None:
         self.csi.status_stored(status)
+
+    def _hold_changed(self, volume: PersistentVolume) -> None:
+        self.volume_monitor.check_again(volume)
 
     def _transfer_stage(self, path: Path) -> Stage:
         return self.volume_streams.stage_of(path)

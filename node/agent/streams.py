@@ -169,6 +169,8 @@ class StreamServer:
         _, name, state = self._find(start.namespace, start.pod, start.container)
         if state is None or not isinstance(state.state, Running):
             raise _not_running(name, state)
+        if state.paused is not None:
+            raise RefusedError(400, "BadRequest", f"container {name} is paused. {state.paused.message}")
         if not start.command:
             raise RefusedError(400, "BadRequest", "you must specify at least one command for the container")
         size = await peer.first_size() if start.tty else None

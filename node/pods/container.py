@@ -27,7 +27,7 @@ from dataclasses import replace
 from functools import partial
 
 from node.devices.selection import asks_for_devices
-from node.pods import envfiles, firstclient, launch, podlogs, sharing, termination
+from node.pods import envfiles, firstclient, launch, paused, podlogs, sharing, termination
 from node.pods.context import PodContext, Stopping
 from node.pods.images import ContainerImages
 from node.pods.instance import RunningInstance
@@ -52,6 +52,7 @@ log = logging.getLogger(__name__)
 RESTARTING_ALL = "RestartingAllContainers"
 EPOCH = "1970-01-01T00:00:00Z"  # the start time that the kubelet reports for an instance that never started
 EXITED_PAUSE_S = 3600.0  # how often a container that stays terminated is checked; stopping its pod ends the wait
+HOLD_CHECK_S = 1.0  # how often a container checks whether its volume is still held
 PULL_ERROR_SHOWN_S = 2.0  # how long ErrImagePull is shown before it becomes ImagePullBackOff
 
 
@@ -268,6 +269,7 @@ class ContainerWorker:
         if self._host.devices is not None and asks_for_devices(self.pod.pod):
             await self.pod.unless_stopping(self._host.devices.prepare(self.pod, spec))
         await launch.wait_for_turn(self.pod, spec.name)
+        await self._wait_for_held_volumes()
         if self.spec.image != spec.image:
             return await self._start()
         file_values = await envfiles.values(self)
@@ -279,6 +281,13 @@ class ContainerWorker:
                 return await launch.start_instance(
                     self, spec, image, file_values, joined, client, is_restart=self._consumed
                 )
+
+    async def _wait_for_held_volumes(self) -> None:
+        while held := paused.held_volumes_of(self._host, self.pod.pod, self.spec.name):
+            waiting = self._host.held_volumes[held[0]]
+            if self.local.state != waiting:
+                self._set_waiting(waiting.reason, waiting.message, urgent=True)
+            await self.pod.pause(HOLD_CHECK_S)
 
     def _report_volumes(self, image: rt.Image) -> None:
         """Record an exit whose message lists the image's VOLUME directories."""
@@ -395,7 +404,7 @@ class ContainerWorker:
 
     def _record_exit(self, terminated: Terminated, ran_s: float) -> None:
         local = self.local
-        local.state, local.stop = terminated, None
+        local.state, local.stop, local.paused = terminated, None, None
         local.is_restart_pending = local.is_post_start_pending = False
         renewing, local.renewing = local.renewing and not self.pod.stopping, False
         # The agent stopped the instance in order to replace it, so the exit is not a crash and matches no rule.

@@ -34,6 +34,7 @@ from steersman_common.kubelet.allocations import Allocations
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.kubelet.hostports import HostPorts
 from steersman_common.kubelet.rejections import Rejections
+from steersman_common.kubelet.state import Waiting
 from steersman_common.newdefaults import KUBELET_RULES, is_on
 
 
@@ -131,6 +132,7 @@ class PodHost:
     rejections: Rejections = field(default_factory=Rejections)
     pressure: set[str] = field(default_factory=set)  # the pressure conditions that the node has now
     suspected_pressure: set[str] = field(default_factory=set)  # conditions that are reported, but reject no pod
+    held_volumes: Mapping[str, Waiting] = field(default_factory=dict)  # by name: what their containers show
     shutting_down: bool = False
 
     def has_default(self, annotation: str) -> bool:

@@ -64,7 +64,7 @@ async def _turn_to_start(pod: PodContext) -> AsyncIterator[None]:
                 if may_start:
                     yield
                     return
-        await pod.unless_stopping(paused.wait_until_resumed(host, pod.pod.uid))
+        await pod.unless_stopping(host.sleep(paused.POLL_S))
 
 
 async def _start_instance(

@@ -2,6 +2,8 @@
 
 Probes, hooks, starts and restarts wait for the end of the pause. The grace period of a stopping pod does not wait: when it
 is over, the whole pod is killed without running again, so a copy of its volume stays intact.
+
+A container that can write to a held volume (`node.pressure.holds`) does not start until the hold ends.
 """
 
 from __future__ import annotations
@@ -12,6 +14,8 @@ from typing import Final
 from node.pods.host import PodHost
 from node.pods.probes import ProbeResult
 from node.volumes import freezer
+from steersman.types.core import Pod
+from steersman_common.pods.references import claim_name
 
 POLL_S: Final = 0.2
 
@@ -19,6 +23,25 @@ POLL_S: Final = 0.2
 async def wait_until_resumed(host: PodHost, uid: str) -> None:
     while host.pauses.is_paused(uid):
         await host.sleep(POLL_S)
+
+
+def held_volumes_of(host: PodHost, pod: Pod, container: str) -> list[str]:
+    """Return the held PersistentVolumes that a container mounts writable.
+
+    A debug container has none, so that the owner can delete files from it.
+    """
+    spec = next((spec for spec in (*pod.spec.init_containers, *pod.spec.containers) if spec.name == container), None)
+    if spec is None or not host.held_volumes:
+        return []
+    written = {mount.name for mount in spec.volume_mounts if not mount.read_only}
+    names = []
+    for volume in pod.spec.volumes:
+        if volume.name not in written or (volume.persistent_volume_claim or {}).get("readOnly"):
+            continue
+        claim = host.assignments.claims.get(f"{pod.namespace}/{claim_name(pod.name, volume)}")
+        if claim is not None and claim.spec.volume_name in host.held_volumes:
+            names.append(claim.spec.volume_name)
+    return names
 
 
 async def run_hook(host: PodHost, uid: str, notify: Callable[[], Awaitable[ProbeResult]]) -> ProbeResult:

@@ -4,6 +4,7 @@ Memory is reclaimed first. A disk first gives up the kept logs of deleted pods, 
 containerd's disk, unused images are removed before any pod is evicted. After an
 eviction, the manager waits for the pod's cleanup and measures again, so that it evicts no more pods than necessary.
 The space of trashed volumes counts as available, although they are not erased for it (`node.volumes.trash`).
+Before an eviction for a disk, the claims that outgrow their sizes there are held (`holds`), or more pods would follow.
 
 A new agent's cached objects may lack the latest trash. Until the control plane has sent its state, a low disk is only
 suspected: the condition is reported, so that a full node keeps its taint, but no pod is rejected or evicted for it.
@@ -69,7 +70,9 @@ class EvictionManager:
         remove_images: Callable[[], Awaitable[bool]],
         on_change: Callable[[], None],
         freeable_trash: Callable[[int, bool], float] = lambda _device, _inodes: 0,
+        measure_afresh: Callable[[int], Awaitable[bool]] | None = None,
     ) -> None:
+        self._measure_afresh = measure_afresh
         self._settings = settings
         self._host = host
         self._workers = workers
@@ -157,6 +160,10 @@ class EvictionManager:
             message = f"{reading.signal} is below its threshold, and no pod that can be evicted uses enough {resource}"
             events.node("EvictionCannotReclaim", f"{message}. Free some on the node manually.", warning=True)
             return False
+        if reading.device is not None and self._measure_afresh and await self._measure_afresh(reading.device):
+            await self._observe()
+            if (reading.signal, reading.device, shortage.hard) not in self._shortages:
+                return True  # space was freed meanwhile
         if (worker := self._workers.get(pod.uid)) is not None and not worker.torn_down:
             await self._evict(worker, shortage, usage[pod.uid])
         return True

@@ -23,6 +23,9 @@ from steersman._files import write_atomically
 from steersman.clock import SystemClock
 
 NOTE_PREFIX: Final = ".frozen-"
+HELD_NOTE: Final = (
+    f"{NOTE_PREFIX}held"  # lists the containers that stay paused for the next agent (`node.pressure.pausing`)
+)
 CGROUP_ROOT: Final = Path("/sys/fs/cgroup")
 _clock = SystemClock()
 PAUSES: Final = Pauses(_clock)
@@ -124,6 +127,8 @@ def _freezer(targets: Sequence[Path], limit_s: int) -> Iterator[Check]:
 def thaw(notes: Path) -> None:
     """Thaw the file systems that an earlier agent froze."""
     for note in notes.glob(f"{NOTE_PREFIX}*"):
+        if note.name == HELD_NOTE:
+            continue
         _thaw_abandoned([Path(line) for line in note.read_text().splitlines()])
         note.unlink()
 

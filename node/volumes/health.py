@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from itertools import count
@@ -40,6 +41,7 @@ log = logging.getLogger(__name__)
 
 TICK_S: Final = 1.0  # the check interval for a volume whose state is about to change
 SETTLED_TICKS: Final = 10  # the check interval for all other volumes, in ticks
+FULL_BELOW: Final = 4 << 20  # free bytes; a file system may refuse a write before its last blocks are taken
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,26 +102,36 @@ def observe(
             message = reservations.problem(volume, keep_free)
         reason = local.RESIZE_FAILED if message else ""
         if not isinstance(layout, layouts.DiskImage):
-            return VolumeState(
-                local.DIRECTORY, recorded(volume).capacity if message else requested, "", message, reason
-            )
+            capacity = recorded(volume).capacity if message else requested
+            state = VolumeState(local.DIRECTORY, capacity, "", message, reason)
+            return _on_full_disk(state, volume) if not shared.is_shared(volume) and _is_full(path.parent) else state
         reservations.renew(volume, keep_free, reservation_obstacle)
         capacity = requested if has_grown else recorded(volume).capacity or inventory.image_capacity(layout)
         state = VolumeState(local.IMAGE, capacity, "", message, reason)
         if failover.is_replicated(volume):
             state = replace(state, epoch=_epoch_of(volume))
         if diskimage.lacks_room(layout.image):
-            message = (
-                f"The disk that holds {path.parent} on {local.node_of(volume)} is full, so writes may fail. Free "
-                "space on that disk"
-            )
-            return replace(state, problem=local.DISK_FULL, message=message)
+            return _on_full_disk(state, volume)
         if layout.has_failed():
             message = (
                 "The file system became read-only after a write error. Its containers are being restarted to repair it"
             )
             return replace(state, problem=local.READ_ONLY, message=message)
         return state
+
+
+def _is_full(directory: Path) -> bool:
+    """Whether a disk has run out of bytes or inodes for a writer that is not root."""
+    disk = os.statvfs(directory)
+    return disk.f_bavail * disk.f_frsize < FULL_BELOW or (disk.f_files > 0 and disk.f_favail == 0)
+
+
+def _on_full_disk(state: VolumeState, volume: PersistentVolume) -> VolumeState:
+    message = (
+        f"The disk that holds {provisioned.path_of(volume).parent} on {local.node_of(volume)} is full, so writes may "
+        "fail. Free space on that disk"
+    )
+    return replace(state, problem=local.DISK_FULL, message=message)
 
 
 def _epoch_of(volume: PersistentVolume) -> str:
@@ -146,6 +158,7 @@ class VolumeMonitor:
         restart_users: restarts the containers that mount a volume.
         is_low: whether a directory's disk may have no space for trash.
         failover_problem: why a replicated volume's failover copy is missing or too old.
+        hold_of: the reason and the message, if a volume's containers are held because its disk is nearly full.
     """
 
     def __init__(
@@ -161,7 +174,9 @@ class VolumeMonitor:
         is_low: Callable[[Path], bool] = lambda _directory: False,
         reservation_obstacle: reservations.ReservationObstacle = reservations.no_obstacle,
         failover_problem: Callable[[PersistentVolume], str] = lambda _volume: "",
+        hold_of: Callable[[PersistentVolume], tuple[str, str] | None] = lambda _volume: None,
     ) -> None:
+        self._hold_of = hold_of
         self._failover_problem = failover_problem
         self._node = node
         self._volumes = volumes
@@ -179,6 +194,11 @@ class VolumeMonitor:
 
     def wake(self) -> None:
         """Trigger a check after the node's volumes or pods change, because a volume may have just been created."""
+        self._changed.set()
+
+    def check_again(self, volume: PersistentVolume) -> None:
+        """Trigger a check of a volume whose state has changed on this node."""
+        self._settled.pop(volume.uid, None)
         self._changed.set()
 
     async def run(self) -> None:
@@ -234,6 +254,9 @@ class VolumeMonitor:
         if not state.problem and volume.uid in self._repair_errors:
             message = f"The file system could not be repaired: {self._repair_errors[volume.uid]}"
             state = replace(state, problem=local.READ_ONLY, message=message)
+        if state.problem in ("", local.DISK_FULL) and (hold := self._hold_of(volume)):
+            reason, message = hold
+            state = replace(state, problem=local.DISK_FULL, reason=reason, message=message)
         if failover.is_replicated(volume):
             state = replace(
                 state, epoch=state.epoch or recorded(volume).epoch, failover_problem=self._failover_problem(volume)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 import threading
 from collections import Counter
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -30,6 +30,7 @@ class _Pause:
     freezer: Path | None  # None: only the pod's writes wait, or it has no cgroup yet
     began: float
     ended: float = math.inf
+    delays_starts: bool = True
 
     @property
     def recovered(self) -> float:
@@ -62,6 +63,20 @@ class Pauses:
             for pause in pauses:
                 pause.ended = self._clock.monotonic()
 
+    def hold(self, uid: str, freezer: Path) -> Callable[[], None]:
+        """Count a pod as paused until the result is called, because one of its containers is frozen. Others may start."""
+        pause = _Pause(uid, freezer, self._clock.monotonic(), delays_starts=False)
+        with self._changed:
+            self._pauses = [other for other in self._pauses if other.ended > pause.began - REMEMBERED_S] + [pause]
+
+        def end() -> None:
+            pause.ended = self._clock.monotonic()
+
+        return end
+
+    def delays_starts(self, uid: str) -> bool:
+        return any(pause.delays_starts for pause in self._current(uid))
+
     def _is_starting(self, uids: Collection[str]) -> bool:
         return any(self._starts[uid] for uid in uids)
 
@@ -69,7 +84,7 @@ class Pauses:
     def starting(self, uid: str) -> Iterator[bool]:
         """Yield whether a container of the pod may start. If so, a new pause waits for the end of the block."""
         with self._changed:
-            may_start = not self.is_paused(uid)
+            may_start = not self.delays_starts(uid)
             self._starts[uid] += 1
         try:
             yield may_start

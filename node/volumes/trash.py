@@ -4,6 +4,9 @@ The node erases a trashed volume when it expires or is deleted. It erases one ea
 writes of pods are about to fail (`room.Levels.margin`, `trashshares`). The agent's own temporary data (`room`), kept
 logs and unused images go first. Until then, the trash counts as free space for evictions, and `reservations` wait for it.
 
+A claim that outgrows its size is held before that, and costs no trash. Sparse ext4 images are held only if the trash
+cannot make room for them (`node.pressure.holds`).
+
 To free space, the node asks the control plane to delete the TrashedVolume, so that a concurrent restore either wins or
 is refused. If no answer comes, the node erases a local volume anyway: the full disk may be what stops the control plane.
 
@@ -78,6 +81,8 @@ class Trash:
     Args:
         send: sends a message to the control plane, if there is a session.
         remove_images: removes the kept logs and the unused images on a device, and returns whether there were any.
+        measure_afresh: holds the claims that outgrow their sizes on a device, and returns whether it took time.
+        needed_by_images: the free bytes below which the pods of a device's sparse images would stay paused.
     """
 
     def __init__(
@@ -94,7 +99,11 @@ class Trash:
         clock: Clock,
         sleep: Sleep,
         remove_images: Callable[[int], Awaitable[bool]] | None = None,
+        measure_afresh: Callable[[int], Awaitable[bool]] | None = None,
+        needed_by_images: Callable[[int], int] = lambda _device: 0,
     ) -> None:
+        self._measure_afresh = measure_afresh
+        self._needed_by_images = needed_by_images
         self._trash = trash
         self._volumes = volumes
         self._pods = pods
@@ -220,6 +229,8 @@ class Trash:
         for device, candidates in by_device.items():
             try:
                 victims = await self._in_thread(self._victims, device, candidates, list(self._volumes.values()))
+                if victims and self._measure_afresh is not None and await self._measure_afresh(device):
+                    victims = await self._in_thread(self._victims, device, candidates, list(self._volumes.values()))
                 if victims and await self._has_removed_images(device):
                     victims = await self._in_thread(self._victims, device, candidates, list(self._volumes.values()))
             except OSError as error:
@@ -304,11 +315,13 @@ class Trash:
             return []
         for inodes in (False, True):
             margin = levels.margin[inodes]
+            reserve = max(margin * RESERVE_SHARE, 0 if inodes else diskimage.MINIMUM_ROOM)
+            if not inodes:
+                margin = max(margin, self._needed_by_images(device))
             # Evictions need the count too. It is slow, so it starts before either level is reached.
             if free[inodes] >= 2 * max(levels.threshold[inodes], margin):
                 continue
             entries = self._entries(self._erasable(candidates), volumes, inodes)
-            reserve = max(margin * RESERVE_SHARE, 0 if inodes else diskimage.MINIMUM_ROOM)
             if self._room.is_writing(device):  # a pull gives way when its next data arrives, which may be too late
                 margin = min(margin, int(reserve))
             if chosen := trashshares.for_full_disk(entries, capacity[inodes], free[inodes], margin, reserve):

@@ -141,7 +141,10 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     "node/plugins/": ("sim/csi", "integration/csi", "integration/agent/test_devices.py", "e2e/volumes/test_drivers.py"),
     "node/pods/": ("integration/agent/test_probes.py", "integration/agent/test_restart_policies.py", *_POD_LIFECYCLE),
     "node/podspec/": _POD_LIFECYCLE,
-    "node/pressure/": ("e2e/cluster/test_faults.py::test_a_pod_that_fills_a_nodes_memory_or_disk_is_evicted_alone",),
+    "node/pressure/": (
+        "integration/volumes/test_disk_guard.py",
+        "e2e/cluster/test_faults.py::test_a_pod_that_fills_a_nodes_memory_or_disk_is_evicted_alone",
+    ),
     "node/runtime/": ("integration/runtime", "e2e/workloads/test_containers.py"),
     "node/runtime/images/": ("integration/agent/test_image_sharing.py",),
     "node/settings/": _POD_LIFECYCLE,

@@ -344,6 +344,7 @@ code variable-not-set: retired
 code variable-order: produced
 code volume-deleted: produced
 code volume-full: produced
+code volume-image-paused: produced
 code volume-in-use: produced
 code volume-mismatch: produced
 code volume-moving: produced
@@ -359,6 +360,7 @@ code volume-not-writable: produced
 code volume-permission: produced
 code volume-released: produced
 code volume-retained: produced
+code volume-size-exceeded: produced
 code volume-stalled: produced
 code volume-terminating: produced
 code volume-waits-for-trash: produced

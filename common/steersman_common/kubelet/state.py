@@ -98,6 +98,12 @@ class ContainerLocal(Struct):
     is_restart_pending: bool = False  # `restart_count` includes an instance that does not exist yet
     is_post_start_pending: bool = False  # the running instance's postStart hook has not succeeded
     stop: StopProgress | None = None  # set while the running instance is being stopped
+    paused: Waiting | None = None  # what the status shows while the running instance is frozen for lack of disk space
+
+    @property
+    def is_serving(self) -> bool:
+        """Whether the status shows the container as ready. `ready` keeps the probes' verdict during a pause."""
+        return self.ready and self.paused is None
 
     @property
     def succeeded(self) -> bool:

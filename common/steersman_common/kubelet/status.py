@@ -89,7 +89,7 @@ def _verdicts(pod: Pod, local: PodLocal, current_phase: str) -> dict[str, Verdic
     if current_phase == "Failed" or local.ended is not None:
         failed = (False, "PodFailed", "")
         return verdicts | {READY: failed, CONTAINERS_READY: failed}
-    unready = [name for name, state in _readiness_containers(pod, local) if state is None or not state.ready]
+    unready = [name for name, state in _readiness_containers(pod, local) if state is None or not state.is_serving]
     containers = (False, "ContainersNotReady", f"containers with unready status: [{' '.join(unready)}]")
     gates = _closed_gates(pod)
     if unready:
@@ -171,11 +171,11 @@ def _container_status(
         local = ContainerLocal(container.name, image=container.image, state=default)
     document: Document = {
         "name": container.name,
-        "state": _state(default if local.is_post_start_pending else local.state, max_message),
+        "state": _state(local.paused or (default if local.is_post_start_pending else local.state), max_message),
         "lastState": _state(local.last, max_message),
     }
     document |= {
-        "ready": local.ready,
+        "ready": local.is_serving,
         "restartCount": local.restart_count - 1 if local.is_restart_pending else local.restart_count,
         "image": namespaces.plain(local.image) if local.image_id else local.image or container.image,
         "imageID": namespaces.plain(local.image_id),

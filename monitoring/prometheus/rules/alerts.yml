@@ -1058,7 +1058,9 @@ groups:
         labels: *claim
         annotations:
           summary: "Claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} has less than 10 % of its space left"
-          description: Writes fail when the volume is full. Delete data, or raise the claim's storage request.
+          description: >-
+            A full claim's writes fail, or its containers are paused once its disk is nearly full.
+            Delete data, or raise the claim's storage request.
 
       - alert: KubePersistentVolumeInodesFillingUp
         expr: |

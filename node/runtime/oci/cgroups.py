@@ -269,6 +269,9 @@ class Cgroups:
                 for pid in (Path(directory) / "cgroup.procs").read_text().split():
                     with contextlib.suppress(ProcessLookupError):
                         os.kill(int(pid), signal.SIGKILL)
+        for directory, _, _ in os.walk(self._root / "freezer" / path.lstrip("/")):
+            with contextlib.suppress(OSError):  # with cgroup v1, a frozen process ends only when it is thawed
+                (Path(directory) / "freezer.state").write_text("THAWED")
 
     async def empty(self, path: str, seconds: float, clock: Clock) -> None:
         """Kill a cgroup's processes and remove it, retrying for up to `seconds`. Raises OSError."""

@@ -12,6 +12,7 @@ A mounted image grows at once only if the agent has CAP_SYS_RESOURCE. Otherwise 
 from __future__ import annotations
 
 import errno
+import os
 import shutil
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
@@ -86,6 +87,17 @@ class Ext4Image(FileSystemImage):
         """
         header = superblock.read(self.image)
         return header.ext4 and self.grown_size(size) <= header.limit
+
+    def unwritten(self) -> int:
+        """Compare what the files use with what the image has, and correct that in both directions.
+
+        The image also has its journal and the blocks of deleted files, which hide new data. And space that a program
+        has preallocated looks unwritten forever, although no more can be than the host's cache has to write.
+        """
+        if not self.path.is_mount():
+            return 0
+        missing = min(super().unwritten(), _cached_writes())
+        return min(max(missing, _delayed_bytes(self.path)), diskimage.unallocated(self.image))
 
     # --- mounting ---
 
@@ -192,6 +204,22 @@ class Ext4Image(FileSystemImage):
                 f"the automatic repair of {self.image} has failed. If its disk has space, keep that file, and repair a "
                 f"copy as in {MANUAL} ({error})"
             ) from None
+
+
+def _cached_writes() -> int:
+    """Return the bytes that the host's page cache has yet to write, to all disks."""
+    lines = Path("/proc/meminfo").read_text(encoding="utf-8").splitlines()
+    return sum(int(line.split()[1]) << 10 for line in lines if line.startswith(("Dirty:", "Writeback:")))
+
+
+def _delayed_bytes(mount_point: Path) -> int:
+    """Return the bytes that a mounted file system has accepted, and has not given blocks yet."""
+    device = mount_point.stat().st_dev
+    name = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}").resolve().name
+    try:
+        return int(Path("/sys/fs/ext4", name, "delayed_allocation_blocks").read_bytes()) * BLOCK
+    except FileNotFoundError:  # it was unmounted just now
+        return 0
 
 
 def _may_grow_mounted() -> bool:

@@ -18,7 +18,7 @@ class Disk:
         self.node, self.image_dir, self.pods_cgroup = node, node.root, "/pods"
         self.device = node.root.stat().st_dev
         self.taken = self.images = 0
-        self.trash = 0
+        self.trash = self.counting_s = 0
         node.assignments.synced = True
         usage = PodUsage(node.host, Host(), self)
         options = PressureSettings(**({"hard": thresholds("nodefs.available<10%")} | options))
@@ -32,8 +32,13 @@ class Disk:
             self.remove_images,
             lambda: None,
             lambda *_: self.trash,
+            lambda _device: self.measure_afresh(),
         )
         node.tasks.append(asyncio.ensure_future(manager.run()))
+
+    async def measure_afresh(self):
+        await self.node.time.sleep(self.counting_s)
+        return bool(self.counting_s)
 
     def read(self):
         filled = sum(path.stat().st_size for path in self.node.root.rglob("fill"))

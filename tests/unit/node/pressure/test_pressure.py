@@ -47,6 +47,18 @@ async def test_no_pod_is_evicted_needlessly(node, pod, cause):
     assert any(event["reason"] == "EvictionCannotReclaim" for event in node.events) == (cause != "images")
 
 
+@pytest.mark.parametrize("is_freed", [False, True])
+async def test_an_eviction_waits_until_the_claims_are_counted(node, pod, is_freed):
+    worker, disk = await writer(node, pod, "web", 4 * MI), Disk(node)
+    disk.taken, disk.counting_s = 88 * MI, 10
+    await node.time.advance(9)
+    assert not worker.stopping
+    if is_freed:
+        disk.taken = 0
+    await node.time.advance(3)
+    assert worker.stopping != is_freed
+
+
 async def test_trash_counts_as_available_space(node, pod):
     worker, disk = await writer(node, pod, "web", 4 * MI), Disk(node)
     disk.taken, disk.trash = 88 * MI, 2 * MI

@@ -53,6 +53,7 @@ from steersman_common.pods.devices import DEVICE_UNAVAILABLE
 from steersman_common.pods.envfiles import env_file
 from steersman_common.pods.references import claim_name
 from steersman_common.text.durations import human_duration
+from steersman_common.volumes.holds import WAITING_REASONS
 from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN
 
 REDUNDANT_EVENTS: Final = frozenset(("BackOff", "Failed"))  # these events repeat the container's status
@@ -119,7 +120,7 @@ class _Container:
         if self.health.reason is Reason.HEALTHY:
             return None if state.terminated else self._remark()
         if state.waiting is not None and self.health.reason in (Reason.IMAGE_PULL, Reason.CANNOT_START):
-            problem = self.not_started(state.waiting.reason, state.waiting.message)
+            problem = self._held(state.waiting.reason) or self.not_started(state.waiting.reason, state.waiting.message)
         elif state.running is not None and self.health.reason is Reason.NOT_READY:
             problem = self.not_ready()
         elif state.running is not None and self.health.reason is Reason.FAILED:
@@ -264,6 +265,11 @@ class _Container:
         )
 
     # --- containers that do not start ---
+
+    def _held(self, reason: str) -> Explanation | None:
+        """Explain a container that is paused for lack of disk space, once its claim shows why."""
+        shortage = self._full_claim() if reason in WAITING_REASONS.values() else None
+        return replace(shortage, state="is paused") if shortage is not None else None
 
     def not_started(self, reason: str, message: str) -> Explanation:
         quote = Finding(text=f"{self.title} is waiting: {reason}: {message}")

@@ -181,7 +181,7 @@ def _examine(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
     yield from podnetwork.of_pods(view, [pod], "has no working network")
     for shortage in capacity.of_claims(view, pod.namespace, claim_names(pod)):
         if not any(explanation.cause.includes(shortage.cause) for explanation in container_problems):
-            is_broken = shortage.cause.code in ("volume-not-writable", "volume-stalled")
+            is_broken = shortage.cause.code in capacity.UNWRITABLE
             yield shortage if is_broken else replace(shortage, grade=Grade.PAST, state="may run out of disk space")
     if pod.ready:
         ready_condition = pod.condition("Ready")

@@ -1,7 +1,8 @@
-"""Explains that a claim's volume is full or read-only, or that its expansion fails or waits for a pod."""
+"""Explains that a claim's volume is full, read-only or over its size, or that its expansion fails or waits for a pod."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Iterator
 from typing import Final
 
@@ -16,10 +17,13 @@ from steersman.types import Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_common.nodes.recovery import recover_command
 from steersman_common.pods.references import claim_names
+from steersman_common.volumes import holds
 from steersman_common.volumes.failover import STALLED
 from steersman_common.volumes.local import RESIZE_FAILED, SELECTED_NODE, node_of
 
 FULL_PERCENT: Final = 95  # large writes fail before a file system reports 100%
+SPARE_FACTOR: Final = 1.25  # the size that is suggested for a claim that has exceeded its own, relative to its usage
+UNWRITABLE: Final = ("volume-not-writable", "volume-stalled", "volume-size-exceeded", "volume-image-paused")  # codes
 CHECK_DISK: Final = "check the disk of the volume's node (docs/operating/recover-volumes.md)"
 
 
@@ -61,8 +65,26 @@ def of_claims(view: View, namespace: str, names: Iterable[str]) -> Iterator[Expl
     """Yield an explanation for each named claim that is full, is not writable, or waits for its expansion."""
     for name in sorted(names):
         claim = view.get(PersistentVolumeClaim, namespace, name)
-        if claim is not None and (shortage := stall(view, claim) or _not_writable(claim) or of_claim(view, claim)):
+        if claim is not None and (shortage := _obstacle(view, claim) or of_claim(view, claim)):
             yield shortage
+
+
+def _obstacle(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
+    return stall(view, claim) or hold(view, claim) or _not_writable(claim)
+
+
+def hold(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
+    """Explain a claim whose node has paused its containers, because its disk is nearly full."""
+    problem = write_failure(claim)
+    if problem is None or problem.reason not in holds.WAITING_REASONS:
+        return None
+    facts = as_clause(problem.message.rpartition(". ")[0] or problem.message)  # the last sentence is the remedy
+    if problem.reason == holds.IMAGE_PAUSED:
+        cause = Cause("volume-image-paused", "{message}", object=Ref.of(claim), message=facts)
+        return wrong("has its containers paused", cause, f"free space on that disk ({holds.MANUAL})")
+    cause = Cause("volume-size-exceeded", "{message}", object=Ref.of(claim), message=facts)
+    remedy = _how_to_expand(view, claim, holds.needed_size(problem.message) or 0)
+    return wrong("has its containers paused", cause, remedy)
 
 
 def stall(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
@@ -103,12 +125,15 @@ def used_percent(view: View, claim: PersistentVolumeClaim) -> int:
     return int(-(-usage["usedBytes"] * 100 // max(1, usage["usedBytes"] + usage["availableBytes"])))
 
 
-def _how_to_expand(view: View, claim: PersistentVolumeClaim) -> Remedy:
+def _how_to_expand(view: View, claim: PersistentVolumeClaim, needed: int = 0) -> Remedy:
+    """`needed` is the usage of a claim that has exceeded its size."""
     name = claim.spec.storage_class_name or ""
     storage_class = view.get("storage.k8s.io/v1/StorageClass", "", name)
     if not name or (storage_class is not None and not storage_class.get("allowVolumeExpansion")):
         return "delete files, or copy them to a larger claim, because this claim cannot be expanded"
-    size = quantity.render("storage", 2 * quantity.units(claim.spec.resources.requests.get("storage", 0)))
+    doubled = 2 * quantity.units(claim.spec.resources.requests.get("storage", 0))
+    unit = 1 << 30 if needed > 4 << 30 else 1 << 20
+    size = quantity.render("storage", max(doubled, math.ceil(needed * SPARE_FACTOR / unit) * unit))
     patch = f'{{"spec":{{"resources":{{"requests":{{"storage":"{size}"}}}}}}}}'
     return advise(
         "delete files, or expand the claim", "steer patch pvc {} -p {}", claim.name, patch, namespace=claim.namespace

@@ -205,6 +205,8 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         )
         # Other holds may end by themselves, or keep pods from outdated data, so releasing them is no fix.
         yield wrong("is held", cause, as_clause(next_step) if is_up_to_owner else "")
+    elif paused := capacity.hold(view, claim):
+        yield replace(paused, findings=_users(view, claim))
     elif problem is not None:
         state = "is not writable"
         cause = Cause(

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from pathlib import PurePath
 from typing import Any
 
 import pytest
 
 from control.views import kinds as views
 from steersman.types import KubeObject
-from steersman_common.volumes import local
+from steersman_common.volumes import holds, local
 from steersman_common.volumes.local import SELECTED_NODE
 from tests.unit.control.insight.why.storage import CLAIM, add_volume, with_claim, with_missing_data
 from tests.unit.control.insight.why.world import Scene, above_evidence, crashed, node, pod, texts, waiting
@@ -29,6 +30,31 @@ def test_a_full_claim_is_named_for_itself_and_for_the_pod_that_crashes() -> None
         assert '"storage":"400Mi"' in answer.remedy
     world.put(pod(ready=True, **MOUNTED))
     assert "notes is 98% full" in world.why("Pod", "web").answer
+
+
+def paused_for(reason: str, message: str, **options: Any) -> Scene:
+    condition = {"type": local.DISK_FULL, "status": "True", "reason": reason, "message": message}
+    world = with_claim(10, enforced=False, conditions=[condition], **options)
+    world.put(pod(state=waiting(holds.WAITING_REASONS[reason], message), **MOUNTED))
+    return world
+
+
+@pytest.mark.parametrize(("needed", "size"), [(201 << 20, "400Mi"), (800 << 20, "1000Mi"), (30 << 30, "38Gi")])
+def test_a_claim_that_exceeds_its_size_gets_a_size_that_covers_its_usage(needed: int, size: str) -> None:
+    message = holds.outgrown_message("notes", "200Mi", needed, "node-1", PurePath("/volumes"), inodes=False)
+    world = paused_for(holds.SIZE_EXCEEDED, message)
+    for answer in (world.why(CLAIM, "notes"), world.why("Pod", "web")):
+        assert (answer.state, answer.code) == ("wrong", "volume-size-exceeded")
+        assert f'"storage":"{size}"' in answer.remedy
+    assert "cannot be expanded" in paused_for(holds.SIZE_EXCEEDED, message, expandable=False).why("Pod", "web").remedy
+
+
+def test_a_paused_image_asks_for_disk_space() -> None:
+    world = paused_for(holds.IMAGE_PAUSED, holds.image_message("notes", "node-1", PurePath("/volumes")))
+    for answer in (world.why(CLAIM, "notes"), world.why("Pod", "web")):
+        assert (answer.state, answer.code) == ("wrong", "volume-image-paused")
+        assert "/volumes on node-1 is nearly full" in answer.cause
+        assert answer.remedy.startswith("free space")
 
 
 def test_a_full_claim_is_not_blamed_for_other_failures() -> None:
