@@ -43,9 +43,9 @@ from steersman_common.backups import snapshots
 from steersman_common.network.ipfamilies import host_port
 from steersman_storage.backup import catalog
 from steersman_storage.backup.catalog import Backup
-from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.restic import Restic
 from steersman_storage.backup.restore import Outcome, Restorer
+from steersman_storage.backup.restoreplan import RestoreOptions
 from steersman_storage.backup.selection import of_kind
 from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.volumes.transfer import Progress
@@ -294,7 +294,7 @@ def _restore_data(
         if delete_missing:
             missing = [name for name in missing if not _delete_if_off(host, client, name)]
         return client.call(
-            lambda api: Restorer(VolumeRestorer(api, backup, progress, keep_changes=True), registry).everything()
+            lambda api: Restorer(api, registry, backup, progress, RestoreOptions(keep_changes=True)).everything()
         ), missing
 
 

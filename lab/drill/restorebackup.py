@@ -19,10 +19,10 @@ from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Pod
 from steersman_cli.machine.progress import Progress
 from steersman_storage.backup import catalog, verification
-from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.create import Creator
 from steersman_storage.backup.restic import BackupError, Restic
 from steersman_storage.backup.restore import Restorer
+from steersman_storage.backup.restoreplan import RestoreOptions
 from steersman_storage.images.cluster_registry import ClusterRegistry
 
 NAME: Final = "restore-backup"
@@ -101,7 +101,7 @@ def _drill(
         backup = catalog.open_backup(restic, manifest.id)
         failures = [*manifest.failed, *verification.verify(restic, manifest.id, steps).problems]
         failures += client.call(
-            lambda api: Restorer(VolumeRestorer(api, backup, steps), registry).namespace(namespace, "")
+            lambda api: Restorer(api, registry, backup, steps, RestoreOptions()).namespace(namespace, "")
         ).failed
     restored = shell(f"cat {FILE}") if not failures and eventually(is_running) else []
     promises = judge(rows, restored, [f"{failure.what}: {failure.reason}" for failure in failures])

@@ -46,7 +46,12 @@ holders.py      the claims, volumes and trash that need backups
 deletedage.py   records for how long a backup has been kept only for deleted data
 erasure.py      deletes backups
 restore.py      restores the control plane's files, all volumes, a namespace or a claim
-claimrestore.py gives one claim its saved data
+sources.py      finds the copy for a volume or claim
+source.py       is such a copy, with its backup
+claimrestore.py gives one claim its saved data, through the next three modules
+restoreplan.py  decides how a volume gets a copy, or refuses
+newvolumes.py   decides which PersistentVolume a new claim gets
+restoreexecutor.py carries a plan out, also for a recovery
 switching.py    holds claims while they are switched to restored data together
 writer.py       creates saved objects, with their owners and field managers
 namespacecopy.py adapts saved objects for a namespace copy, which must not act on the original

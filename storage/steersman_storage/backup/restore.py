@@ -7,6 +7,9 @@ failed. The volumes of a namespace are overwritten together (`Restorer._together
 A namespace's claims come first. If one fails, no workload is created, unless a pod already uses that claim. Events,
 finished pods, the Jobs of CronJobs, and the pods and unfinished Jobs that a controller creates again are not restored.
 Finished Jobs are restored as finished.
+
+A claim that is restored under another name has none of the original's labels, annotations and owners, so the original's
+tools neither use nor delete it.
 """
 
 from __future__ import annotations
@@ -16,7 +19,6 @@ import difflib
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
-from dataclasses import replace
 from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Final
@@ -25,6 +27,7 @@ import msgspec
 
 from steersman._files import open_atomically
 from steersman._mergepatch import merge_patch
+from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Pod
@@ -47,20 +50,22 @@ from steersman_common.volumes.data import (
 )
 from steersman_common.volumes.listing import MISSING, Volume, compare, from_backup
 from steersman_storage.backup import catalog, closedcopies, images, salvagedclaims, switching
-from steersman_storage.backup.catalog import Backup, Omission, SavedVolume
-from steersman_storage.backup.claimrestore import ChangedDataError, OtherDataError, VolumeRestorer
+from steersman_storage.backup.catalog import Backup, Omission
+from steersman_storage.backup.claimrestore import ChangedDataError, ClaimRestorer, OtherDataError
 from steersman_storage.backup.namespacecopy import NamespaceCopy
 from steersman_storage.backup.newerdata import newer_data
 from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.restoreplan import RestoreOptions
 from steersman_storage.backup.salvage import Loss
 from steersman_storage.backup.selection import NO_DATA_YET, claim_key, is_opted_out, label, of_kind
+from steersman_storage.backup.source import Source
 from steersman_storage.backup.sources import CLAIM_KIND, Sources, UnsavedError, UsedCopy, claim_label, saved_claim
 from steersman_storage.backup.writer import ObjectWriter, with_warnings
 from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.volumes import datacheck, orphaned, replacement
 from steersman_storage.volumes.listing import visible_listing
 from steersman_storage.volumes.orphaned import VOLUMES, VolumeError
-from steersman_storage.volumes.transfer import DataExistsError
+from steersman_storage.volumes.transfer import DataExistsError, Progress
 
 UNSAVED_KIND: Final = re.compile(r"the \S+ of \S+")  # matches a manifest's failure to save a whole kind
 OVERWRITE_ADVICE: Final = "To replace the data, stop its pods and add --overwrite"
@@ -68,7 +73,6 @@ SECOND_CLAIM_ADVICE: Final = "Restore into a new claim with --claim and --into N
 MAX_NAMES: Final = 20  # the most names that an error message lists
 
 Target = tuple[str, str, Document]  # a saved volume's name, its label, and the PersistentVolume that gets its data
-Source = tuple[VolumeRestorer, SavedVolume]
 Step = Callable[[], Awaitable[bool]]  # restores one volume, and returns whether pods may start
 
 
@@ -125,11 +129,21 @@ def control_plane(backup: Backup, directory: Path) -> Outcome:
 class Restorer:
     """Restores into a running cluster. Its methods raise ApiError and BackupError."""
 
-    def __init__(self, volumes: VolumeRestorer, registry: ClusterRegistry) -> None:
-        self._volumes = volumes
-        self._client, self._backup, self._progress = volumes.client, volumes.backup, volumes.progress
+    def __init__(
+        self,
+        client: AsyncClient,
+        registry: ClusterRegistry,
+        backup: Backup,
+        progress: Progress,
+        options: RestoreOptions,
+    ) -> None:
+        self._client = client
         self._registry = registry
-        self._sources = Sources(volumes)
+        self._backup = backup
+        self._progress = progress
+        self._options = options
+        self._sources = Sources(client, backup, progress, options)
+        self._claims = ClaimRestorer(client, progress, options)
         self._objects = self._backup.objects
         self._outcome = Outcome(self._backup.manifest.id, copies=self._sources.used)
         self._writer = ObjectWriter(with_warnings(self._client, self._warn_about), self._progress.warn)
@@ -151,39 +165,38 @@ class Restorer:
 
     @property
     def _existing_data_advice(self) -> str:
-        return SECOND_CLAIM_ADVICE if self._volumes.salvages else OVERWRITE_ADVICE
+        return SECOND_CLAIM_ADVICE if self._options.salvage else OVERWRITE_ADVICE
 
     @asynccontextmanager
     async def _filling(self, source: Source, claim: str, *, holds_salvaged: bool = True) -> AsyncIterator[Source]:
-        """Yield a source as it is, or with `salvages` what is left of it. The block gives its data to a claim.
+        """Yield a source as it is, or in a salvage what is left of it. The block gives its data to a claim.
 
         If the claim has that data afterwards, this reports what is wrong with it.
         """
-        volumes, saved = source
-        losses: Sequence[Loss] = ()
         async with AsyncExitStack() as stack:
-            if volumes.salvages:
-                examining = salvagedclaims.examined(volumes.backup, saved, self._progress, holds_claim=holds_salvaged)
-                copy = await stack.enter_async_context(examining)
-                source, losses = (replace(volumes, salvaged=copy), copy.saved), copy.salvage.losses
+            if self._options.salvage:
+                copy = await stack.enter_async_context(
+                    salvagedclaims.examined(source.backup, source.saved, self._progress, holds_claim=holds_salvaged)
+                )
+                source = Source(source.backup, copy.saved, copy)
             try:
                 yield source
             except DataExistsError as error:
                 if not isinstance(error, OtherDataError | ChangedDataError):
-                    await self._report_flaws(saved, claim, losses)
+                    await self._report_flaws(source, claim)
                 raise
-            await self._report_flaws(saved, claim, losses)
+            await self._report_flaws(source, claim)
 
-    async def _report_flaws(self, saved: SavedVolume, key: str, losses: Sequence[Loss]) -> None:
-        if not losses and not saved.may_be_torn:
+    async def _report_flaws(self, source: Source, key: str) -> None:
+        if not source.losses and not source.saved.may_be_torn:
             return
-        subject = label(saved.name, key)
+        subject = label(source.saved.name, key)
         namespace, _, name = key.partition("/")
         claim = await or_none(self._client.get(orphaned.CLAIMS, name, namespace)) if key else None
-        if losses:
+        if source.losses:
             is_held = claim and is_held_for_lost_files(claim)
             advice = f"No pod starts on it: {held_message(namespace, name, LACKS_FILES)}" if is_held else ""
-            self._outcome.lost.append(LostFiles(subject, [loss.printable() for loss in losses], advice))
+            self._outcome.lost.append(LostFiles(subject, [loss.printable() for loss in source.losses], advice))
         if claim and is_held_for_live_copy(claim):
             self._outcome.held.append(Omission(subject, held_message(namespace, name, FROM_LIVE_COPY)))
 
@@ -235,10 +248,10 @@ class Restorer:
         An overwrite checks all targets, prepares all, holds their claims, swaps all, and only then releases the claims.
         The steps in `first` fill new claims. Their failure leaves the existing data as it is.
         """
-        volumes, subject = self._volumes, ", ".join(what for _, what, _ in targets)
-        if not volumes.overwrite or not targets:
+        subject = ", ".join(what for _, what, _ in targets)
+        if not self._options.overwrite or not targets:
             return all([await step() for step in (*first, *steps)])
-        pairs: list[tuple[SavedVolume, Document]] = []
+        pairs: list[tuple[Source, Document]] = []
 
         def needs_hold() -> bool:
             return len(pairs) + len(first) > 1
@@ -247,8 +260,9 @@ class Restorer:
             pairs.clear()
             for name, what, target in targets:
                 if source := await self._sources.of_volume(name, what):
-                    pairs.append((source[1], target))
-            await stack.enter_async_context(volumes.prepared(pairs, hold=needs_hold()))
+                    pairs.append((source, target))
+            hold_for = self._backup.manifest.id if needs_hold() else None
+            await stack.enter_async_context(self._claims.prepared(pairs, hold_for=hold_for))
 
         async with AsyncExitStack() as stack:
             try:
@@ -259,7 +273,7 @@ class Restorer:
                 self._outcome.failed.append(Omission(subject, reason))
                 return False
             if all([await step() for step in first]):
-                volumes.swap()
+                self._claims.executor.swap()
                 if all([await step() for step in steps]):
                     for _, volume in pairs:
                         await switching.release(self._client, volume)
@@ -277,12 +291,12 @@ class Restorer:
         async def fill() -> None:
             nonlocal source
             if source := await self._sources.of_volume(volume.name, subject, volume.claim):
-                async with self._filling(source, volume.claim) as (volumes, saved):
-                    node = await volumes.into_volume(saved, await self._client.get(VOLUMES, volume.name))
+                async with self._filling(source, volume.claim) as usable:
+                    node = await self._claims.into_volume(usable, await self._client.get(VOLUMES, volume.name))
                 namespace, _, name = volume.claim.partition("/")
                 claim = await datacheck.claim_of(self._client, volume.document)
                 if claim and "deletionTimestamp" not in claim["metadata"]:
-                    await datacheck.verify(self._client, namespace, name, volumes.data_id(saved))
+                    await datacheck.verify(self._client, namespace, name, source.data_id)
                 self._outcome.restored.append(f"data of {subject} on {node}")
             elif volume.status == MISSING and not volume.is_being_deleted:
                 advice = f"`{shell_command('steer volume accept-loss {}', volume.name)}` continues with an empty volume"
@@ -300,7 +314,7 @@ class Restorer:
     async def claim(self, namespace: str, name: str, into: str) -> Outcome:
         """Restore the data of one claim, into a claim that is named `into` ("name" or "namespace/name")."""
         await self._warn_of_newer_data(namespace, name)
-        self._volumes.destinations.is_single_claim = True
+        self._claims.destinations.is_single_claim = True
         self._sources.is_for_second_claim = into not in ("", name, f"{namespace}/{name}")
         return await self._sources.passing_over_damage(partial(self._claim, namespace, name, into))
 
@@ -315,7 +329,7 @@ class Restorer:
                     f"using the volume {released['spec']['volumeName']}, whose claim was deleted before the backup"
                 )
         if source is None and (source := await self._sources.of_name(key)):
-            document = saved_claim(source[0].backup, source[1])
+            document = saved_claim(source.backup, source.saved)
         if document is None or source is None:
             omissions = (*manifest.skipped, *manifest.failed)
             reason = next((f" ({entry.reason})" for entry in omissions if entry.what == label("", key)), "")
@@ -333,26 +347,25 @@ class Restorer:
             document = document | {"metadata": {"name": into_name, "namespace": into_namespace, "uid": ""}}
         is_second_claim = (into_namespace, into_name) != (namespace, name)
         # A pod that already waits for a second claim would start by itself.
-        holds_claim = self._volumes.salvages and (not is_second_claim or await self._is_used(into_namespace, into_name))
-        async with self._filling(source, f"{into_namespace}/{into_name}", holds_salvaged=holds_claim) as salvaged:
-            await self._into_claim(salvaged, document, namespace)
+        holds_claim = self._options.salvage and (not is_second_claim or await self._is_used(into_namespace, into_name))
+        async with self._filling(source, f"{into_namespace}/{into_name}", holds_salvaged=holds_claim) as usable:
+            await self._into_claim(usable, document, namespace)
         return self._outcome
 
     async def _into_claim(self, source: Source, document: Document, namespace: str) -> None:
         """Give a claim, which may not exist yet, data that was saved in a namespace."""
-        volumes, saved = source
         into_namespace, into_name = document["metadata"]["namespace"], document["metadata"]["name"]
         subject = claim_label(document)
-        await self._create_claim(document, volumes, saved)
+        await self._create_claim(document, source)
         await self._writer.finish(document, _by_uid(objects.restorable(self._objects, namespace)))
         existing = await self._bound_volume(into_namespace, into_name)
 
         async def fill() -> bool:
             try:
-                node = await volumes.into_claim(saved, into_namespace, into_name)
+                node = await self._claims.into_claim(source, into_namespace, into_name)
             except (OtherDataError, ChangedDataError) as error:
                 advice = "Restore into a new claim with --into NAME"
-                if not volumes.salvages:
+                if not self._options.salvage:
                     advice += ", or stop its pods and replace the data with --overwrite"
                 raise BackupError(f"{subject} was not restored: {error}. {advice}") from None
             except DataExistsError:
@@ -361,7 +374,7 @@ class Restorer:
                 self._outcome.restored.append(f"data of {subject} on {node}")
             return True
 
-        await self._together([(saved.name, subject, existing)] if existing else [], [fill])
+        await self._together([(source.saved.name, subject, existing)] if existing else [], [fill])
 
     async def _bound_volume(self, namespace: str, name: str) -> Document | None:
         """Return a claim's PersistentVolume, which an interrupted command may have been recreating."""
@@ -375,9 +388,9 @@ class Restorer:
         for warning in newer_data(self._backup, await visible_listing(self._client, namespace), namespace, claim):
             self._progress.warn(warning)
 
-    async def _create_claim(self, claim: Document, volumes: VolumeRestorer, saved: SavedVolume) -> None:
+    async def _create_claim(self, claim: Document, source: Source) -> None:
         if await self._writer.current(claim) is None:
-            await self._writer.create(merge_patch(claim, await volumes.reservation(saved, claim)))
+            await self._writer.create(merge_patch(claim, await self._claims.reservation(source, claim)))
 
     async def namespace(self, name: str, into: str) -> Outcome:
         """Restore a namespace's images, then its claims with their data, then its other objects."""
@@ -472,7 +485,7 @@ class Restorer:
             original = originals[claim["metadata"]["name"]]
             if volume := await self._bound_volume(*claim_key(claim).split("/")):
                 targets.append((original["spec"].get("volumeName", ""), claim_label(original), volume))
-            elif self._volumes.overwrite and await self._writer.current(claim) is None:
+            elif self._options.overwrite and await self._writer.current(claim) is None:
                 try:
                     await self._sources.of_claim(original)
                 except UnsavedError:  # report it before any claim is held
@@ -500,9 +513,9 @@ class Restorer:
     async def _fill_claim(self, claim: Document, original: Document) -> None:
         namespace, name = claim["metadata"]["namespace"], claim["metadata"]["name"]
         if source := await self._sources.of_claim(original):
-            async with self._filling(source, claim_key(claim)) as (volumes, saved):
-                await self._create_claim(claim, volumes, saved)
-                node = await volumes.into_claim(saved, namespace, name)
+            async with self._filling(source, claim_key(claim)) as usable:
+                await self._create_claim(claim, usable)
+                node = await self._claims.into_claim(usable, namespace, name)
             self._outcome.restored.append(f"data of claim {namespace}/{name} on {node}")
             return
         await self._sources.warn_of_older_data(claim_key(original))
@@ -525,7 +538,7 @@ class Restorer:
             self._progress.warn(problem)
         elif created and not was_empty:
             self._progress.warn(f"{problem}. It {f'uses the volume {awaited}' if awaited else 'starts empty'}")
-        elif not created and self._volumes.overwrite:
+        elif not created and self._options.overwrite:
             self._progress.warn(f"{problem}, so it keeps its current data")
 
     async def _restore_objects(

@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import replace
 from functools import cached_property
 from itertools import dropwhile, takewhile
 from typing import Final, TypeVar
 
 import msgspec
 
+from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman_common.backups.savedcopies import Holder, Quality, SavedCopy, newest
 from steersman_common.notfound import ignoring
@@ -25,12 +25,14 @@ from steersman_common.volumes.listing import MISSING, Volume, compare
 from steersman_storage.backup import catalog, choice, damagerecords, salvage
 from steersman_storage.backup.catalog import Backup, DamagedError, SavedVolume
 from steersman_storage.backup.choice import Choice, describe
-from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.holders import holder_of
 from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.restoreplan import RestoreOptions
 from steersman_storage.backup.savedcopies import History, copies_in, passing_over, saved_volume
 from steersman_storage.backup.selection import claim_key, label, of_kind
+from steersman_storage.backup.source import Source
 from steersman_storage.volumes.orphaned import VOLUMES
+from steersman_storage.volumes.transfer import Progress
 
 CLAIM_KIND: Final = "PersistentVolumeClaim"
 
@@ -73,15 +75,18 @@ class UsedCopy(msgspec.Struct, frozen=True):
 
 
 class Sources:
-    """The data that a restore from one backup can use. A source is a saved volume, with the restorer of its backup.
+    """The data that a restore from one backup can use.
 
     Attributes:
         used: the copies that have been chosen so far.
         is_for_second_claim: whether the data goes to other claims than the saved ones.
     """
 
-    def __init__(self, volumes: VolumeRestorer) -> None:
-        self._volumes, self._backup, self._progress = volumes, volumes.backup, volumes.progress
+    def __init__(self, client: AsyncClient, backup: Backup, progress: Progress, options: RestoreOptions) -> None:
+        self._client = client
+        self._backup = backup
+        self._progress = progress
+        self._options = options
         self._warnings: set[str] = set()
         self._damage: list[DamagedError] = []
         self.used: list[UsedCopy] = []
@@ -101,7 +106,7 @@ class Sources:
     @cached_property
     def _own_copies(self) -> list[SavedCopy]:
         """The copies in this backup. If the user has named it, or salvages, they are tried even if they are damaged."""
-        if self._volumes.salvages:
+        if self._options.salvage:
             return copies_in(self._backup)
         damaged = {(c.backup, c.volume) for c in self._history.copies if c.quality == Quality.DAMAGED}
         return [
@@ -145,7 +150,7 @@ class Sources:
 
     @property
     def _may_use_older(self) -> bool:
-        return self._backup.is_default and not self._volumes.overwrite
+        return self._backup.is_default and not self._options.overwrite
 
     def _warn(self, message: str) -> None:
         if message not in self._warnings:
@@ -164,18 +169,18 @@ class Sources:
         document = next((each for each in documents if each["metadata"]["name"] == volume), None)
         return holder_of(document) if document else Holder(claim, "", volume)
 
-    async def _use(self, chosen: Choice, copy: SavedCopy, what: str) -> tuple[VolumeRestorer, SavedVolume]:
-        volumes = self._volumes
+    async def _use(self, chosen: Choice, copy: SavedCopy, what: str) -> Source:
+        backup = self._backup
         if copy.backup != self._backup.manifest.id:
-            volumes = replace(volumes, backup=await asyncio.to_thread(self._history.open, copy.backup))
+            backup = await asyncio.to_thread(self._history.open, copy.backup)
             self._warn(f"using the older {describe(copy)}, for {what}")
         for warning in choice.warnings(chosen, copy, self._all_copies, what):
             self._warn(warning)
         if (used := UsedCopy(copy.claim, copy.volume, copy.backup, copy.time, copy.is_consistent)) not in self.used:
             self.used.append(used)
-        return volumes, saved_volume(volumes.backup, copy)
+        return Source(backup, saved_volume(backup, copy))
 
-    async def of_volume(self, volume: str, what: str, claim: str = "") -> tuple[VolumeRestorer, SavedVolume] | None:
+    async def of_volume(self, volume: str, what: str, claim: str = "") -> Source | None:
         """Find the data that a volume had when this backup was made.
 
         Returns None if the backup did not try to save the volume. Raises BackupError.
@@ -191,7 +196,7 @@ class Sources:
         problem = f"backup {manifest.id} failed to save {what} ({failure.reason})"
         return await self._of_older(chosen, what, problem)
 
-    async def _of_older(self, chosen: Choice, what: str, problem: str) -> tuple[VolumeRestorer, SavedVolume]:
+    async def _of_older(self, chosen: Choice, what: str, problem: str) -> Source:
         """Use an older backup for a volume of which this one has no intact copy. Raises UnsavedError."""
         claim = chosen.holder.claim
         if chosen.copy is not None and self._may_use_older:
@@ -208,7 +213,7 @@ class Sources:
             raise UnsavedError(f"{problem}. An older backup has other data: {self._command(chosen.other_data[0])}")
         raise UnsavedError(f"{problem}, and no older backup has its data")
 
-    async def _of_saved(self, saved: SavedVolume) -> tuple[VolumeRestorer, SavedVolume]:
+    async def _of_saved(self, saved: SavedVolume) -> Source:
         """Choose between this backup's copy of a volume and an older one. Raises BackupError."""
         what = label(saved.name, saved.claim)
         copies = await asyncio.to_thread(lambda: self._copies)
@@ -218,7 +223,7 @@ class Sources:
             problem = f"{what} is not known to descend from its copy in the latest backup, {own.backup}"
             for_volume = choice.choose(copies, holder_of(current.document))
             # The volume may have data because this restore is being repeated.
-            is_in_place = for_volume.copy is not None and not (self._volumes.overwrite or self.is_for_second_claim)
+            is_in_place = for_volume.copy is not None and not (self._options.overwrite or self.is_for_second_claim)
             if current.status == MISSING or is_in_place:
                 return await self._of_older(for_volume, what, problem)
             self._warn(f"{problem}. That copy may be from before an overwrite, or of a rehearsal")
@@ -226,13 +231,13 @@ class Sources:
             try:
                 return await self._of_older(chosen, what, f"the copy of {what} in backup {own.backup} is damaged")
             except UnsavedError as error:
-                if self._volumes.salvages:
+                if self._options.salvage:
                     raise
-                instead = " and --into NAME, instead of --overwrite" if self._volumes.overwrite else ""
+                instead = " and --into NAME, instead of --overwrite" if self._options.overwrite else ""
                 raise UnsavedError(f"{error}. {salvage.ADVICE}{instead}") from None
         if chosen.copy == own or not self._backup.is_default:
             return await self._use(chosen, own, what)
-        if self._volumes.overwrite:
+        if self._options.overwrite:
             raise BackupError(
                 f"the latest backup has a live copy of {what}, whose files may not match each other, so give the ID of "
                 f"a backup: {chosen.copy.backup}, made at {chosen.copy.time}, for the newest consistent copy, or "
@@ -242,16 +247,15 @@ class Sources:
 
     async def _diverged_volume(self, copy: SavedCopy, copies: Sequence[SavedCopy]) -> Volume | None:
         """Return the cluster's volume of a copy, if the lineages show that it does not descend from that copy."""
-        client = self._volumes.client
         with ignoring("NotFound", "Forbidden"):
-            document = await client.get(VOLUMES, copy.volume)
+            document = await self._client.get(VOLUMES, copy.volume)
             holder = holder_of(document)
             is_known = copy.versions and holder.ancestry.versions and holder.data_id == copy.data_id
             if is_known and copy not in holder.ancestors(copies):
-                return next(iter(compare([document], (await client.list("nodes")).items, {})), None)
+                return next(iter(compare([document], (await self._client.list("nodes")).items, {})), None)
         return None
 
-    async def of_name(self, claim: str) -> tuple[VolumeRestorer, SavedVolume] | None:
+    async def of_name(self, claim: str) -> Source | None:
         """Find in older backups the data of a claim that this backup did not try to save."""
         chosen = await self._choose(Holder(claim))
         if not self._may_use_older or chosen.copy is None:
@@ -269,13 +273,13 @@ class Sources:
         documents = of_kind(self._backup.objects, "PersistentVolume")
         return any(each["metadata"]["name"] == volume and not is_provisioned(each) for each in documents)
 
-    async def of_claim(self, claim: Document) -> tuple[VolumeRestorer, SavedVolume] | None:
+    async def of_claim(self, claim: Document) -> Source | None:
         volume, awaited = claim["spec"].get("volumeName"), awaited_backup(claim)
         if awaited and not self._backup.manifest.volume(volume):
             return await self._awaited(claim_key(claim), awaited)
         return await self.of_volume(volume, claim_label(claim), claim_key(claim)) if volume else None
 
-    async def _awaited(self, key: str, awaited: str) -> tuple[VolumeRestorer, SavedVolume]:
+    async def _awaited(self, key: str, awaited: str) -> Source:
         """Find the data of a claim that was itself being restored when this backup was made. Raises BackupError."""
         copies = await asyncio.to_thread(lambda: [copy for copy in self._copies if copy.claim == key])
         matches = [copy for copy in copies if copy.backup == awaited and copy.is_restorable]

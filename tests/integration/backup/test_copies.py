@@ -18,8 +18,8 @@ from steersman_common.volumes import local
 from steersman_common.volumes.lineage import LINEAGE
 from steersman_storage.backup import catalog, erasure, listing, pruning
 from steersman_storage.backup.choice import choose
-from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.restic import BackupError, Restic
+from steersman_storage.backup.restoreplan import RestoreOptions
 from steersman_storage.backup.savedcopies import History, lineage_tag
 from steersman_storage.backup.sources import Sources
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
@@ -127,9 +127,9 @@ async def test_a_restore_uses_a_live_copy_only_if_its_backup_is_named(restic: Re
     async def source(name: str, *, overwrite: bool = False) -> tuple[str, str]:
         warnings: list[str] = []
         backup = catalog.open_backup(restic, name)
-        sources = Sources(VolumeRestorer(NO_VOLUMES, backup, Mock(warn=warnings.append), overwrite=overwrite))
-        volumes, _ = await sources.of_volume("data", "claim shop/data")
-        return volumes.backup.manifest.id, "".join(warnings)
+        sources = Sources(NO_VOLUMES, backup, Mock(warn=warnings.append), RestoreOptions(overwrite=overwrite))
+        found = await sources.of_volume("data", "claim shop/data")
+        return found.backup.manifest.id, "".join(warnings)
 
     for name, used, other in (("latest", good, torn), (torn, torn, good)):
         backup, warnings = await source(name)
@@ -165,13 +165,13 @@ async def test_a_restore_passes_over_a_damaged_copy_unless_its_backup_is_named(r
     good, damaged = save(restic, 1), save(restic, 2)
 
     async def restore(name: str) -> str:
-        sources = Sources(VolumeRestorer(NO_VOLUMES, catalog.open_backup(restic, name), Mock()))
+        sources = Sources(NO_VOLUMES, catalog.open_backup(restic, name), Mock(), RestoreOptions())
 
         async def attempt() -> str:
-            volumes, saved = await sources.of_volume("data", "claim shop/data")
-            if volumes.backup.manifest.id == damaged:
-                raise catalog.DamagedError(damaged, saved.part.file, "a bad bit")
-            return volumes.backup.manifest.id
+            source = await sources.of_volume("data", "claim shop/data")
+            if source.backup.manifest.id == damaged:
+                raise catalog.DamagedError(damaged, source.saved.part.file, "a bad bit")
+            return source.backup.manifest.id
 
         return await sources.passing_over_damage(attempt)
 
@@ -191,9 +191,9 @@ async def test_a_lost_volume_is_not_restored_from_the_latest_backup_of_a_rehears
     lost["metadata"]["annotations"] |= {LINEAGE: "a", local.PROBLEM: problem}
     client = Mock(get=AsyncMock(return_value=lost), list=AsyncMock(return_value=Mock(items=[])))
     for name, expected in (("latest", own), (rehearsal, rehearsal)):
-        sources = Sources(VolumeRestorer(client, catalog.open_backup(restic, name), Mock()))
-        volumes, _ = await sources.of_volume("data", "claim shop/data")
-        assert volumes.backup.manifest.id == expected
+        sources = Sources(client, catalog.open_backup(restic, name), Mock(), RestoreOptions())
+        source = await sources.of_volume("data", "claim shop/data")
+        assert source.backup.manifest.id == expected
 
 
 def test_the_erasure_asks_the_gate_itself(restic: Restic) -> None:

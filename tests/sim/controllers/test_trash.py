@@ -21,9 +21,10 @@ from steersman_common.volumes.local import ADOPTED
 from steersman_common.volumes.trash import AGE, ERASING, PERIOD, TRASHED, TrashedVolume
 from steersman_storage import nodepages
 from steersman_storage.backup.catalog import Manifest
-from steersman_storage.backup.claimrestore import VolumeRestorer
+from steersman_storage.backup.claimrestore import ClaimRestorer
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.restore import Restorer
+from steersman_storage.backup.restoreplan import RestoreOptions
 from steersman_storage.volumes import datacheck, listing, orphaned, rehoming, removal, trash
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class
@@ -211,7 +212,7 @@ async def test_restoring_a_backup_mentions_the_trash_whatever_the_clocks_say(wor
         backup.restic.select.return_value = backup.restic.unscoped.select.return_value = []
         backup.restic.sizes.return_value = {}
         warnings: list[str] = []
-        restorer = Restorer(Mock(client=world.client, backup=backup, progress=Mock(warn=warnings.append)), Mock())
+        restorer = Restorer(world.client, Mock(), backup, Mock(warn=warnings.append), RestoreOptions())
         for restoring in (restorer.namespace("shop", ""), restorer.claim("shop", claim_name, "")):
             with pytest.raises(BackupError, match="has no"):
                 await restoring
@@ -299,11 +300,13 @@ async def test_a_claim_that_waits_for_a_backup_is_explained_when_its_name_is_nee
 async def test_a_failed_restore_says_that_it_leaves_a_pending_claim(world: Any, monkeypatch: Any) -> None:
     await world.apply(namespace("shop"))
     await await_backup(world)
-    monkeypatch.setattr(VolumeRestorer, "_create_volume", AsyncMock(side_effect=VolumeError("not mounted")))
+    monkeypatch.setattr(ClaimRestorer, "_create_volume", AsyncMock(side_effect=VolumeError("not mounted")))
     warnings: list[str] = []
-    backup = Mock(document_of=lambda _: {"spec": {"volumeMode": "Filesystem"}})
+    source = Mock(volume={"spec": {"volumeMode": "Filesystem"}})
     with pytest.raises(VolumeError, match="not mounted"):
-        await VolumeRestorer(world.client, backup, Mock(warn=warnings.append)).into_claim(Mock(), "shop", "data")
+        await ClaimRestorer(world.client, Mock(warn=warnings.append), RestoreOptions()).into_claim(
+            source, "shop", "data"
+        )
     (warning,) = warnings
     assert "the claim shop/data stays Pending" in warning
     assert "steer delete pvc data -n shop" in warning

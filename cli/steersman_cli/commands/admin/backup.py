@@ -55,10 +55,10 @@ from steersman_storage.backup import (
     verification,
 )
 from steersman_storage.backup import restore as restoring
-from steersman_storage.backup.claimrestore import VolumeRestorer
 from steersman_storage.backup.create import Creator
 from steersman_storage.backup.holders import Storage
 from steersman_storage.backup.restic import Restic
+from steersman_storage.backup.restoreplan import RestoreOptions
 from steersman_storage.backup.savedcopies import History
 from steersman_storage.backup.volumesaving import Mode
 from steersman_storage.images.cluster_registry import ClusterRegistry
@@ -372,10 +372,8 @@ def restore(
 
         async def into_cluster(client: AsyncClient) -> restoring.Outcome:
             with ClusterRegistry.of(session.registry_config()) as registry:
-                restorer = restoring.Restorer(
-                    VolumeRestorer(client, opened, progress, target, overwrite, keep_changes, salvages=salvage),
-                    registry,
-                )
+                options = RestoreOptions(target or None, overwrite, keep_changes, salvage)
+                restorer = restoring.Restorer(client, registry, opened, progress, options)
                 if claim:
                     namespace, _, name = claim.rpartition("/")
                     return await restorer.claim(namespace or session.namespace, name, into)

@@ -27,7 +27,7 @@ from steersman_common.notfound import ignoring, or_none
 from steersman_common.volumes.data import State, data_id, volume_state
 from steersman_storage.backup import switching
 from steersman_storage.backup.catalog import DamagedError
-from steersman_storage.backup.claimrestore import RESTORED_TO, VolumeRestorer
+from steersman_storage.backup.claimrestore import ClaimRestorer
 from steersman_storage.backup.noderecovery import liveness
 from steersman_storage.backup.noderecovery.datachoice import choose_data
 from steersman_storage.backup.noderecovery.plans import GroupPlan, Recovery, rounded_up_now
@@ -41,6 +41,8 @@ from steersman_storage.backup.noderecovery.survey import (
     marker_of,
 )
 from steersman_storage.backup.restic import BackupError, ResticError
+from steersman_storage.backup.restoreplan import RESTORED_TO, RestoreOptions
+from steersman_storage.backup.source import Source
 from steersman_storage.volumes import datacheck
 from steersman_storage.volumes.companions import claims_of
 from steersman_storage.volumes.orphaned import VOLUMES, VolumeError
@@ -159,14 +161,16 @@ class Executor:
                 VOLUMES, claim.volume["metadata"]["name"], {"metadata": {"annotations": annotations}}
             )
 
-    async def _unpack(self, plan: GroupPlan, stack: AsyncExitStack) -> VolumeRestorer | None:
+    async def _unpack(self, plan: GroupPlan, stack: AsyncExitStack) -> ClaimRestorer | None:
         """Unpack a group's copies on its new node. If one is damaged, choose again, which can block the plan."""
         attempts = 0
         while plan.backup is not None and not plan.problems:
-            restorer = VolumeRestorer(self._client, plan.backup, self._progress, target=plan.node, lost_node=self._node)
-            targets = [(plan.copies[claim.key], claim.volume) for claim in plan.waiting if claim.key in plan.copies]
+            restorer = ClaimRestorer(
+                self._client, self._progress, RestoreOptions(target=plan.node, lost_node=self._node)
+            )
+            targets = [(_source(plan, claim), claim.volume) for claim in plan.waiting if claim.key in plan.copies]
             try:
-                await stack.enter_async_context(restorer.prepared(targets, hold=False))
+                await stack.enter_async_context(restorer.prepared(targets))
             except DamagedError as error:
                 self._repository.pass_over(error)
                 other = await choose_data(
@@ -193,16 +197,16 @@ class Executor:
         metadata = {"uid": claim.volume["metadata"]["uid"], "annotations": {RECOVERY: _encoded(marker)}}
         await self._client.patch(VOLUMES, claim.volume["metadata"]["name"], {"metadata": metadata})
 
-    async def _switch(self, plan: GroupPlan, restorer: VolumeRestorer | None) -> None:
+    async def _switch(self, plan: GroupPlan, restorer: ClaimRestorer | None) -> None:
         """Put a group's data in place on its new node, and then point each volume to it."""
         if restorer is not None:
-            restorer.swap()
-            await restorer.swapped()
+            restorer.executor.swap()
+            await restorer.executor.swapped()
         waiting = [claim for claim in plan.waiting if not claim.is_unpinned]
         for index, claim in enumerate(waiting):
             try:
                 if restorer is not None and claim.key in plan.copies:
-                    await restorer.into_volume(plan.copies[claim.key], claim.volume)
+                    await restorer.into_volume(_source(plan, claim), claim.volume)
                 elif plan.promotion is not None and claim.key == plan.promotion.claim:
                     self._progress.begin(f"promoting the failover copy of claim {claim.key} on {plan.node}")
                     node, epoch = await self._client.get(Node, plan.node), plan.promotion.copy.epoch
@@ -226,6 +230,11 @@ class Executor:
                     return
             for claim in plan.group.claims:
                 await switching.release(self._client, claim.volume)
+
+
+def _source(plan: GroupPlan, claim: Claim) -> Source:
+    assert plan.backup is not None
+    return Source(plan.backup, plan.copies[claim.key])
 
 
 def _encoded(marker: Marker) -> str:

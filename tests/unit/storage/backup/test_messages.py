@@ -17,6 +17,7 @@ from steersman_common.volumes.listing import Listing
 from steersman_storage.backup import catalog, restore
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.restore import Restorer
+from steersman_storage.backup.restoreplan import RestoreOptions
 from steersman_storage.backup.savedcopies import Entry, History
 from steersman_storage.images import transfer
 
@@ -24,15 +25,15 @@ from steersman_storage.images import transfer
 def restorer(monkeypatch: pytest.MonkeyPatch, *times: str) -> Restorer:
     """Restores from a backup of 2026-01-02. The repository has backups at `times`, which are also their IDs."""
     saved = catalog.SavedVolume("v", "shop/data", "node-1", Mock(sha256="0"))
-    volumes = Mock(client=Mock(), overwrite=False)
+    backup = Mock()
     monkeypatch.setattr(restore, "visible_listing", AsyncMock(return_value=Listing([], {})))
     monkeypatch.setattr(restore.datacheck, "claim_and_volume", AsyncMock(return_value=(None, None)))
     monkeypatch.setattr(restore, "newer_data", Mock(return_value=[]))
-    volumes.backup.manifest = catalog.Manifest("2026-01-02", "prod", "2026-01-02", "0", volumes=[saved])
-    volumes.backup.objects = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}]
+    backup.manifest = catalog.Manifest("2026-01-02", "prod", "2026-01-02", "0", volumes=[saved])
+    backup.objects = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}]
     entries = [Entry(catalog.Summary(time, "prod", time, catalog.COMPLETE, 1, 1, ""), []) for time in times]
     monkeypatch.setattr(History, "read", lambda restic: History(restic, [], entries))
-    return Restorer(volumes, Mock())
+    return Restorer(Mock(), Mock(), backup, Mock(), RestoreOptions())
 
 
 async def test_a_wrong_name_lists_the_contents_and_only_backups_that_exist(monkeypatch: pytest.MonkeyPatch) -> None:

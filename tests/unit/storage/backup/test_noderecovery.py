@@ -17,11 +17,11 @@ from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import SWAPPING
 from steersman_common.volumes.listing import ORPHANED, Listing, Volume
 from steersman_storage.backup.catalog import Manifest, Part, SavedVolume
-from steersman_storage.backup.claimrestore import RESTORED_TO
 from steersman_storage.backup.noderecovery import description, placing, planning, sideeffects
 from steersman_storage.backup.noderecovery.repository import Repository, Sources
 from steersman_storage.backup.noderecovery.survey import RECOVERY, Objects, survey
 from steersman_storage.backup.restic import BackupError, Restic
+from steersman_storage.backup.restoreplan import RESTORED_TO
 from tests.unit.storage.backup.documents import document, node, volume
 
 MB = 10**6

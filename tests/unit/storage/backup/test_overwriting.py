@@ -8,8 +8,10 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from steersman_storage.backup import switching
-from steersman_storage.backup.claimrestore import VolumeRestorer
+from steersman_storage.backup.claimrestore import ClaimRestorer
 from steersman_storage.backup.restore import Restorer
+from steersman_storage.backup.restoreexecutor import Executor
+from steersman_storage.backup.restoreplan import RestoreOptions
 from steersman_storage.backup.sources import Sources
 from steersman_storage.volumes.orphaned import VolumeError
 
@@ -25,22 +27,23 @@ from steersman_storage.volumes.orphaned import VolumeError
     ],
 )
 async def test_claims_are_released_only_without_a_mix(monkeypatch, passing_checks, was_held, succeeds, expected):
-    log, places = [], [(Mock(), Mock()) for _ in range(passing_checks)]
+    log = []
+    checks = [*(Mock() for _ in range(passing_checks)), VolumeError("a pod has started")]
     commit = AsyncMock(side_effect=lambda: log.append("swap"))
     set_hold = AsyncMock(
         side_effect=lambda _client, _volume, backup: log.append("hold" if backup else "release") or was_held
     )
-    monkeypatch.setattr(VolumeRestorer, "_check", AsyncMock(side_effect=[*places, VolumeError("a pod has started")]))
-    monkeypatch.setattr(VolumeRestorer, "_stage", Mock(return_value=nullcontext(commit)))
-    monkeypatch.setattr(VolumeRestorer, "_has_own_copy", AsyncMock(return_value=False))
+    monkeypatch.setattr(ClaimRestorer, "_locate", AsyncMock(side_effect=checks))
+    monkeypatch.setattr(ClaimRestorer, "_take_current_data_along", AsyncMock())
+    monkeypatch.setattr(ClaimRestorer, "_plan", AsyncMock(side_effect=lambda *_: Mock()))
+    monkeypatch.setattr(Executor, "_unpacked", Mock(return_value=nullcontext(commit)))
     monkeypatch.setattr(switching, "_set_hold", set_hold)
-    volumes = VolumeRestorer(AsyncMock(over=Mock()), Mock(), Mock(), overwrite=True)
+    restorer = Restorer(AsyncMock(over=Mock()), Mock(), Mock(), Mock(), RestoreOptions(overwrite=True))
 
     async def step():
-        for swap in volumes._swaps.values():
-            await swap
+        await restorer._claims.executor.swapped()
         return succeeds
 
-    monkeypatch.setattr(Sources, "of_volume", AsyncMock(return_value=(volumes, Mock())))
-    await Restorer(volumes, Mock())._together([("volume", "claim", {"spec": {}})] * 2, [step])
+    monkeypatch.setattr(Sources, "of_volume", AsyncMock(return_value=Mock()))
+    await restorer._together([("volume", "claim", {"spec": {}})] * 2, [step])
     assert " ".join(log) == expected

@@ -6,6 +6,7 @@ from typing import Any
 from unittest.mock import Mock
 
 from steersman_common.volumes.local import JOURNAL
+from steersman_storage.backup.restoreplan import RestoreOptions
 from steersman_storage.backup.selection import select_volumes
 from steersman_storage.backup.sources import Sources
 from tests.unit.storage.backup.documents import document, node, volume
@@ -65,7 +66,8 @@ async def test_a_foreign_volume_makes_a_backup_partial_until_its_claim_is_exclud
     assert not select_volumes(objects, "another-namespace").failed
 
     backup = Mock(objects=objects, manifest=Mock(failed=failed, volume=lambda _name: None))
-    assert await Sources(Mock(backup=backup)).of_claim(claim) is None, "a restore still binds the claim to that volume"
+    sources = Sources(Mock(), backup, Mock(), RestoreOptions())
+    assert await sources.of_claim(claim) is None, "a restore still binds the claim to that volume"
 
     key, value = failed[0].reason.split()[-1].split("=")
     claim["metadata"]["annotations"] = {key: value}

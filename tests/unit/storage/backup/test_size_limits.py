@@ -3,7 +3,7 @@
 import pytest
 
 from steersman_common.volumes.local import ADOPTED, LAYOUT
-from steersman_storage.backup.claimrestore import had_no_limit
+from steersman_storage.backup.restoreplan import had_no_limit
 
 
 def volume(annotations):

@@ -10,6 +10,7 @@ import pytest
 from steersman_common.volumes.data import deletion_claim
 from steersman_storage.backup.catalog import Manifest, SavedVolume
 from steersman_storage.backup.restore import Outcome, Restorer
+from steersman_storage.backup.restoreplan import RestoreOptions
 from steersman_storage.backup.selection import select_volumes
 from tests.unit.storage.backup.documents import node, volume
 
@@ -37,10 +38,10 @@ async def restore_all(saved_claim: str, current: list[dict[str, Any]]) -> tuple[
     client.list.side_effect = lambda kind, *_: MagicMock(items=objects.get(kind, []))
     saved = being_erased() if saved_claim == CLAIM else volume("old")
     backup = Mock(manifest=manifest, objects=[], document_of=lambda _saved: saved)
-    volumes = Mock(client=client, backup=backup, overwrite=False, into_volume=AsyncMock())
-    restorer = Restorer(volumes, Mock())
+    restorer = Restorer(client, Mock(), backup, Mock(), RestoreOptions())
+    restorer._claims = AsyncMock()
     restorer._warn_of_newer_data, restorer._restore_images = AsyncMock(), Mock()
-    return await restorer.everything(), volumes.into_volume
+    return await restorer.everything(), restorer._claims.into_volume
 
 
 @pytest.mark.parametrize("current", [[being_erased()], [being_erased("gone")], []], ids=["left", "lost", "finished"])
