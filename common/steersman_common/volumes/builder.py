@@ -87,6 +87,12 @@ class Settings:
         return UNSET if self.is_replicated and self.size_mode == local.WATCHED else self.size_mode
 
 
+def needs_image(settings: Settings, claim_or_volume: Mapping[str, Any]) -> bool:
+    """Whether new data is stored in a disk image, which cannot take more than its size."""
+    is_block = claim_or_volume["spec"].get("volumeMode") == "Block"
+    return not settings.is_shared and (is_block or settings.is_replicated or settings.size_mode == local.RESERVED)
+
+
 def settings_of_class(storage_class: Mapping[str, Any]) -> Settings:
     parameters = storage_class.get("parameters") or {}
     return Settings(

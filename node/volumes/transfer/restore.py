@@ -12,6 +12,7 @@ import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -19,7 +20,6 @@ from node.host import mounts as kernel
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, inventory, layouts, provisioned, replaced, reservations, shared, staging
 from node.volumes.interface import make_directory
-from node.volumes.layouts import superblock
 from node.volumes.room import Allowance, Room
 from steersman._files import sync_directory
 from steersman_common.gate import decide
@@ -27,6 +27,8 @@ from steersman_common.gate.erasing import Overwrite
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.archives import BLOCK_FILE
 from steersman_common.volumes.room import NoRoomError
+
+UNLIMITED: Final = 1 << 50  # bytes. A quota of 0 would mark its project ID as free.
 
 
 class DataExistsError(ConfigError):
@@ -77,11 +79,11 @@ class Target:
 
 
 def _size_while_filling(layout: layouts.Layout, size: int) -> int:
-    """A full ext4 image holds a little more than its size, and its files must fit into a directory's quota.
+    """A directory's quota must not refuse the files of a full image, or of a directory that has outgrown its size.
 
     The quota is lowered to the volume's size when a pod gets the volume.
     """
-    return superblock.with_overhead(size) if isinstance(layout, layouts.Directory) else size
+    return UNLIMITED if isinstance(layout, layouts.Directory) else size
 
 
 class Restore:

@@ -58,8 +58,8 @@ def build(source: Source, claim: Document, storage_class: ClassLookup, name: str
         )
 
     capacity = volumebuilder.restored_capacity(claim, original)
-    gains_limit = settings.has_size_limit and not volumebuilder.settings_of_volume(original).has_size_limit
-    if gains_limit and (enlarged := volumebuilder.enlarged_capacity(capacity, source.saved.part.size)):
+    enlarged = volumebuilder.enlarged_capacity(capacity, source.saved.part.size)
+    if enlarged and _gains_limit(original, settings, claim):
         warnings.append(f"the claim {claim_key(claim)} gets {enlarged} instead of {capacity}, so that its data fits")
         capacity = enlarged
 
@@ -71,6 +71,15 @@ def build(source: Source, claim: Document, storage_class: ClassLookup, name: str
     if fingerprint := annotations_of(original).get(local.FINGERPRINT):
         metadata["annotations"][local.FINGERPRINT] = fingerprint
     return NewVolume(volume, warnings)
+
+
+def _gains_limit(original: Document, settings: volumebuilder.Settings, claim: Document) -> bool:
+    """Whether data gets a stricter limit than it had. A default claim may have outgrown its size, and stays as it was."""
+    if not volumebuilder.settings_of_volume(original).has_size_limit:
+        return settings.has_size_limit
+    was_directory = annotations_of(original).get(local.LAYOUT) != local.IMAGE
+    is_file_system = original["spec"]["volumeMode"] == "Filesystem"
+    return was_directory and is_file_system and volumebuilder.needs_image(settings, claim)
 
 
 def _class_problem(claim: Document, storage_class: ClassLookup) -> str | None:

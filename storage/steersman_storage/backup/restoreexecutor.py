@@ -176,7 +176,7 @@ class Executor:
             transfer.staged_import(
                 self._client,
                 plan.node.name,
-                plan.sent_volume,
+                plan.volume.document,
                 archive,
                 self._progress,
                 overwrite=plan.replaces_data,

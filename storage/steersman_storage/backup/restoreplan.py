@@ -18,15 +18,15 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from steersman import quantity
-from steersman._mergepatch import merge_patch
 from steersman.document import Document, annotations_of
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume
-from steersman_common.volumes import failover, local
+from steersman_common.volumes import builder, local
 from steersman_common.volumes.data import SWAPPING, State, data_id, is_provisioned, swapping_message, volume_state
 from steersman_common.volumes.listing import MISSING, ORPHANED, Volume, compare
 from steersman_storage.backup.destinations import Request
 from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.selection import label
 from steersman_storage.backup.source import Source
 from steersman_storage.backup.switching import MOVED_MEANWHILE
 from steersman_storage.volumes import placement
@@ -126,14 +126,6 @@ class Plan:
         """Whether an orphan at the volume's new place is kept under a new name. Nobody is there to ask in a recovery."""
         return self.route is Route.RECOVER
 
-    @property
-    def sent_volume(self) -> Document:
-        """The PersistentVolume from which the node creates the new data."""
-        volume = self.volume.document
-        if had_no_limit(self.source.volume, self.source.saved.part.size, volume):
-            return merge_patch(volume, {"metadata": {"annotations": {local.SIZE: local.WATCHED}}})
-        return volume
-
 
 def check_volume_mode(source: Source, target: Document) -> None:
     """Raise BackupError unless a claim or PersistentVolume has the saved volume's mode."""
@@ -219,7 +211,9 @@ def for_existing_volume(source: Source, volume: Volume, node: Node, facts: Facts
     # A later run may erase unused data at a marked place. So that place is not marked while another's copy is there.
     keeps_orphan = route is Route.RECOVER and orphan is not None and not is_own_copy
     erases_data = options.overwrite and not moves and not facts.has_trash
-    warning = f"the current data of {volume.name} will be erased, because its trash period is 0"
+    warnings = _size_warnings(source, volume)
+    if erases_data:
+        warnings.append(f"the current data of {volume.name} will be erased, because its trash period is 0")
     return Plan(
         source,
         volume,
@@ -230,7 +224,7 @@ def for_existing_volume(source: Source, volume: Volume, node: Node, facts: Facts
         has_trash=facts.has_trash,
         spare_bytes=source.saved.part.size if options.overwrite and not erases_data else 0,
         marks_destination=moves and not keeps_orphan,
-        warnings=[warning] if erases_data else [],
+        warnings=warnings,
     )
 
 
@@ -251,6 +245,7 @@ def for_new_volume(
         replaces_data=options.overwrite or is_awaited,
         has_trash=has_trash,
         spare_bytes=source.saved.part.size if options.overwrite else 0,
+        warnings=_size_warnings(source, volume),
     )
 
 
@@ -272,6 +267,17 @@ def _hold_time(options: RestoreOptions) -> HoldTime:
     if options.lost_node:
         return HoldTime.AFTER_SWAP
     return HoldTime.BEFORE_SWAP if options.overwrite else HoldTime.BEFORE_TRANSFER
+
+
+def _size_warnings(source: Source, volume: Volume) -> list[str]:
+    """A directory takes data that has outgrown its size, and keeps that size as its limit."""
+    settings = builder.settings_of_volume(volume.document)
+    if not settings.has_size_limit or builder.needs_image(settings, volume.document):
+        return []
+    if source.saved.part.size <= quantity.units(volume.capacity):
+        return []
+    subject = label(volume.name, volume.claim)
+    return [f"{subject} gets more data than its size of {volume.capacity}: expand it, or its writes may be refused"]
 
 
 def _has_data(volume: Volume) -> bool:
@@ -297,18 +303,3 @@ def _is_own_copy(orphan: Volume, volume: Volume, node: Node) -> bool:
     annotations = annotations_of(volume.document)
     is_marked = annotations.get(RESTORED_TO) == node.name and local.COPIED_TO not in annotations
     return is_marked and orphan.document.get("uid") == ""
-
-
-def had_no_limit(saved: Document, archive_bytes: int, target: Document) -> bool:
-    """Whether a saved directory may hold more than its size, although it lacks the annotation that allows that.
-
-    Earlier versions dropped that annotation when they adopted or cloned a volume, and the first had no limits at all.
-    """
-    annotations = annotations_of(saved)
-    if annotations.get(local.LAYOUT) == local.IMAGE or annotations_of(target).get(local.LAYOUT) == local.IMAGE:
-        return False
-    if annotations_of(target).get(local.SIZE) == local.RESERVED or failover.REPLICATED in annotations_of(target):
-        return False
-    capacity = quantity.units(str(target["spec"]["capacity"]["storage"]))
-    is_directory = saved["spec"]["volumeMode"] == "Filesystem" and local.SIZE not in annotations
-    return is_directory and (local.ADOPTED in annotations or archive_bytes > capacity)

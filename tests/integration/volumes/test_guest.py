@@ -63,6 +63,19 @@ async def test_a_full_image_becomes_a_directory_that_has_its_files_and_its_limit
     assert 14 <= fits(place / "new") <= 16
 
 
+async def test_data_that_has_outgrown_its_claim_is_restored_and_gets_its_limit(disk: Disk) -> None:
+    host = TransferHost(disk.folder)
+    outgrown, restored = host.document(1, watched=True), host.document(2)
+    rows = os.urandom(40 * MIB)
+    (host.mount(outgrown) / "rows").write_bytes(rows)
+
+    assert await host.restore(restored, await host.export(outgrown)) == ""
+    place = host.mount(restored)
+    assert (place / "rows").read_bytes() == rows
+    (place / "rows").unlink()
+    assert 14 <= fits(place / "new") <= 16
+
+
 def test_a_claim_is_a_directory_that_is_full_alone_and_grows(disk: Disk) -> None:
     use = disk.use("16Mi")
     place = disk.plugin.set_up(use)

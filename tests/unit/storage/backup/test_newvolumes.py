@@ -61,6 +61,21 @@ def test_data_without_a_limit_gets_a_volume_in_which_it_fits() -> None:
     assert "gets 2561Mi instead of 1Gi" in warning
 
 
+@pytest.mark.parametrize(
+    ("layout", "parameters", "capacity"),
+    [
+        pytest.param(local.DIRECTORY, {}, "1Gi", id="a default claim stays as it was"),
+        pytest.param(local.DIRECTORY, {"size": local.RESERVED}, "2561Mi", id="into a reserved image"),
+        pytest.param(local.DIRECTORY, {"replicated": "true"}, "2561Mi", id="into a replicated image"),
+        pytest.param(local.IMAGE, {"size": local.RESERVED}, "1Gi", id="from an image, in which it has fitted"),
+    ],
+)
+def test_data_that_has_outgrown_its_claim_enlarges_only_an_image(layout, parameters, capacity) -> None:
+    volume, _ = build(provisioned({local.LAYOUT: layout}), class_with(**parameters), size=2 << 30)
+    assert volume["spec"]["capacity"] == {"storage": capacity}
+    assert annotations_of(volume).get(local.SIZE) == parameters.get("size")
+
+
 def test_a_claim_waits_for_the_node_that_may_have_its_newer_data() -> None:
     with pytest.raises(VolumeError, match="not Ready"):
         newvolumes.request(source_of(provisioned()), claim(), class_with(), DOWN, None)

@@ -234,6 +234,18 @@ def test_a_new_volume_replaces_only_what_an_earlier_run_has_sent(options, is_awa
 
 
 @pytest.mark.parametrize(
+    ("annotations", "size", "warns"),
+    [({}, 2 << 30, True), ({}, 1 << 30, False), ({local.SIZE: "watched"}, 2 << 30, False)],
+)
+def test_a_directory_that_gets_more_than_its_size_keeps_its_limit_with_a_warning(annotations, size, warns) -> None:
+    document = provisioned({local.LAYOUT: local.DIRECTORY} | annotations)
+    planned = restoreplan.for_existing_volume(
+        source_of(document, size), target(document), NODES["a"], Facts(NODES), DEFAULTS
+    )
+    assert (planned.volume.document, "expand it" in "".join(planned.warnings)) == (document, warns)
+
+
+@pytest.mark.parametrize(
     ("annotations", "losses", "options", "expected"),
     [
         ({}, [], RestoreOptions(), ExistingData.COMPARE),
