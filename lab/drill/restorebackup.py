@@ -18,7 +18,7 @@ from steersman import Client, streams
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Pod
 from steersman_cli.machine.progress import Progress
-from steersman_storage.backup import catalog, verification
+from steersman_storage.backup import catalog, livecopies, verification
 from steersman_storage.backup.create import Creator
 from steersman_storage.backup.restic import BackupError, Restic
 from steersman_storage.backup.restore import Restorer
@@ -99,7 +99,7 @@ def _drill(
         progress(fault)
         began = CLOCK.monotonic()
         backup = catalog.open_backup(restic, manifest.id)
-        failures = [*manifest.failed, *verification.verify(restic, manifest.id, steps).problems]
+        failures = [*livecopies.defects(manifest), *verification.verify(restic, manifest.id, steps).problems]
         failures += client.call(
             lambda api: Restorer(api, registry, backup, steps, RestoreOptions()).namespace(namespace, "")
         ).failed
