@@ -209,5 +209,5 @@ def run() -> list[Figure]:
         return figures
     if PGBENCH:
         figures += [compare_classes(REPLICATED_CLIENTS), compare_classes(1), compare_reservations()]
-    figures += replicated.round_costs()
+    figures += replicated.round_costs() + replicated.disk_use()
     return figures

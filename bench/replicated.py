@@ -15,7 +15,7 @@ from typing import Final
 from bench.harness import CLOCK, Figure, at_most, timed
 from bench.volumes import new_volume
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import layouts, provisioned
+from node.volumes import diskimage, layouts, preparation, provisioned
 from node.volumes.failover import copies, snapshots
 from node.volumes.failover.protocol import Question
 from node.volumes.lineage import Stage
@@ -35,11 +35,17 @@ def volume_with_copy(size: str, *, is_reserved: bool = False) -> Iterator[tuple[
     """Provide a volume's directory, and a function that runs one round of its failover copy."""
     annotations = {failover.REPLICATED: "true"} | ({local.SIZE: local.RESERVED} if is_reserved else {})
     with new_volume(size, annotations) as volume:
-        path, document = provisioned.path_of(volume), volume.to_dict()
-        spec = document["spec"] | {"local": {"path": f"{path.parent}/other-node/{path.name}"}}
-        remote = PersistentVolume.from_dict(document | {"spec": spec})
-        copies.make_room(remote, path.parent / "other-notes", Room(lambda _: (0, 0), {}, CLOCK))
-        yield path, lambda: _update_copy(volume, remote)
+        remote = _new_copy(volume)
+        yield provisioned.path_of(volume), lambda: _update_copy(volume, remote)
+
+
+def _new_copy(volume: PersistentVolume) -> PersistentVolume:
+    """Create an empty failover copy, and return the volume as the copy's node sees it."""
+    path, document = provisioned.path_of(volume), volume.to_dict()
+    spec = document["spec"] | {"local": {"path": f"{path.parent}/other-node/{path.name}"}}
+    remote = PersistentVolume.from_dict(document | {"spec": spec})
+    copies.make_room(remote, path.parent / "other-notes", Room(lambda _: (0, 0), {}, CLOCK))
+    return remote
 
 
 def _update_copy(volume: PersistentVolume, remote: PersistentVolume) -> None:
@@ -81,6 +87,22 @@ def _round_cost(data_mib: int) -> tuple[float, float]:
             samples.append((timed(update_copy), _cpu_s() - before))
     seconds, cpu_seconds = zip(*samples, strict=True)
     return median(seconds), median(cpu_seconds)
+
+
+def disk_use() -> list[Figure]:
+    """Measure after a first small file, for which Btrfs creates a whole chunk."""
+    with new_volume("8Gi", {failover.REPLICATED: "true"}) as volume:
+        path, remote = provisioned.path_of(volume), _new_copy(volume)
+        _update_copy(volume, remote)
+        image = diskimage.image_at(path)
+        empty, copy = diskimage.allocated(image), copies.allocated(provisioned.path_of(remote))
+        (path / "data").write_bytes(os.urandom(20 * MEBIBYTE))
+        preparation.prepare(volume, path.parent / "notes", lambda _: 0)  # renews the margin
+        return [
+            at_most("replicated volume: disk space of an empty claim of 8 GiB", empty / MEBIBYTE, "MiB", 2048),
+            at_most("  its failover copy", copy / MEBIBYTE, "MiB", 100),
+            at_most("  the claim with 20 MiB of data", diskimage.allocated(image) / MEBIBYTE, "MiB", 2048),
+        ]
 
 
 def round_costs() -> list[Figure]:

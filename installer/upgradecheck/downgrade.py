@@ -299,6 +299,10 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
         storage.copies_without_room,
         "free space on these nodes. Otherwise the volumes keep working, but their failover copies get no more updates",
     ),
+    "shrunk-volumes": (
+        storage.shrunk_volumes,
+        "after the rollback, run `sudo btrfs filesystem resize max PATH` for each of these volumes on its node",
+    ),
     "replicated-classes": (_replicated_classes, "delete these classes after the rollback"),
     "incremental-backups": (
         _incremental_backups,
@@ -323,6 +327,7 @@ WARNINGS: Final = frozenset(
         "nodes-behind-nat",
         "replicated-classes",
         "sparse-copies",
+        "shrunk-volumes",
         "salvaged-claims",
         "restored-live-copies",
         "backup-retention",
@@ -350,6 +355,7 @@ SINCE: Final = {
     "replicated-volumes": failover.SINCE,
     "replicated-classes": failover.SINCE,
     "sparse-copies": "0.9.0",
+    "shrunk-volumes": "0.10.0",
     "salvaged-claims": "0.9.0",
     "restored-live-copies": "0.10.0",
     "incremental-backups": backups.INCREMENTAL_SINCE,

@@ -18,7 +18,7 @@ from steersman.client import AsyncClient
 from steersman.types import KubeObject, Namespace
 from steersman.types.storage import PersistentVolume
 from steersman_cli.compose.convert import PROJECT
-from steersman_common.volumes import failover
+from steersman_common.volumes import failover, local, margins
 from steersman_common.volumes.builder import mismatch, path_of
 from steersman_common.volumes.listing import Disks
 from steersman_common.volumes.room import mebibytes
@@ -83,6 +83,24 @@ async def _lack_of_room(client: AsyncClient, node: str, volumes: list[Persistent
                 f"disk lacks {mebibytes(lacking)} MiB for its copies"
             )
     return effects
+
+
+async def shrunk_volumes(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+    """Before a rollback, find the replicated volumes that an agent of 0.9.0 would leave resized down.
+
+    It resizes the others up, as for an expansion. It refuses that for a claim that is larger than its disk.
+    """
+    volumes = [volume for volume in await client.list(PersistentVolume) if failover.is_replicated(volume)]
+    for node in sorted({local.node_of(volume) for volume in volumes}):
+        try:
+            protections = margins.decode(await _page(client, node, margins.PAGE))
+        except ConnectionError as error:
+            yield f"{node} may have replicated volumes that are resized down: {error}"
+            continue
+        for volume in volumes:
+            found = protections.get(volume.name)
+            if found and found.is_shrunk and quantity.units(volume.spec.capacity["storage"]) > found.disk_bytes:
+                yield f"{label('pv', volume)} would stay resized down, at {path_of(volume.to_dict())} on {node}"
 
 
 async def _page(client: AsyncClient, node: str, path: str, query: str = "") -> str:

@@ -162,6 +162,7 @@ class Agent:
             "mount points": parts.record_mount_points,
             "volume snapshots": parts.failover_sender.run,
             "failover copies": parts.failover_receiver.run,
+            "volume margins": parts.margins.run,
             "orphan trimming": parts.orphan_trimmer.run,
             "volume trash": parts.trash.run,
             "volume cloning": parts.local_volumes.copy,

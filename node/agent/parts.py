@@ -78,6 +78,7 @@ from node.volumes.health import VolumeMonitor
 from node.volumes.inventory import unreadable_directories, volumes_on_disk
 from node.volumes.labdisk import LabDisk
 from node.volumes.lineage import Stage
+from node.volumes.marginkeeper import MarginKeeper
 from node.volumes.provisioned import path_of
 from node.volumes.provisioner import ProvisionedVolumes
 from node.volumes.reservations import Reservations
@@ -237,6 +238,7 @@ class Parts:
             self.sleep,
             self.control.send,
         )
+        self.margins = MarginKeeper(config.name, assignments.volumes, self.room, self.clock, self.sleep)
         self.orphan_trimmer = OrphanTrimmer(notes, self._is_orphan, self.sleep)
         self.claim_usage = ClaimUsage(assignments, self.volumes, self.events, in_thread, self.clock, self.sleep)
 
@@ -445,6 +447,7 @@ class Parts:
             stored=lambda parents: volumes_on_disk(self.volumes.notes, parents, self.trash.paths()),
             failover_copies=self.failover_receiver.on_disk,
             btrfs_obstacle=layouts.BtrfsImage.unsupported_reason,
+            margins=self.margins.report,
             hand_made=lambda: handmade.with_data(list(self.assignments.volumes.values()), self.volumes.lab.find),
             unreadable=partial(unreadable_directories, self.volumes.notes),
         )

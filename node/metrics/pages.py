@@ -70,6 +70,7 @@ class PageSources:
         unreadable: by directory, why `stored` cannot search it.
         failover_copies: the failover copies on those disks. It may wait for a disk.
         btrfs_obstacle: why the node cannot keep replicated volumes. It may run a program.
+        margins: by replicated volume, whether a full disk could lose its writes. It may wait for a disk.
         hand_made: the names of the hand-made volumes that have data on the node's disks. It may wait for a disk.
         readiness: what the agent knows about its node's health.
     """
@@ -84,6 +85,7 @@ class PageSources:
     proxy: Callable[[], Awaitable[bytes]] = _empty_page
     failover_copies: Callable[[], Sequence[object]] = lambda: ()
     btrfs_obstacle: Callable[[], str] = str
+    margins: Callable[[], Mapping[str, msgspec.Struct]] = dict
     stored: Callable[[Sequence[str]], Sequence[Mapping[str, Any]]] = lambda _parents: ()
     storage: Callable[[], Awaitable[bytes]] = _empty_page
     room: Callable[[str], Mapping[str, Any]] = lambda _disk: {}
@@ -135,6 +137,8 @@ class Pages:
                 return Response(200, JSON, msgspec.json.encode(disks))
             case "btrfs":
                 return Response(200, PLAIN, (await in_thread(sources.btrfs_obstacle)).encode())
+            case "margins":
+                return Response(200, JSON, msgspec.json.encode(await in_thread(sources.margins)))
             case "room":
                 room = await in_thread(sources.room, parse_qs(query).get("disk", [""])[0])
                 return Response(200, JSON, msgspec.json.encode(room))

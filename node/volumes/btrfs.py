@@ -10,9 +10,10 @@ doubles the space of a database's files, and a snapshot keeps whatever was overw
 share their block groups, so that neither runs out while the other has room. Files are overwritten in place unless a
 snapshot has them, as on ext4, which keeps a database's commits fast.
 
-The image is sparse unless its volume is reserved. An image that is not fully allocated is mounted with `discard=sync`,
-which returns freed blocks to the disk at each commit. `discard=async` frees nothing in mixed block groups. All mounts
-of an image share the option of the first one, until `set_discard` changes it.
+The image is sparse unless its volume is reserved. A volume's image is allocated ahead (`margins`), and its file system may
+be smaller than the image. A sparse failover copy is mounted with `discard=sync`, which returns freed blocks to the disk
+at each commit. `discard=async` frees nothing in mixed block groups. All mounts of an image share the option of the first
+one, until `set_discard` changes it.
 
 Every image has sectors of 4 KiB, whatever the host's page size. An image with larger ones, which 0.8.0 made on some
 hosts, cannot receive a stream in which files share extents.
@@ -52,6 +53,7 @@ IMAGE_FACTOR: Final = 3.25  # with a quarter for metadata
 OVERHEAD_BYTES: Final = 64 * MEBIBYTE
 MIN_RESIZE_BYTES: Final = 256 * MEBIBYTE  # the kernel refuses to resize a file system to less
 FREE_SHARE: Final = 0.2
+SNAPSHOT_BYTES: Final = 8 * MEBIBYTE  # a generous estimate of what the kernel sets aside to take one
 MAGIC, SUPERBLOCK = b"_BHRfS_M", 64 << 10
 SUBVOLUME_INODE: Final = 256
 # From linux/btrfs.h: the flags and the ID of the last transaction that changed a file, in btrfs_ioctl_get_subvol_info_args.
@@ -89,7 +91,7 @@ def image_size(size: int) -> int:
 def grown_size(image: Path, size: int) -> int:
     """Return the size that an existing image needs for a volume of `size` bytes."""
     needed = image_size(size)
-    return needed if needed <= file_system_size(image) else max(needed, MIN_RESIZE_BYTES)
+    return needed if needed <= image.stat().st_size else max(needed, MIN_RESIZE_BYTES)
 
 
 def _superblock(image: Path) -> bytes:
@@ -116,7 +118,7 @@ def has_log(image: Path) -> bool:
 
 def capacity(image: Path) -> int:
     """Return the capacity that an image was made for, in whole mebibytes."""
-    return max(1, int((file_system_size(image) - OVERHEAD_BYTES) / IMAGE_FACTOR / MEBIBYTE)) * MEBIBYTE
+    return max(1, int((image.stat().st_size - OVERHEAD_BYTES) / IMAGE_FACTOR / MEBIBYTE)) * MEBIBYTE
 
 
 def make(image: Path) -> None:
@@ -180,10 +182,20 @@ def mounts_of(device: str) -> dict[Path, list[str]]:
     return found
 
 
-def is_too_full(mount_point: Path) -> bool:
-    """Whether the application needs the space that snapshots could take."""
+def is_too_full(mount_point: Path, image: Path) -> bool:
+    """Whether the application needs the part of an image that snapshots could take."""
     usage = shutil.disk_usage(mount_point)
-    return usage.free < FREE_SHARE * usage.total
+    return usage.total - usage.free > (1 - FREE_SHARE) * image.stat().st_size
+
+
+def has_room_for_snapshot(mount_point: Path) -> bool:
+    """A file system that is resized down can be full, although its image is not."""
+    return shutil.disk_usage(mount_point).free >= SNAPSHOT_BYTES
+
+
+def exclusive_bytes(subvolume: Path) -> int:
+    """Return the bytes of a snapshot's files that no other subvolume has. This visits every file."""
+    return int(run("btrfs", "filesystem", "du", "--summarize", "--raw", str(subvolume)).splitlines()[-1].split()[1])
 
 
 def grow(mount_point: Path) -> None:

@@ -65,7 +65,7 @@ def shared_extents(file: str | Path, device: int) -> list[Extent]:
             return []
         handle = os.open(f"/proc/self/fd/{location}", os.O_RDONLY | os.O_NONBLOCK)
         stack.callback(os.close, handle)
-        return [extent for extent in _extents(handle) if extent.flags & SHARED]
+        return [extent for extent in of_file(handle) if extent.flags & SHARED]
 
 
 def unshare(file: Path, extent: Extent) -> None:
@@ -73,10 +73,13 @@ def unshare(file: Path, extent: Extent) -> None:
     stop = extent.start + extent.length
     with file.open("r+b", buffering=0) as opened:
         for start in range(extent.start, stop, UNSHARE_BYTES):
-            offset = ctypes.c_int64(start)
-            length = ctypes.c_int64(min(UNSHARE_BYTES, stop - start))
-            if _libc.fallocate(opened.fileno(), FALLOC_FL_UNSHARE_RANGE, offset, length):
-                raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), str(file))
+            fallocate(opened.fileno(), FALLOC_FL_UNSHARE_RANGE, range(start, min(start + UNSHARE_BYTES, stop)))
+
+
+def fallocate(handle: int, mode: int, part: range) -> None:
+    """Change the disk space of a part of a file. Unlike `os.posix_fallocate`, this never writes zeros instead. Raises OSError."""
+    if _libc.fallocate(handle, mode, ctypes.c_int64(part.start), ctypes.c_int64(len(part))):
+        raise OSError(ctypes.get_errno(), f"fallocate: {os.strerror(ctypes.get_errno())}")
 
 
 def shared_below(roots: Iterable[Path], device: int, skipped: Iterable[Path]) -> list[Extent]:
@@ -157,8 +160,8 @@ def bytes_by_holders(groups: Mapping[str, Sequence[Extent]]) -> Counter[frozense
     return totals
 
 
-def _extents(handle: int) -> Iterator[Extent]:
-    start = 0
+def of_file(handle: int, start: int = 0) -> Iterator[Extent]:
+    """Yield the parts of an open file that have disk space, from `start` on. Raises OSError."""
     while True:
         buffer = bytearray(HEADER.size + EXTENTS_PER_CALL * EXTENT.size)
         HEADER.pack_into(buffer, 0, start, END_OF_FILE - start, 0, EXTENTS_PER_CALL)

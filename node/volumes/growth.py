@@ -17,6 +17,7 @@ from typing import Final
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, provisioned
 from node.volumes.layouts import DiskImage, FileSystemImage, GrowthError, Layout
+from node.volumes.margins import margin
 from node.volumes.reservations import KeepFree
 from steersman import quantity
 from steersman_common.volumes.local import ACTUAL_CAPACITY
@@ -34,8 +35,11 @@ def grow(volume: PersistentVolume, keep_free: KeepFree) -> None:
             return
         layout = provisioned.layout_of(volume)
         size = provisioned.size_of(volume)
+        has_to_grow = _is_too_small(volume)
         with attempt(layout, size):
             layout.grow(size)
+        if has_to_grow:
+            margin.establish(volume, keep_free)
 
 
 def obstacle(volume: PersistentVolume, keep_free: KeepFree) -> str:

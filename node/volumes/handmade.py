@@ -16,6 +16,7 @@ from typing import Final
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import disks, inventory, layouts, pathusers, provisioned
+from node.volumes.margins import unused
 from steersman.types.core import Pod, Volume
 from steersman_common.volumes import mountpoints
 from steersman_common.volumes.local import DEFAULT_PARENT, IMAGE, SHARED_PATH, is_local
@@ -49,6 +50,7 @@ def _take_over(data: Path, user_uid: str) -> None:
             inventory.record_user(data, user_uid)
         except OSError as error:  # a full disk must not stop the pod
             log.warning("%s is kept from the trash only while a volume or a pod refers to it: %s", data, error)
+        unused.trim_if_due(data)  # nobody renews its margin, or would resize its file system up again
         if not data.is_mount() and disks.is_empty(data):
             layouts.at(data).mount()  # or the pod would get the empty mount point of an image
 

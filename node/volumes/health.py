@@ -31,6 +31,7 @@ from node.volumes import (
     shared,
 )
 from node.volumes.failover import copies, snapshots
+from node.volumes.margins import margin
 from steersman.v1 import node_pb2
 from steersman_common.kubelet.claims import nodes_of
 from steersman_common.kubelet.sources import ConfigError
@@ -106,11 +107,13 @@ def observe(
             state = VolumeState(local.DIRECTORY, capacity, "", message, reason)
             return _on_full_disk(state, volume) if not shared.is_shared(volume) and _is_full(path.parent) else state
         reservations.renew(volume, keep_free, reservation_obstacle)
+        if not path.is_mount():  # otherwise `marginkeeper` does it
+            margin.establish(volume, keep_free)
         capacity = requested if has_grown else recorded(volume).capacity or inventory.image_capacity(layout)
         state = VolumeState(local.IMAGE, capacity, "", message, reason)
         if failover.is_replicated(volume):
             state = replace(state, epoch=_epoch_of(volume))
-        if diskimage.lacks_room(layout.image):
+        if diskimage.lacks_room(layout.image) or margin.is_full(path):
             return _on_full_disk(state, volume)
         if layout.has_failed():
             message = (

@@ -31,7 +31,7 @@ SECTOR_BYTES: Final = 512  # partition tables and applications with direct I/O r
 DIRECT_IO_FILE_SYSTEMS: Final = ("ext4", "xfs")
 # From linux/loop.h.
 LOOP_CLR_FD, LOOP_SET_STATUS64, LOOP_GET_STATUS64, LOOP_SET_DIRECT_IO = 0x4C01, 0x4C04, 0x4C05, 0x4C08
-LOOP_CONFIGURE, LOOP_CTL_GET_FREE = 0x4C0A, 0x4C82
+LOOP_SET_CAPACITY, LOOP_CONFIGURE, LOOP_CTL_GET_FREE = 0x4C07, 0x4C0A, 0x4C82
 LOOP_CONFIG: Final = struct.Struct("=II52xI240x")  # loop_config: the image's descriptor, the sector size, …, flags, …
 AUTOCLEAR, DIRECT_IO = 4, 16  # loop_config flags
 LOOP_INFO: Final = struct.Struct("=QQ216x")  # loop_info64: device and inode of the image, …
@@ -67,6 +67,13 @@ def detach(image: Path) -> None:
     """Free the loop device of an image, if it has one, as soon as nobody uses it. Raises OSError."""
     for device in _open_devices(image):
         fcntl.ioctl(device, LOOP_CLR_FD)
+
+
+def follow_size(image: Path) -> None:
+    """Give an image's loop device the size that the file has now. Raises OSError."""
+    for device in _open_devices(image):
+        if device.seek(0, os.SEEK_END) < image.stat().st_size:
+            fcntl.ioctl(device, LOOP_SET_CAPACITY)
 
 
 def device_of(image: Path) -> str:

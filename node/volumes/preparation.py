@@ -1,4 +1,4 @@
-"""Makes a provisioned volume ready for a pod: creates, mounts, expands and reserves it, as far as each is necessary."""
+"""Makes a provisioned volume ready for a pod: creates, mounts, expands and allocates it, as far as each is necessary."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import growth, layouts, provisioned, reservations
 from node.volumes.interface import make_directory
+from node.volumes.margins import margin
 from node.volumes.reservations import KeepFree, ReservationObstacle
 from steersman._files import sync_directory
 from steersman_common.gate import decide
@@ -42,6 +43,7 @@ def prepare(
         place = _mount(volume, keep_free)
         growth.grow(volume, keep_free)
         reservations.reserve_for_pod(volume, keep_free, reservation_obstacle)
+        margin.establish(volume, keep_free)
         return place
 
 
@@ -59,7 +61,7 @@ def _mount(volume: PersistentVolume, keep_free: KeepFree) -> Path:
     """Mount a volume, expanded if that is possible."""
     layout = provisioned.layout_of(volume)
     size = provisioned.size_of(volume)
-    discard = not reservations.is_wanted(volume)
+    discard = not (reservations.is_wanted(volume) or isinstance(layout, layouts.BtrfsImage))
     if not growth.obstacle(volume, keep_free):
         with growth.attempt(layout, size):
             return layout.mount(size, discard=discard)

@@ -23,7 +23,7 @@ from typing import Final
 
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, extents, provisioned, trashfiles
-from node.volumes.layouts import BtrfsImage, DiskImage
+from node.volumes.layouts import DiskImage
 from node.volumes.room import Room
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.text.shell import shell_command
@@ -108,12 +108,9 @@ def renew(volume: PersistentVolume, keep_free: KeepFree, obstacle: ReservationOb
     """Give an image the space that it should have, as far as the disk can spare it.
 
     This must be repeated, because resizing and fstrim make the image sparse again, and a reflink copy shares its blocks.
-    A replicated volume is trimmed when its owner removes `size: reserved`.
     """
     try:
         layout = provisioned.layout_of(volume)
-        if isinstance(layout, BtrfsImage) and failover.REPLICATED in volume.metadata.annotations:
-            layout.follow_reservation(is_reserved=provisioned.requires_reservation(volume))
         if isinstance(layout, DiskImage) and is_wanted(volume):
             _allocate(volume, layout.image, keep_free, obstacle)
     except OSError as error:

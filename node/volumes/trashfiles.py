@@ -13,6 +13,7 @@ from pathlib import Path
 
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, extents, layouts, provisioned, shared, staging, trashclones
+from node.volumes.margins import unused
 from steersman_common.gate.erasing import UNKNOWN_USER
 from steersman_common.volumes import local
 from steersman_common.volumes.trash import TrashedVolume
@@ -43,6 +44,7 @@ def release(trashed: TrashedVolume, notes: Path) -> bool:
             return True
         disks.remember(path.parent, notes)
         layouts.unopened_at(path).release()
+        unused.trim_if_due(path)
         staging.remove(half_erased(path))
         return provisioned.has_data(volume, notes)
 

@@ -1,9 +1,7 @@
 """Returns the unused space of replicated orphans to the disk, because every failover leaves one, which may be reserved.
 
-An orphan is trimmed once, and never erased. Trimming changes no file, so the lineage stays as it is.
-
-An orphan with errors is left alone, because trimming destroys the old trees from which its files could be rescued. So is
-every orphan that is not replicated, whose file system may need a repair before it is mounted.
+An orphan is never erased. One that is not replicated is left alone, because its file system may need a repair before it
+is mounted.
 """
 
 from __future__ import annotations
@@ -15,27 +13,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-import msgspec
-
 from node.host.isolation import Sleep, in_thread
-from node.volumes import btrfs, inventory, layouts, provisioned
-from steersman._files import write_atomically
+from node.volumes import inventory, layouts, provisioned
+from node.volumes.margins import unused
 
 log = logging.getLogger(__name__)
 
 SCAN_S: Final = 60.0  # an orphan must be found twice, because a volume that moves has no PersistentVolume for a moment
-TRIMMED: Final = "trimmed"  # in an orphan's description
-
-
-def trim_orphan(path: Path) -> None:
-    """Trim a replicated volume's image, unless it has errors. The caller holds its lock. Blocks, and raises OSError."""
-    description = provisioned.read_description(path) | {"size": ""}
-    with layouts.BtrfsImage(path).all_subvolumes() as top:
-        btrfs.check_error_counts(top)
-        # First, or the volume that adopts it would wait for a reservation.
-        write_atomically(provisioned.description_of(path), msgspec.json.encode(description), durable=True)
-        btrfs.trim(top)
-    write_atomically(provisioned.description_of(path), msgspec.json.encode(description | {TRIMMED: True}), durable=True)
 
 
 class OrphanTrimmer:
@@ -69,13 +53,13 @@ class OrphanTrimmer:
             return False
         description = provisioned.read_description(path)
         is_awaited = description.get("uid") == ""  # a move or a restore has not switched its claim yet
-        return bool(description.get("replicated")) and TRIMMED not in description and not is_awaited
+        return bool(description.get("replicated")) and unused.TRIMMED not in description and not is_awaited
 
     def _trim(self, path: Path) -> None:
         try:
             with provisioned.lock_at(path):
                 if self._is_due(path) and isinstance(layouts.at(path), layouts.BtrfsImage):
-                    trim_orphan(path)
+                    unused.trim(path)
                     log.info("returned the unused space of the orphan %s to its disk", path.name)
         except OSError as error:
             log.warning("the orphan %s is not trimmed: %s", path.name, error)

@@ -28,7 +28,8 @@ from node.volumes import btrfs, diskimage, disks, inventory, layouts, provisione
 from node.volumes.failover import streams
 from node.volumes.failover.protocol import Offer
 from node.volumes.interface import make_directory
-from node.volumes.layouts import BtrfsImage
+from node.volumes.layouts.btrfsimage import BtrfsCopy, BtrfsImage
+from node.volumes.margins import margin
 from node.volumes.room import Allowance, Room
 from steersman._files import sync_directory, write_atomically
 from steersman.clock import SystemEntropy, rfc3339
@@ -51,8 +52,8 @@ def _place(path: Path) -> Path:
     return path.with_name(f".{path.name}{SUFFIX}")
 
 
-def _copy(path: Path) -> BtrfsImage:
-    return BtrfsImage(_place(path))
+def _copy(path: Path) -> BtrfsCopy:
+    return BtrfsCopy(_place(path))
 
 
 def _image(path: Path) -> Path:
@@ -125,12 +126,11 @@ def _create_or_grow(path: Path, size: int, allowance: Allowance, *, is_reserved:
     if not image.exists():
         _record_file(path).unlink(missing_ok=True)
         sync_directory(path.parent)
-        copy.create_for_copy(size)
+        copy.create(size)
     copy.extend(size)
     if is_reserved:
         allowance.reserve(image)
-    with copy.all_subvolumes() as top:
-        copy.grow_at(top, size)
+    copy.grow(size)
 
 
 def receive(
@@ -161,8 +161,8 @@ def receive_into_new_image(
     path, name = provisioned.path_of(volume), str(offer.number)
     with provisioned.lock_at(path), staging.staged(path, "new-copy", notes) as place:
         previous = _predecessor(path, offer)
-        new = BtrfsImage(place)
-        new.create_for_copy(_copy(path).capacity())
+        new = BtrfsCopy(place)
+        new.create(_copy(path).capacity())
         with new.all_subvolumes() as top:
             with streams.within_floor(volume, new.image, chunks, room) as checked_chunks:
                 streams.apply(top, name, checked_chunks)
@@ -299,6 +299,9 @@ def demote(volume: PersistentVolume, old_uid: str) -> None:
             ):
                 return
             time = rfc3339(dt.datetime.fromtimestamp((top / btrfs.HISTORY).stat().st_mtime, dt.UTC))
+            if not provisioned.requires_reservation(volume) or diskimage.unallocated(layout.image):
+                margin.give_back(layout)
+                btrfs.trim(top)
         copy = FailoverCopy(volume.name, str(path), history.epoch, history.number, time, lineage_in(description))
         _write(path, Record(copy, inventory.description_of(volume)))
         mounts.unmount(path)

@@ -79,7 +79,7 @@ class _Link:
         message = " ".join(process.stderr.read().decode(errors="replace").split())
         if process.wait() == 0:
             self.send_problem, self.failed_sends = "", 0
-        elif process.returncode > 0:
+        elif process.returncode > 0 and os.strerror(errno.EAGAIN) not in message:  # old kernels wait for a relocation
             is_long = os.strerror(errno.ENAMETOOLONG) in message
             self.send_problem = LONG_PATH if is_long else f"btrfs send failed: {stable_message(message)}"
             self.tries_whole = self.failed_sends % WHOLE_EVERY == 0
@@ -206,7 +206,7 @@ class Sender:
 def _make_room(volume: PersistentVolume, link: _Link) -> None:
     path = provisioned.path_of(volume)
     try:
-        if not (path.is_mount() and btrfs.is_too_full(path)):
+        if not (path.is_mount() and btrfs.is_too_full(path, BtrfsImage(path).image)):
             link.is_cleared = False
         elif not link.is_cleared:
             link.own_problem = snapshots.TOO_FULL

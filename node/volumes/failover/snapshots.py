@@ -23,6 +23,7 @@ TOO_FULL: Final = (
     "the volume has no room for a snapshot, because it has more data than its capacity, or too much has changed at once. "
     "Delete files, or expand the claim"
 )
+DISK_FULL: Final = "the volume has no room for a snapshot, because its disk is full. Free space on that disk"
 
 
 class DivergedError(Exception):
@@ -88,8 +89,13 @@ def next_round(volume: PersistentVolume, question: Question, stage: Callable[[],
         parent = confirmed if confirmed in existing and not question.wants_all else ""
         if parent and btrfs.is_unchanged(top, parent):
             return Round(Offer(history.epoch, question.number, lineage), parent, is_new=False)
-        if btrfs.is_too_full(top):
+        if btrfs.is_too_full(top, _image_of(volume).image):
             raise OSError(TOO_FULL)
+        if not btrfs.has_room_for_snapshot(top):
+            # No later round would free what the application has deleted. Otherwise the snapshot is worth keeping.
+            if confirmed in existing and btrfs.exclusive_bytes(top / confirmed) >= 2 * btrfs.SNAPSHOT_BYTES:
+                btrfs.delete(top, {confirmed})
+            raise OSError(DISK_FULL)
         history = btrfs.History(history.epoch, history.number + 1)
         btrfs.write_history(top, history)  # first, so that no number is used twice
         btrfs.snapshot(top / btrfs.DATA, top / str(history.number))

@@ -13,8 +13,9 @@ from pathlib import Path
 from typing import Final
 
 from node.host import mounts
-from node.volumes import btrfs, diskimage, loopdevices
+from node.volumes import btrfs, btrfschunks, diskimage, loopdevices
 from node.volumes.layouts.image import FileSystemImage, remove_mount_point
+from node.volumes.layouts.layout import GrowthError
 
 TEMPORARY_MOUNTS: Final = Path("/run")  # a mount point there needs no room on a disk
 _AGENT: Final = os.urandom(4).hex()  # tells this process from earlier ones, whose process ID may be the same
@@ -31,57 +32,32 @@ class BtrfsImage(FileSystemImage):
     def create(self, size: int) -> None:
         with diskimage.creating(self.image, btrfs.image_size(size)) as temporary:
             btrfs.make(temporary)
-            with _top_of(temporary) as top:
+            with _top_of(temporary, discard=False) as top:
                 btrfs.initialize(top)
-
-    def create_for_copy(self, size: int) -> None:
-        """Like `create`, for a failover copy, which has only the snapshots that it receives."""
-        with diskimage.creating(self.image, btrfs.image_size(size)) as temporary:
-            btrfs.make(temporary)
 
     @contextmanager
     def all_subvolumes(self) -> Iterator[Path]:
         """Mount the file system's top directory during a block."""
         self._require_room_for_replay()
-        with _top_of(self.image) as top:
+        with _top_of(self.image, discard=self._discards()) as top:
             yield top
 
     def capacity(self) -> int:
         return btrfs.capacity(self.image)
 
     def holds(self, size: int) -> bool:
-        return btrfs.file_system_size(self.image) >= btrfs.image_size(size)
+        return self.image.stat().st_size >= btrfs.image_size(size)
 
     def grown_size(self, size: int) -> int:
         return btrfs.grown_size(self.image, size)
 
     def grow(self, size: int) -> None:
+        """Extend the image. Its file system follows when the margin is renewed (`margins`)."""
         if self.path.is_mount():  # otherwise it is being repaired
-            self.grow_at(self.path, size)
-
-    def grow_at(self, mount_point: Path, size: int) -> None:
-        """Like `grow`, through any mount of the file system."""
-        if not self.holds(size):
-            with self._growing(size):
-                btrfs.grow(mount_point)
-
-    def follow_reservation(self, *, is_reserved: bool) -> None:
-        """Discard freed blocks unless the image is reserved, and trim it if it was reserved."""
-        mounted = btrfs.mounts_of(loopdevices.device_of(self.image)).values()
-        if is_reserved and not mounted:
-            return
-        if mounted:
-            discards = any("discard" in options for options in mounted)
-        else:
-            discards = bool(diskimage.unallocated(self.image))
-        if discards != is_reserved:
-            return
-        with self.all_subvolumes() as top:
             try:
-                if not is_reserved:
-                    btrfs.trim(top)  # first, so that the next agent repeats it if this one is killed
-            finally:
-                btrfs.set_discard(top, discard=not is_reserved)
+                self.extend(size)
+            except OSError as error:
+                raise GrowthError(str(error)) from None
 
     def has_failed(self) -> bool:
         if not (device := loopdevices.device_of(self.image)):
@@ -106,7 +82,12 @@ class BtrfsImage(FileSystemImage):
             self.path.mkdir(exist_ok=True)
             with loopdevices.held_device(self.image) as device:
                 btrfs.mount_data(device, self.path, discard=discard and bool(diskimage.unallocated(self.image)))
+            _prefer_small_chunks(self.path)
         self.grow(size)
+
+    def _discards(self) -> bool:
+        """Whether a mount of the top directory returns freed blocks to the disk, if it is the first mount."""
+        return False
 
     def _mount_points(self, device: str) -> Iterable[Path]:
         return btrfs.mounts_of(device)
@@ -115,12 +96,43 @@ class BtrfsImage(FileSystemImage):
         return btrfs.has_log(self.image)
 
 
+class BtrfsCopy(BtrfsImage):
+    """A failover copy, which has only the snapshots that it receives. No pod writes to it, so it needs no margin."""
+
+    def create(self, size: int) -> None:
+        with diskimage.creating(self.image, btrfs.image_size(size)) as temporary:
+            btrfs.make(temporary)
+
+    def holds(self, size: int) -> bool:
+        return btrfs.file_system_size(self.image) >= btrfs.image_size(size)
+
+    def grow(self, size: int) -> None:
+        if not self.holds(size):
+            with self.all_subvolumes() as top, self._growing(size):
+                btrfs.grow(top)
+
+    def follow_reservation(self, *, is_reserved: bool) -> None:
+        """Trim the image if its volume has given up a reservation."""
+        if not (is_reserved or diskimage.unallocated(self.image)):
+            with self.all_subvolumes() as top:
+                btrfs.trim(top)
+
+    def _discards(self) -> bool:
+        return bool(diskimage.unallocated(self.image))
+
+
+def _prefer_small_chunks(mount_point: Path) -> None:
+    with btrfschunks.opened(mount_point) as file_system:
+        file_system.prefer_small_chunks()
+
+
 @contextmanager
-def _top_of(image: Path) -> Iterator[Path]:
+def _top_of(image: Path, *, discard: bool) -> Iterator[Path]:
     top = Path(tempfile.mkdtemp(prefix=f"{_mount_prefix(image.parent)}{_AGENT}-", dir=TEMPORARY_MOUNTS))
     try:
         with loopdevices.held_device(image) as device:
-            btrfs.mount_top(device, top, discard=bool(diskimage.unallocated(image)))
+            btrfs.mount_top(device, top, discard=discard)
+        _prefer_small_chunks(top)
         yield top
     finally:
         remove_mount_point(top)

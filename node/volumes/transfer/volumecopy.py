@@ -260,7 +260,8 @@ def snapshot_place(volume: PersistentVolume) -> Iterator[Path | None]:
     with layout.all_subvolumes() as top:
         try:
             btrfs.delete(top, btrfs.subvolumes(top) & {btrfs.BACKUP})
-            is_possible = not (btrfs.has_nested_subvolume(top) or btrfs.is_too_full(top))
+            has_room = btrfs.has_room_for_snapshot(top) and not btrfs.is_too_full(top, layout.image)
+            is_possible = has_room and not btrfs.has_nested_subvolume(top)
             yield top / btrfs.BACKUP if is_possible else None
         finally:
             btrfs.delete(top, btrfs.subvolumes(top) & {btrfs.BACKUP})

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
+from node.volumes.margins.planning import MARGIN
 from steersman.document import Document, annotations_of
 from steersman_common.volumes import local
 from tests.e2e.datahistories import btrfsimages, classes, contents
@@ -72,7 +73,7 @@ class Copy(NamedTuple):
             return "lacks the policy Retain"
         if self.storage_class in classes.WITH_FAILOVER and not self.is_btrfs:
             return "has no Btrfs, so it can have no failover copy"
-        if self.storage_class == classes.REPLICATED and not self.is_sparse:
+        if self.storage_class == classes.REPLICATED and not self.is_sparse and self.size > MARGIN:
             return "has reserved its space"
         if self.storage_class == classes.RESERVED and self.is_sparse:
             return "has not reserved its space"

@@ -33,7 +33,7 @@ CLAIMS = {"old": "node-1", "new-1": "node-1", "new-2": "node-2"}
 def create(lab: Lab, name: str) -> None:
     """Create a replicated claim, and a pod of the same name that mounts it at /data."""
     spec = {"accessModes": ["ReadWriteOnce"], "storageClassName": failover.CLASS}
-    spec["resources"] = {"requests": {"storage": "16Mi"}}
+    spec["resources"] = {"requests": {"storage": "512Mi"}}  # a smaller image would be all margin
     lab.apply({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec})
     mounts = [{"name": "data", "mountPath": "/data"}]
     host = {"key": HOSTNAME, "operator": "In", "values": [CLAIMS[name]]}

@@ -49,7 +49,7 @@ class Side:
         return PersistentVolume.from_dict({"metadata": metadata, "spec": spec})
 
     def mount(self, uid: str = "first", size: str = "16Mi") -> Path:
-        path = preparation.prepare(self.volume(uid, size), self.notes)
+        path = preparation.prepare(self.volume(uid, size), self.notes, lambda _: 0)
         inventory.describe(self.volume(uid, size), self.notes)
         return path
 

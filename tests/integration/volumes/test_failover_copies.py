@@ -206,7 +206,7 @@ def test_a_volume_can_be_rewritten_whole_beside_its_snapshot(disk: Disk) -> None
         with (source.path / "rows").open("r+b") as file:
             file.write(bytes([value]) * 128 * MIB)
             os.fsync(file.fileno())
-        if btrfs.is_too_full(source.path):  # as the sender does
+        if btrfs.is_too_full(source.path, source.image):  # as the sender does
             snapshots.delete_all(source.volume())
             run("btrfs", "subvolume", "sync", str(source.path))
         run_round(source, keeper, "128Mi")
@@ -256,7 +256,7 @@ def test_a_full_database_with_scattered_writes_keeps_its_snapshots(disk: Disk) -
                 os.pwrite(file.fileno(), b"x" * (60 << 10), offset)
             os.fsync(file.fileno())
     run_round(source, keeper, "400Mi")
-    assert not btrfs.is_too_full(source.path)
+    assert not btrfs.is_too_full(source.path, source.image)
 
 
 def test_a_whole_snapshot_that_does_not_fit_beside_the_old_one_gets_a_larger_image(pair: tuple[Side, Side]) -> None:

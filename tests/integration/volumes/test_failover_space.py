@@ -23,11 +23,11 @@ from steersman_common.volumes.listing import lineage_in
 from steersman_common.volumes.room import NoRoomError
 from tests.integration.volumes.conftest import MIB, Disk, fill, free
 from tests.integration.volumes.failoverhosts import TIME, Side, needs_btrfs, next_stream, run_round
-from tests.support.patience import wait_until
 
 pytestmark = needs_btrfs
 
 EMPTY_BYTES = 16 * MIB  # an upper bound for an image with hardly any data
+MARGIN_BYTES = 1300 * MIB  # the same with a margin
 
 
 def pair(disk: Disk, *, is_reserved: bool = False, size: str = "16Mi") -> tuple[Side, Side]:
@@ -54,24 +54,18 @@ def write_and_delete(source: Side, keeper: Side) -> None:
     snapshots.delete_all(source.volume())
 
 
-def has_shrunk(source: Side) -> bool:
-    btrfs.sync(source.path)
-    return diskimage.allocated(source.image) < EMPTY_BYTES
-
-
 @pytest.mark.parametrize("size", ["16Mi", "8Gi"])
-def test_an_empty_volume_and_its_copy_take_almost_no_space(disk: Disk, size: str) -> None:
+def test_an_empty_volume_takes_its_margin_and_its_copy_almost_no_space(disk: Disk, size: str) -> None:
     source, keeper = pair(disk, size=size)
     health.observe(source.volume(size=size), source.notes, lambda _: 0)
-    assert diskimage.allocated(source.image) < EMPTY_BYTES
+    assert diskimage.allocated(source.image) < MARGIN_BYTES
     assert diskimage.allocated(keeper.copy_image) < EMPTY_BYTES
 
 
-def test_deleted_files_free_their_space_on_both_nodes(disk: Disk) -> None:
+def test_deleted_files_free_their_space_in_the_copy(disk: Disk) -> None:
     source, keeper = pair(disk)
     write_and_delete(source, keeper)
     assert diskimage.allocated(keeper.copy_image) < EMPTY_BYTES, "an idle volume gets no further round"
-    wait_until(lambda: has_shrunk(source), "the volume's image shrinks")
 
 
 def test_a_reserved_volume_and_its_copy_stay_reserved(disk: Disk) -> None:
@@ -84,16 +78,31 @@ def test_a_reserved_volume_and_its_copy_stay_reserved(disk: Disk) -> None:
 
 @pytest.mark.parametrize("is_mounted", [True, False])
 def test_the_owner_gives_up_a_reservation(disk: Disk, is_mounted: bool) -> None:
-    source, keeper = pair(disk, is_reserved=True)
-    if not is_mounted:
-        mounts.unmount(source.path)
+    source, keeper = pair(disk, is_reserved=True, size="512Mi")
     source.is_reserved = keeper.is_reserved = False
-    health.observe(source.volume(), source.notes, lambda _: 0)
+    if is_mounted:
+        source.mount(size="512Mi")
+    else:
+        mounts.unmount(source.path)
+        health.observe(source.volume(size="512Mi"), source.notes, lambda _: 0)
     run_round(source, keeper)
-    assert max(map(diskimage.allocated, (source.image, keeper.copy_image))) < EMPTY_BYTES
+    assert diskimage.allocated(source.image) < MARGIN_BYTES
+    assert diskimage.allocated(keeper.copy_image) < EMPTY_BYTES
     assert (source.mount() / "rows").read_bytes() == keeper.copied_rows() == b"rows"
-    write_and_delete(source, keeper)
-    wait_until(lambda: has_shrunk(source), "deleted files free their space from then on")
+
+
+def test_a_promoted_copy_gets_a_margin_before_its_pod_and_the_demoted_volume_gives_one_back(disk: Disk) -> None:
+    source, keeper = pair(disk, size="8Gi")
+    epoch = copies.read(keeper.path).copy.epoch
+    keeper.promote("second", epoch, moved_from="a/first")
+    keeper.mount("second", "8Gi")
+    assert diskimage.allocated(keeper.image) > 1024 * MIB
+    preparation.prepare(source.volume(size="8Gi"), source.notes, lambda parent: free(parent) + 512 * MIB)
+    assert btrfs.file_system_size(source.image) < 1024 * MIB
+    copies.demote(source.volume("second", annotations={failover.EPOCH: epoch}), "first")
+    assert diskimage.allocated(source.copy_image) < EMPTY_BYTES
+    assert btrfs.file_system_size(source.copy_image) == btrfs.image_size(8 << 30)
+    assert source.copied_rows() == b"rows"
 
 
 def test_a_copy_stops_above_the_eviction_threshold_and_continues_when_there_is_room(disk: Disk) -> None:

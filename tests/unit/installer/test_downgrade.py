@@ -375,3 +375,22 @@ async def test_a_rollback_names_the_copies_that_version_0_8_0_cannot_reserve(
     report = await downgrade.examine(client, ["sparse-copies"], [])
     assert [text.split()[4] for finding in report.findings for text in finding.objects] == expected
     assert not report.errors
+
+
+async def test_a_rollback_names_the_volumes_that_version_0_9_0_leaves_resized_down(monkeypatch):
+    page = {
+        "small-disk": {"isShrunk": True, "diskBytes": 1 << 29},
+        "large-disk": {"isShrunk": True, "diskBytes": 1 << 31},
+        "whole": {"isShrunk": False, "diskBytes": 1 << 29},
+    }
+    monkeypatch.setattr("steersman_storage.nodepages.read", AsyncMock(return_value=(200, json.dumps(page))))
+    annotations = {local.PROVISIONED_BY: local.PROVISIONER, failover.REPLICATED: "true", local.SELECTED_NODE: "n"}
+    spec = {"capacity": {"storage": "1Gi"}, "local": {"path": "/volumes/a"}}
+    client = AsyncMock()
+    client.list.return_value = [
+        PersistentVolume.from_dict({"metadata": {"name": name, "annotations": annotations}, "spec": spec})
+        for name in page
+    ]
+    assert "shrunk-volumes" in downgrade.lost_features(VERSION, "0.9.0")
+    (finding,) = (await downgrade.examine(client, ["shrunk-volumes"], [])).findings
+    assert finding.objects == ["pv/small-disk would stay resized down, at /volumes/a on n"]
