@@ -120,7 +120,7 @@ for directory in "$data"/control "$data"/control.before-* "$data"/node "$volumes
     echo "$directory was not deleted, because something is mounted in it: unmount that, and try again" >&2
     exit 1
   fi
-  find "$directory/" -xdev -mindepth 1 -delete
+  find "$directory/" -mindepth 1 -delete  # not -xdev, which would skip the Btrfs subvolumes that a pod has made
   rmdir "$directory" 2>/dev/null || true
 done
 rm -rf "$etc/pki" "$etc/node" /run/steersman-installer/restart-* /run/steersman-installer/backup

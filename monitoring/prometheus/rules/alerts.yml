@@ -1075,7 +1075,7 @@ groups:
         labels: *claim
         annotations:
           summary: "Claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} has less than 10 % of its inodes left"
-          description: No file can be created without a free inode. Delete files, or raise the claim's storage request.
+          description: No file can be created without a free inode. Delete files on the claim's disk, or expand a reserved claim.
 
       # The series starts when the copy is missing or a minute old. A burst of writes may take two minutes to send,
       # and the series counts for another minute after its end.
