@@ -74,4 +74,8 @@ def kill_move(user: History) -> None:
     hosts.make_room(user)
     if user.is_calm():
         (name,) = user.least_tried("killed move", list(MOVES))
-        kill_and_repeat(user, MOVES[name], user.random.randint(1, volumes.MOVE_STEPS))
+        kill_and_repeat(
+            user,
+            MOVES[name],
+            user.random.randint(1, volumes.MOVE_STEPS if MOVES[name].changes_node else volumes.CONVERSION_STEPS),
+        )

@@ -13,6 +13,7 @@ from tests.e2e.datahistories.steps import claims
 
 MAY_BE_NEWEST = re.compile(r"newest|only copy")
 MOVE_STEPS = 52  # at which a move to another node can be killed
+CONVERSION_STEPS = 19  # the same for a move within a node
 UNCLAIMED = (TRASHED, ORPHANED, "Released", "Available")
 
 
@@ -115,7 +116,8 @@ def move(user: History) -> None:
         may_fail |= volume.is_hand_made or volume.node == STORAGE_HOST
         give_up_leftovers(user, key)
         target = f" --to {volume.node}" if volume.is_old_image and user.chance(0.6) else ""
-        result = user.steer(f"volume move {key}{target}", {key: user.model.contents(key)}, writes=MOVE_STEPS)
+        steps = CONVERSION_STEPS if target else MOVE_STEPS
+        result = user.steer(f"volume move {key}{target}", {key: user.model.contents(key)}, writes=steps)
         user.model.require(result.status <= 0 or may_fail, "an unused volume cannot be moved")
 
 
