@@ -156,7 +156,7 @@ CASES: dict[str, Case] = {
         15,
     ),
     "SteersmanNoBackup": Case(
-        {"steersman_backup_last_success_timestamp_seconds": "0x99"},
+        {"steersman_backup_last_success_timestamp_seconds": "0x99", "steersman_in_lab": "1x99"},
         {"steersman_backup_last_success_timestamp_seconds": "1x99"},
         15,
     ),
