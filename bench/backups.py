@@ -2,7 +2,7 @@
 
 CPU time is that of `steer`, the member and the agent, with every program that they start. It includes their idle work.
 Both repositories are directories with the same key, so each start of restic costs the same. The files are random.
-The pause is the longest that a program waits for one write to the volume, when it writes every 10 ms.
+The pause is the longest time between two writes of the pod, which writes the time to its volume every 10 ms.
 """
 
 from __future__ import annotations
@@ -12,11 +12,11 @@ import os
 import shutil
 import subprocess
 import tempfile
-import threading
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from itertools import pairwise
 from pathlib import Path
 from random import Random
 from typing import Final, NamedTuple
@@ -37,6 +37,14 @@ FILES_PER_DIRECTORY: Final = 200
 POLL_S: Final = 0.01
 NODE: Final = "node-1"
 NAMESPACE: Final = "photos"
+# If the volume has a file `database`, each round also changes two of its pages.
+APPLICATION: Final = """
+cd /data
+while sleep 0.01; do
+  read now _ </proc/uptime; echo $now >>heartbeat
+  [ -e database ] && for page in 0 $RANDOM; do echo $now | dd of=database bs=4096 seek=$page conv=notrunc 2>/dev/null; done
+done
+"""
 FIRST, UNCHANGED, CHANGED, RESTORE = "first backup", "unchanged volume", "1 % changed", "restore"
 
 
@@ -107,64 +115,45 @@ def _tree_cpu_s(pid: int) -> float:
     return total
 
 
-@contextmanager
-def _timed_writes(path: Path) -> Iterator[list[float]]:
-    """Yield a list that gets the seconds of each write."""
-    waits, stop = list[float](), threading.Event()
-
-    def write() -> None:
-        with path.open("wb", buffering=0) as file:
-            while not stop.wait(POLL_S):
-                begun = CLOCK.monotonic()
-                os.pwrite(file.fileno(), b"x", 0)
-                waits.append(CLOCK.monotonic() - begun)
-
-    thread = threading.Thread(target=write)
-    thread.start()
-    try:
-        yield waits
-    finally:
-        stop.set()
-        thread.join()
-
-
-class _Cluster:
+class Cluster:
     """A lab with one pod, whose volume is at `volume`."""
 
-    def __init__(self, topology: Topology, count: int, environment: dict[str, str]) -> None:
+    def __init__(self, topology: Topology, size: int, environment: dict[str, str]) -> None:
         self._topology = topology
         self._environment = client_environment(topology) | environment
         self._agent = hosts.services(topology, topology.host(NODE))["node"]
         self._member = hosts.services(topology, topology.controls[0])["control"]
-        for image in json.loads(self._steer("image", "list", "-o", "json"))["images"]:
+        for image in json.loads(self.steer("image", "list", "-o", "json"))["images"]:
             if "busybox" not in image["name"]:  # every backup reads all images
-                self._steer("image", "remove", f"{image['name']}:{image['tag']}")
-        self._start_pod(count * FILE_BYTES * 5 // 4)
-        (stored,) = json.loads(self._steer("get", "persistentvolumes", "-o", "json"))["items"]
+                self.steer("image", "remove", f"{image['name']}:{image['tag']}")
+        self._start_pod(size)
+        (stored,) = json.loads(self.steer("get", "persistentvolumes", "-o", "json"))["items"]
         self.volume = Path(f"/proc/{self._agent}/root{stored['spec']['local']['path']}")
 
-    def _steer(self, *arguments: str, stdin: str = "") -> str:
+    def steer(self, *arguments: str, stdin: str = "") -> str:
         return subprocess.check_output([STEER, *arguments], input=stdin, env=self._environment, text=True)
 
     def _start_pod(self, size: int) -> None:
         container = {
             "name": "app",
             "image": BUSYBOX,
-            "command": ["sleep", "99999"],
+            "command": ["sh", "-c", APPLICATION],
+            "livenessProbe": {"exec": {"command": ["true"]}, "periodSeconds": 1, "failureThreshold": 1},
             "volumeMounts": [{"name": "data", "mountPath": "/data"}],
         }
         specs = {
             "PersistentVolumeClaim": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}},
             "Pod": {
+                "terminationGracePeriodSeconds": 1,
                 "containers": [container],
                 "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "app"}}],
             },
         }
-        self._steer("create", "namespace", NAMESPACE)
+        self.steer("create", "namespace", NAMESPACE)
         for kind, spec in specs.items():
             document = {"apiVersion": "v1", "kind": kind, "metadata": {"name": "app"}, "spec": spec}
-            self._steer("apply", "-n", NAMESPACE, "-f", "-", stdin=json.dumps(document))
-        self._steer("wait", "pod/app", "-n", NAMESPACE, "--for=condition=Ready", "--timeout=5m")
+            self.steer("apply", "-n", NAMESPACE, "-f", "-", stdin=json.dumps(document))
+        self.steer("wait", "pod/app", "-n", NAMESPACE, "--for=condition=Ready", "--timeout=5m")
 
     def _sent_mb(self) -> float:
         return int(on_host(self._topology, NODE, "grep eth0: /proc/net/dev").split()[9]) / 1e6
@@ -172,11 +161,21 @@ class _Cluster:
     def _servers_cpu_s(self) -> float:
         return _tree_cpu_s(self._agent) + _tree_cpu_s(self._member)
 
+    @contextmanager
+    def timed_writes(self) -> Iterator[list[float]]:
+        """Yield a list that gets the seconds between the pod's writes when the block ends."""
+        heartbeat, waits = self.volume / "heartbeat", list[float]()
+        earlier = len(heartbeat.read_text().split())
+        yield waits
+        time.sleep(10 * POLL_S)
+        times = map(float, heartbeat.read_text().split()[max(0, earlier - 1) :])
+        waits += [after - before for before, after in pairwise(times)]
+
     def measure(self, *arguments: str) -> Cost:
         Path(f"/proc/{self._agent}/clear_refs").write_text("5")  # resets the peak memory
         sent_mb = self._sent_mb()
         cpu_s = self._servers_cpu_s()
-        with _timed_writes(self.volume / "heartbeat") as waits:
+        with self.timed_writes() as waits:
             cost = _measure([STEER, "backup", *arguments], self._environment)
         return cost._replace(
             cpu_s=cost.cpu_s + self._servers_cpu_s() - cpu_s,
@@ -210,8 +209,9 @@ def _daily_download(directory: Path, old_packs: dict[str, int]) -> Figure:
     return Figure("a daily run downloads", downloads.total() / 1e6, "MB", "new data and a twentieth", expected / 1e6)
 
 
-def measure(count: int) -> tuple[dict[str, Cost], list[Figure]]:
-    """Return our costs with so many files, and their rows."""
+@contextmanager
+def new_repository() -> Iterator[tuple[Path, dict[str, str]]]:
+    """Yield a temporary directory with a repository, and restic's variables."""
     with tempfile.TemporaryDirectory(prefix="steersman-bench-", dir="/var/tmp") as name:
         directory = Path(name)
         (directory / "password").write_text("only a benchmark")
@@ -221,9 +221,15 @@ def measure(count: int) -> tuple[dict[str, Cost], list[Figure]]:
             "RESTIC_CACHE_DIR": f"{name}/cache",
         }
         _measure(["restic", "init"], os.environ | environment)
+        yield directory, environment
+
+
+def measure(count: int) -> tuple[dict[str, Cost], list[Figure]]:
+    """Return our costs with so many files, and their rows."""
+    with new_repository() as (directory, environment):
         plain = _plain_restic(count, directory / "plain", os.environ | environment)
         with running_lab(1, 1) as topology:
-            cluster = _Cluster(topology, count, environment)
+            cluster = Cluster(topology, count * FILE_BYTES * 5 // 4, environment)
             _write_files(cluster.volume, range(count), seed=1)
             ours = {step: cluster.measure("create") for step in (FIRST, UNCHANGED)}
             old_packs = _packs(directory / "repository")
