@@ -1,8 +1,9 @@
 """Clones volumes on this host (a claim's `dataSource`).
 
 A clone is from one moment. To get that, the source's own file system is frozen, or else its pods are paused. An image is
-copied in that time. Files are copied beforehand, and only the last changes in that time (`mirror`). Pods on other nodes
-and programs on the host cannot be paused.
+copied in that time. Files are copied beforehand, and only the last changes in that time (`mirror`). Programs on the host
+cannot be paused, and neither can the pods of a shared source, for whose end the controller waits. If either writes during
+the copy, it is discarded.
 
 If the source or the clone is reserved, they share no blocks (`filecopy`).
 
@@ -15,10 +16,9 @@ A clone gets only free space (`room`), and appears when it is complete and synce
 from __future__ import annotations
 
 import errno
-import logging
 import os
 from collections.abc import Iterable, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -46,9 +46,11 @@ from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import COPY_OF, is_local
 from steersman_common.volumes.room import NoRoomError
 
-log = logging.getLogger(__name__)
-
 NO_LIMIT_BYTES: Final = 1 << 50
+
+
+class TornError(OSError):
+    """Something that could not be paused has changed the source during the copy."""
 
 
 def is_clone(volume: PersistentVolume) -> bool:
@@ -63,7 +65,7 @@ def create(
     volumes: Iterable[PersistentVolume] = (),
     pod_cgroups: CgroupsOf = lambda _volume: (),
 ) -> None:
-    """Create a clone, unless it already exists. `volumes` are the node's. Raises ConfigError, NoRoomError, OSError."""
+    """Create a clone, unless it already exists. `volumes` are the node's. Raises ConfigError, OSError."""
     original, path = Path(volume.metadata.annotations[COPY_OF]), provisioned.path_of(volume)
     # The source's lock keeps it from being deleted during the copy.
     with provisioned.lock_at(original), freezing.about_to_freeze(original), provisioned.volume_lock(volume):
@@ -108,8 +110,6 @@ class _Source:
         cgroups = {cgroup for volume in self.volumes for cgroup in self.pod_cgroups(volume)}
         if isinstance(self.layout, layouts.FileSystemImage):
             return freezing.frozen([self.layout.path], self.notes, waiting=cgroups)
-        if any(map(shared.is_shared, self.volumes)):
-            return nullcontext()  # pods on other nodes would write anyway
         return freezing.frozen([], self.notes, pausing=cgroups)
 
 
@@ -190,7 +190,7 @@ def _clone_files(volume: PersistentVolume, source: _Source, copy: layouts.Layout
             f"the source's files do not fit into {capacity}: create the claim with a larger size"
         ) from None
     if mirror.is_torn:
-        log.warning("the clone %s is not from one moment: a program that was not paused wrote to it", volume.name)
+        raise TornError("a program on the host, or a pod on another node, changed the source during the copy: stop it")
     if not isinstance(copy, layouts.DiskImage):
         copy.grow(provisioned.size_of(volume))
         temporary.rename(provisioned.path_of(volume))

@@ -24,16 +24,17 @@ from steersman_common.volumes.room import NoRoomError, Space
 log = logging.getLogger(__name__)
 
 # A clone that did not fit would freeze its source and fill the disk again. So it is retried when the disk can spare
-# this much more, or after so many rounds of RETRY_S, because the source may have shrunk.
+# this much more, or after so many rounds of RETRY_S, because the source may have shrunk. A torn clone, which would pause its
+# source again, waits as long.
 MORE_ROOM: Final = Space(size=1 << 20, inodes=100)
 WAITING_ROUNDS: Final = 60
 
 
 @dataclass(slots=True)
 class _Misfit:
-    """A clone that did not fit into `spare`."""
+    """A clone that did not fit into `spare`. Without that, it was torn."""
 
-    spare: Space
+    spare: Space | None
     message: str
     rounds: int = 0
 
@@ -121,15 +122,15 @@ class ProvisionedVolumes:
         spare = self._room.spare(next(parent for parent in path_of(volume).parents if parent.exists()))
         if (misfit := self._misfits.get(volume.uid)) and misfit.rounds < WAITING_ROUNDS:
             misfit.rounds += 1
-            if (
+            if misfit.spare is None or (
                 spare.size < misfit.spare.size + MORE_ROOM.size
                 and spare.inodes < misfit.spare.inodes + MORE_ROOM.inodes
             ):
                 raise NoRoomError(misfit.message)
         try:
             clones.create(volume, self._notes, self._room, volumes, self._cgroups_of)
-        except NoRoomError as error:
-            self._misfits[volume.uid] = _Misfit(spare, str(error))
+        except (NoRoomError, clones.TornError) as error:
+            self._misfits[volume.uid] = _Misfit(spare if isinstance(error, NoRoomError) else None, str(error))
             raise
 
     def _cgroups_of(self, volume: PersistentVolume) -> list[str]:

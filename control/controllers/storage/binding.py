@@ -28,7 +28,7 @@ from control.controllers.storage.provisioning import (
     provision,
 )
 from control.controllers.storage.volumeview import View
-from control.scheduler.volumes import class_of, incompatible, other_class, requested_size, size, unfit
+from control.scheduler.volumes import class_of, incompatible, is_local_clone, other_class, requested_size, size, unfit
 from steersman import quantity
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import (
@@ -199,6 +199,12 @@ def _find_volume(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
     elif view.waits:
         text = "waiting for first consumer to be created before binding"
         plan.add(RecordEvent(reference(claim), NORMAL, "WaitForFirstConsumer", text))
+    elif view.source_user is not None and view.storage_class and is_local_clone(claim, view.storage_class):
+        text = (
+            f"the pod {view.source_user} uses the source, and writes to shared storage cannot be paused. "
+            "Stop the source's pods until the clone is Bound"
+        )
+        plan.add(RecordEvent(reference(claim), WARNING, "CopyFailed", text))
     elif view.storage_class is not None:
         provision(claim, view.storage_class, view.node, view.original, plan)
     elif _may_get_class(claim) and view.default_class:

@@ -116,7 +116,7 @@ class PersistentVolumeController(Controller[Key, View]):
                 )
             if new is None or new.finished:
                 for claim in self._claims.list(pod.namespace):
-                    if claim.deleting:
+                    if claim.deleting or (claim.spec.data_source and not claim.spec.volume_name):
                         enqueue((claim.namespace, claim.name), self._pods.change_revision)
 
         def node_changed(old: Node | None, new: Node | None) -> None:
@@ -224,6 +224,7 @@ class PersistentVolumeController(Controller[Key, View]):
             default_class=self._default_class(),
             source=source,
             original=original,
+            source_user=self._user_of(source) if source and original and original.spec.host_path else None,
             has_agent=node is not None and not self._is_simulation and not _is_simulated(node),
         )
 
@@ -280,6 +281,11 @@ class PersistentVolumeController(Controller[Key, View]):
         if source is None or source.kind != claim.KIND:
             return None
         return self._claims.get(claim.namespace, source.name)
+
+    def _user_of(self, claim: PersistentVolumeClaim) -> str | None:
+        """Return the name of a scheduled, unfinished pod that has a claim."""
+        pods = [pod for pod in self._pods.list(claim.namespace) if pod.spec.node_name and not pod.finished]
+        return min((pod.name for pod in pods if any(used.name == claim.name for used in claims_of(pod))), default=None)
 
     def _default_class(self) -> str:
         """The newest class that is marked as the default; "" without any."""

@@ -24,6 +24,7 @@ class View:
         placed: the node of a pod that uses the claim and bypassed the scheduler.
         default_class: the name of the default StorageClass.
         source, original: the source claim and its volume, if the claim is a clone.
+        source_user: a pod that uses a shared source.
         namespace_uid: the UID of the claim's namespace, if the volume does not record it yet.
         disposal: set if the volume is being deleted and goes to the trash.
         is_moving: whether `steer volume move` is replacing the volume, which needs it to have no finalizers.
@@ -48,3 +49,4 @@ class View:
     is_moving: bool = False
     has_agent: bool = True
     awaits_failover_copy: bool = False
+    source_user: str | None = None

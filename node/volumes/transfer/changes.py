@@ -100,13 +100,6 @@ class Scan(NamedTuple):
     entries: Sequence[Entry]
     moment: Moment
 
-    def fingerprint(self) -> bytes:
-        """Return a hash of all names and states, so that two scans need not be in memory together."""
-        digest = hashlib.blake2b()
-        for entry in self.entries:
-            digest.update(b"%s\0%s\0" % (entry.name, entry.state))
-        return digest.digest()
-
 
 class Layer(NamedTuple):
     """What a backup gets of a volume.
@@ -173,6 +166,20 @@ def list_files(directory: Path) -> Listing:
                 f"it has more than {stamps.MAX_FILES:,} files, or their list exceeds {stamps.MAX_LIST_BYTES >> 20} MiB"
             )
     return Listing(output.split(b"\0")[:-1], moment, is_complete=not find.returncode)
+
+
+def fingerprint(directory: Path) -> bytes:
+    """Return a hash of all names, sizes and times. If it has changed, so have the files. It works on any file system."""
+    command = ("find", ".", "-printf", r"%i %s %T@ %C@ %p\0")
+    none = subprocess.DEVNULL
+    digest = hashlib.blake2b()
+    with subprocess.Popen(
+        command, cwd=directory, stdin=none, stdout=subprocess.PIPE, stderr=none, env=environment()
+    ) as find:
+        assert find.stdout is not None
+        while output := find.stdout.read(1 << 20):
+            digest.update(output)
+    return digest.digest()
 
 
 def parse(listing: Listing) -> Scan:

@@ -102,7 +102,9 @@ class Mirror:
             except NotComparableError as error:
                 self._give_up(error)
         if self._store is None:
+            before = changes.fingerprint(self._original)
             filecopy.copy_directory(self._original, self._target, self._check)
+            self.is_torn = changes.fingerprint(self._original) != before
 
     def _take_changes(self) -> bool:
         """Returns whether nothing has changed meanwhile. Stopping pods does not stop the host's own programs."""
@@ -184,7 +186,6 @@ class Mirror:
         assert self._store is not None
         self._store.delete()
         self._store = None
-        self.is_torn = False
         if self._known is not None:
             self.plain_reason = str(error)
 

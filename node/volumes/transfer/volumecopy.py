@@ -16,7 +16,7 @@ import shutil
 import subprocess
 from abc import ABC, abstractmethod
 from collections.abc import Container, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -232,7 +232,8 @@ class Original(VolumeCopy):
         if isinstance(self._layout, layouts.BlockImage):
             with filecopy.flushed(loopdevices.attach(self._layout.image)):
                 return
-        self._fingerprint = self._current_fingerprint()
+        if not self.freezes:
+            self._fingerprint = changes.fingerprint(self.original)
         self._compare(self.original, self._synced)
 
     def finish(self) -> Path:
@@ -240,14 +241,8 @@ class Original(VolumeCopy):
 
     def confirm(self) -> None:
         """Fail if files have changed since `take`. Pausing pods does not stop the host's own programs."""
-        if self._fingerprint is not None and self._current_fingerprint() != self._fingerprint:
+        if self._fingerprint is not None and changes.fingerprint(self.original) != self._fingerprint:
             raise OSError("a program outside its pods changed files")
-
-    def _current_fingerprint(self) -> bytes | None:
-        if not self.freezes:
-            with suppress(changes.NotComparableError):
-                return changes.scan(self.original, may_change=True).fingerprint()
-        return None
 
 
 @contextmanager

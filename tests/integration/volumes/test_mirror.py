@@ -19,7 +19,8 @@ from lab import cgroups
 from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import clones, filecopy, freezing, layouts, loopdevices, preparation
+from node.volumes import clones, filecopy, freezing, layouts, loopdevices, preparation, provisioned
+from node.volumes.room import Allowance
 from node.volumes.transfer import changes, export, inodecopy, mirror
 from node.volumes.transfer.mirror import Mirror
 from steersman_common.volumes import failover
@@ -249,3 +250,47 @@ def test_the_clone_of_a_block_volume_pauses_its_pods(
         clones.create(clone, host.notes, host.room, [source], lambda _volume: [group])
         assert (was_paused, cgroups.is_frozen(group)) == ([True], False)
     assert host.mount(documents[1]).read_bytes().startswith(b"unsynced")
+
+
+@pytest.mark.parametrize("kind", ["the test's disk", "tmpfs"])
+def test_a_clone_is_discarded_if_a_program_that_was_not_paused_writes(
+    host: TransferHost, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str
+) -> None:
+    original, _ = directories_on(kind, host, tmp_path)
+    (original / "log").touch()
+    document = host.document(2)
+    document["metadata"]["annotations"][COPY_OF] = str(original)
+    clone = PersistentVolume.from_dict(document)
+
+    def write(*_: object) -> None:
+        with (original / "log").open("a") as file:
+            file.write("row")
+
+    with monkeypatch.context() as patches:
+        patches.setattr(Allowance, "check", write)
+        with pytest.raises(clones.TornError):
+            clones.create(clone, host.notes, host.room)
+    assert not provisioned.has_data(clone, host.notes)
+    clones.create(clone, host.notes, host.room)
+    assert describe(provisioned.path_of(clone)) == describe(original)
+
+
+def test_the_clone_of_a_directory_that_has_outgrown_its_size_gets_all_files_and_a_quota(
+    host: TransferHost, tmp_path: Path
+) -> None:
+    host.parent.mkdir()
+    run("truncate", "--size=400M", str(tmp_path / "disk.img"))
+    try:
+        run("mkfs.xfs", "-q", str(tmp_path / "disk.img"))
+        mounts.mount(str(loopdevices.attach(tmp_path / "disk.img")), host.parent, "xfs", data="prjquota")
+    except OSError as error:
+        pytest.skip(f"this host has no project quotas: {error}")
+    original = host.mount(host.document(1, watched=True))
+    (original / "rows").write_bytes(b"x" * (20 << 20))
+    document = host.document(2)
+    document["metadata"]["annotations"][COPY_OF] = str(original)
+    clones.create(PersistentVolume.from_dict(document), host.notes, host.room)
+    copy = host.mount(document)
+    assert describe(copy) == describe(original)
+    with pytest.raises(OSError, match=r"No space|quota"):
+        (copy / "more").write_bytes(b"x" * (1 << 20))

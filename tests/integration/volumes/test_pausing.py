@@ -61,3 +61,15 @@ def test_the_workers_learn_of_a_pause_by_the_pods_uid(group: str, tmp_path: Path
     with freezing.frozen([], tmp_path, pausing=[group]):
         assert freezing.PAUSES.freezer_of(tmp_path.name) == freezing.cgroup_target(group)
     assert not freezing.PAUSES.is_paused(tmp_path.name)
+
+
+def test_a_container_that_is_frozen_by_itself_stays_frozen_after_its_pods_pause(group: str, tmp_path: Path) -> None:
+    container = f"{group}/container"
+    (pid,) = cgroups.processes(group)
+    for file in cgroups.create(container):
+        file.write_text(str(pid))
+    cgroups.freeze(container, frozen=True)
+    with freezing.frozen([], tmp_path, pausing=[group]):
+        pass
+    freezing.resume_pods(group.partition("/")[0])
+    assert (cgroups.is_frozen(group), cgroups.is_frozen(container)) == (False, True)

@@ -70,6 +70,12 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
             storage_class=name,
         )
         return wrong(STATE, cause, remedy, Field("spec.storageClassName", claim.KIND, claim.name))
+    events = list(reversed(view.events(claim.uid, claim.namespace)))
+    if failed := next((event for event in events if event.reason == "CopyFailed"), None):
+        cause = Cause(
+            "clone-failed", "{object} cannot be cloned: {message}", object=Ref.of(claim), message=failed.message
+        )
+        return wrong(STATE, cause, "remove that cause. The clone is then tried again")
     is_used = any(claim.name in claim_names(pod) for pod in view.list(Pod, claim.namespace))
     if storage_class is not None and storage_class.volume_binding_mode == WAIT and not is_used:
         cause = Cause(
@@ -84,12 +90,6 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
             claim=claim.name,
         )
         return wrong(STATE, cause, "create a matching volume, or use a StorageClass with a provisioner")
-    events = list(reversed(view.events(claim.uid, claim.namespace)))
-    if failed := next((event for event in events if event.reason == "CopyFailed"), None):
-        cause = Cause(
-            "clone-failed", "{object} cannot be cloned: {message}", object=Ref.of(claim), message=failed.message
-        )
-        return wrong(STATE, cause, "make room for the copy, or repair its source. The node tries again")
     if wait := next((event for event in events if event.reason == "WaitForSharedStorage"), None):
         cause = Cause("awaiting-shared-storage", "{object} is {message}", object=Ref.of(claim), message=wait.message)
         return waiting(STATE, cause, "if this persists, mount the shared storage on that node")

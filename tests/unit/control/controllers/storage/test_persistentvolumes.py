@@ -454,6 +454,15 @@ def test_an_old_agent_is_not_asked_to_clone_into_shared_storage(now: Any) -> Non
     assert "too old" in event.message
 
 
+@pytest.mark.parametrize("user", ["web-0", None])
+def test_the_clone_of_a_shared_claim_waits_for_the_end_of_its_pods(now: Any, user: str | None) -> None:
+    original = volume("pvc-1", meta=MADE, hostPath={"path": "/shared/pvc-1"})
+    wanted = claim(dataSource=SOURCE, storageClassName="shared")
+    view = View(wanted, storage_class=SHARED, node=node(), original=original, source_user=user)
+    (intent,) = reconcile(view, now).intents
+    assert "the pod web-0 uses the source" in intent.message if user else isinstance(intent, Create)
+
+
 def test_a_local_volume_of_a_shared_class_is_reported(now: Any) -> None:
     view = View(claim(phase="Bound", volumeName="v"), reported(local={"path": "/v"}), storage_class=SHARED, node=node())
     event, status = reconcile(view, now).intents
