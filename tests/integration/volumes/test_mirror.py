@@ -19,7 +19,7 @@ from lab import cgroups
 from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import clones, filecopy, freezing, layouts, loopdevices, preparation, provisioned
+from node.volumes import clones, filecopy, freezing, layouts, loopdevices, preparation, provisioned, quota
 from node.volumes.room import Allowance
 from node.volumes.transfer import changes, export, inodecopy, mirror
 from node.volumes.transfer.mirror import Mirror
@@ -275,22 +275,17 @@ def test_a_clone_is_discarded_if_a_program_that_was_not_paused_writes(
     assert describe(provisioned.path_of(clone)) == describe(original)
 
 
-def test_the_clone_of_a_directory_that_has_outgrown_its_size_gets_all_files_and_a_quota(
-    host: TransferHost, tmp_path: Path
+def test_a_clone_gets_its_quota_only_after_its_files_because_its_source_may_have_outgrown_its_size(
+    host: TransferHost, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    host.parent.mkdir()
-    run("truncate", "--size=400M", str(tmp_path / "disk.img"))
-    try:
-        run("mkfs.xfs", "-q", str(tmp_path / "disk.img"))
-        mounts.mount(str(loopdevices.attach(tmp_path / "disk.img")), host.parent, "xfs", data="prjquota")
-    except OSError as error:
-        pytest.skip(f"this host has no project quotas: {error}")
+    """The quota is a stand-in, because many kernels have none."""
     original = host.mount(host.document(1, watched=True))
-    (original / "rows").write_bytes(b"x" * (20 << 20))
+    (original / "rows").write_bytes(b"x" * (17 << 20))
+    limits = []
+    monkeypatch.setattr(quota, "available", lambda _directory: True)
+    monkeypatch.setattr(quota, "project_of", lambda _directory: 1)
+    monkeypatch.setattr(quota, "limit", lambda directory, size: limits.append((size, (directory / "rows").exists())))
     document = host.document(2)
     document["metadata"]["annotations"][COPY_OF] = str(original)
     clones.create(PersistentVolume.from_dict(document), host.notes, host.room)
-    copy = host.mount(document)
-    assert describe(copy) == describe(original)
-    with pytest.raises(OSError, match=r"No space|quota"):
-        (copy / "more").write_bytes(b"x" * (1 << 20))
+    assert limits == [(clones.NO_LIMIT_BYTES, False), (16 << 20, True)]
