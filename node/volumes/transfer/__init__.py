@@ -8,6 +8,7 @@ inodecopy.py  copies one file safely
 changes.py    finds the files that an earlier backup already has
 steps.py      sends files ahead, in several copies, if the disk has no space for one copy
 restore.py    a new volume that replaces the old one when it is complete
+conversion.py turns an ext4 image into a directory, for a move within the node
 streams.py    serves the call `Streams.Volumes` with these
 
 Paths can have any length. The parent directories of a path over 3,000 bytes can get new modification times, and their
