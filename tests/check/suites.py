@@ -319,6 +319,7 @@ _SUITES = (
         "Generated histories of file changes, incremental backups, kills, prunes and damage",
         (
             "tests/integration/backup/test_layers.py -k generated_histories",
+            "tests/integration/volumes/test_mirror.py -k 'generated or running_pod'",
             "tests/integration/backup/test_salvage.py tests/integration/backup/test_survivors.py -k 'generated or exactly'",
         ),
         {"FIRST_SEED": SEED, "LAYER_SEEDS": "20", "SALVAGE_SEEDS": "24"},

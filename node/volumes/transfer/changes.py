@@ -5,6 +5,7 @@ contents, the attributes or the links change, and no program can choose it. Each
 has a rule:
 
 - A write in the same clock tick as the last one: a file that has changed just before the scan gets no stamp.
+- A long write, which sets the ctime at its start: the caller waits for it before it reads the file (`inodecopy`).
 - A write through `mmap` to a page that is already dirty: the caller has the page written back before it reads the file.
 - A power cut, which can keep a write and lose its ctime: stamps cover the boot ID.
 - A clock that is set back, and repeats a time: stamps cover the difference between the clock and the time since boot.

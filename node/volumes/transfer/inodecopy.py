@@ -24,7 +24,11 @@ CHECK_BYTES: Final = 4 << 20  # how much is read between two checks
 ZEROS: Final = bytes(CHUNK_BYTES)
 REPLACED: Final = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP)
 HANDLE: Final = os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC
-SELINUX: Final = "security.selinux"  # the label belongs to the place and to the pod, not to the data
+SKIPPED_ATTRIBUTES: Final = (
+    "security.selinux",  # the label belongs to the place and to the pod, not to the data
+    "trusted.SGI_ACL_FILE",  # XFS lists each ACL a second time, under these names
+    "trusted.SGI_ACL_DEFAULT",
+)
 
 
 class Tree:
@@ -99,11 +103,11 @@ def copy_metadata(source: str, status: os.stat_result, target: str) -> None:
 
 def _copy_attributes(source: str, target: str) -> None:
     for name in os.listxattr(target, follow_symlinks=False):  # inherited, or from an earlier copy
-        if name != SELINUX:
+        if name not in SKIPPED_ATTRIBUTES:
             os.removexattr(target, name, follow_symlinks=False)
     for name in os.listxattr(source):
         try:
-            if name != SELINUX:
+            if name not in SKIPPED_ATTRIBUTES:
                 os.setxattr(target, name, os.getxattr(source, name), follow_symlinks=False)
         except OSError as error:
             if error.errno not in (errno.ENODATA, errno.EOPNOTSUPP):  # just removed, or only for its file system

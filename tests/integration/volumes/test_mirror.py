@@ -156,6 +156,17 @@ def test_the_last_pass_reads_only_changed_files_and_writes_only_their_changes(
     assert describe(target) == describe(original)
 
 
+@pytest.mark.slow
+def test_an_acl_that_is_removed_after_a_live_pass_on_xfs(host: TransferHost, tmp_path: Path) -> None:
+    original, target = directories_on("xfs", host, tmp_path)
+    os.setxattr(original, "system.posix_acl_access", writer.ACL)
+    copy = Mirror(original, target, lambda: None)
+    copy.advance()
+    os.removexattr(original, "system.posix_acl_access")
+    complete(copy)
+    assert describe(target) == describe(original)
+
+
 def test_holes_stay_holes_also_where_a_live_pass_has_copied_data(directories: tuple[Path, Path]) -> None:
     original, target = directories
     (original / "file").write_bytes(os.urandom(4 << 20))
@@ -213,6 +224,7 @@ def test_the_copy_of_a_running_pod_is_from_the_moment_of_its_pause(
     def frozen_and_described(*arguments: object, **options: object) -> Iterator[object]:
         with frozen(*arguments, **options) as check:
             yield check
+            assert freezing.PAUSES.is_paused(group), "its probes wait, also if only its file system is frozen"
             moments.append(describe(original))
 
     def assert_one_moment(copy: Path) -> None:

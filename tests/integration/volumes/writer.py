@@ -17,7 +17,8 @@ SECRET = b"this is outside the volume"
 PAGE = mmap.PAGESIZE
 ACL_ENTRIES = ((1, 7, -1), (2, 5, 70), (4, 5, -1), (16, 5, -1), (32, 0, -1))
 ACL = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in ACL_ENTRIES)
-COUNTERS = ("0-first", "z-last")
+DATABASE = "database"  # its first and its last eight bytes count the changes
+DATABASE_BYTES = 16 << 20
 
 
 def make_outside(directory: Path, depth: int = 2) -> None:
@@ -54,7 +55,7 @@ class Writer:
     def _paths(self, *kinds: int) -> list[Path]:
         paths = []
         for parent, directories, others in os.walk(self._root):
-            paths += [Path(parent, name) for name in (*directories, *others) if name not in COUNTERS]
+            paths += [Path(parent, name) for name in (*directories, *others) if name != DATABASE]
         return sorted(path for path in paths if not kinds or stat.S_IFMT(path.lstat().st_mode) in kinds)
 
     def _any(self, *kinds: int) -> Path:
@@ -148,22 +149,22 @@ class Writer:
 
 def counters_in(root: Path) -> list[int]:
     """The first one is ahead by at most 1 at any moment."""
-    return [int.from_bytes((root / name).read_bytes(), "little") for name in COUNTERS]
+    content = (root / DATABASE).read_bytes()
+    return [int.from_bytes(counter, "little") for counter in (content[:8], content[-8:])]
 
 
 def main(root: Path, outside: Path, seed: int) -> None:
     writer = Writer(root, outside, seed)
     writer.fill()
-    counters = []
-    for name in COUNTERS:
-        with (root / name).open("w+b") as file:
-            file.truncate(8)
-            counters.append(memoryview(mmap.mmap(file.fileno(), 8)).cast("Q"))
+    with (root / DATABASE).open("w+b", buffering=0) as file:
+        file.write(b"x" * DATABASE_BYTES)
+        counters = memoryview(mmap.mmap(file.fileno(), 0)).cast("Q")
+    counters[0] = counters[-1] = 0
     print("running", flush=True)
     while True:
         writer.change()
-        for counter in counters:
-            counter[0] += 1
+        counters[0] += 1
+        counters[-1] += 1
 
 
 if __name__ == "__main__":
