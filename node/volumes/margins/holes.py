@@ -33,14 +33,10 @@ def overhead(status: os.stat_result, holes: Iterable[range]) -> int:
 def fill(handle: int, holes: Iterable[range], wanted: range) -> None:
     """Allocate the holes within `wanted`. XFS would ask for free space also for the parts that are allocated."""
     for hole in holes:
-        if part := overlap(hole, wanted):
+        if part := range(max(hole.start, wanted.start), min(hole.stop, wanted.stop)):
             extents.fallocate(handle, KEEP_SIZE, part)
 
 
 def punch(handle: int, part: range) -> None:
     if part:
         extents.fallocate(handle, KEEP_SIZE | PUNCH_HOLE, part)
-
-
-def overlap(first: range, second: range) -> range:
-    return range(max(first.start, second.start), min(first.stop, second.stop))

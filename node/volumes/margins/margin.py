@@ -10,7 +10,7 @@ import logging
 import os
 import threading
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -161,18 +161,19 @@ class Margin:
         """Allocate before the file system grows, and punch only beyond its end, where no new chunk can get."""
         if plan.allocated is not None:
             holes.fill(image, facts.holes, range(plan.allocated))
-            beyond = range(plan.allocated, facts.image_size)
-            surplus = len(beyond) - sum(len(holes.overlap(hole, beyond)) for hole in facts.holes)
-            if surplus >= diskimage.MEBIBYTE and not facts.is_reserved:  # less is only the last superblock
-                self._punch_from(file_system, image, plan.allocated)
+            if not facts.is_reserved:
+                self._punch_from(file_system, image, facts.holes, plan.allocated)
             if plan.size > btrfschunks.LAST_SUPERBLOCK.start:
                 holes.fill(image, facts.holes, btrfschunks.LAST_SUPERBLOCK)
         self._resize(file_system, plan.size)
 
-    def _punch_from(self, file_system: FileSystem, image: int, start: int) -> None:
+    def _punch_from(self, file_system: FileSystem, image: int, found: Sequence[range], start: int) -> None:
+        """Free whatever is allocated from `start` on. `found` are the image's holes."""
+        end, superblock = os.fstat(image).st_size, btrfschunks.LAST_SUPERBLOCK
+        if end - start - (planning.missing(found, end) - planning.missing(found, start)) < diskimage.MEBIBYTE:
+            return  # at most that superblock
         self._resize(file_system, min(start, file_system.size()))
         self._first_hole = min(self._first_hole, start)
-        end, superblock = os.fstat(image).st_size, btrfschunks.LAST_SUPERBLOCK
         holes.punch(image, range(start, min(end, superblock.start)))
         holes.punch(image, range(max(start, superblock.stop), end))
 
@@ -197,7 +198,7 @@ class Margin:
             try:
                 if self.host_type in HOST_FILE_SYSTEMS:
                     least = planning.least_size(file_system.last_chunk().stop, image_size)
-                    self._punch_from(file_system, image, least)
+                    self._punch_from(file_system, image, holes.find(image, least), least)
             finally:
                 self._resize(file_system, image_size)
 
