@@ -6,6 +6,8 @@ import asyncio
 import errno
 import json
 import os
+import shutil
+from itertools import count
 from pathlib import Path
 
 import pytest
@@ -15,13 +17,16 @@ from node.volumes import btrfs, btrfschunks, diskimage, trashfiles
 from node.volumes.failover import snapshots
 from node.volumes.failover.protocol import Question
 from node.volumes.lineage import Stage
-from node.volumes.margins import holes
+from node.volumes.marginkeeper import MarginKeeper
+from node.volumes.margins import holes, margin
 from node.volumes.trimming import OrphanTrimmer
+from steersman.clock import SystemClock
 from steersman_common.volumes import local
 from steersman_common.volumes.trash import TrashedVolume
 from tests.integration.volumes.conftest import MIB, Disk, ext4_disk, fill_at_once, free, small_disk
 from tests.integration.volumes.failoverhosts import needs_btrfs
-from tests.integration.volumes.marginhosts import GIB, Claim, Node
+from tests.integration.volumes.marginhosts import GIB, NODE, Claim, Node
+from tests.support.patience import until
 from tests.support.releases import RELEASES, released_steer
 
 pytestmark = needs_btrfs
@@ -376,3 +381,40 @@ def test_an_agent_of_0_9_0_resizes_a_shrunk_volume_up(disk: Disk, is_mounted: bo
     assert not claim.is_shrunk
     assert claim.write(600) is None
     assert claim.lost() == []
+
+
+@pytest.mark.slow
+async def test_the_loop_follows_the_nodes_volumes(disk: Disk) -> None:
+    node = Node(ext4_disk(disk, 4096))
+    keeper = MarginKeeper(NODE, node.volumes, node.room, SystemClock(), lambda seconds: asyncio.sleep(seconds / 20))
+    loop = asyncio.create_task(keeper.run())
+    try:
+        claim = node.assign()
+        claim.create_as_in_0_9_0()
+        await until(lambda: claim.allocated > GIB, "the volume has a margin")
+        await until(lambda: claim.allocated < GIB + 300 * MIB and keeper.report(), "its large chunk is replaced")
+        node.volumes.clear()
+        await until(lambda: margin.known(claim.path) is None, "the volume is forgotten")
+    finally:
+        loop.cancel()
+
+
+@pytest.mark.slow
+def test_small_files_fill_a_shrunk_volume_and_can_be_deleted_beside_a_snapshot(disk: Disk) -> None:
+    """Btrfs is known for turning read-only when its metadata runs out of space."""
+    node = Node(ext4_disk(disk, 600))
+    claim = node.claim()
+    fill_at_once(node.parent / "hog")
+    assert claim.write() == errno.ENOSPC
+    claim.delete(claim.stored[:9])
+    (small := claim.path / "small").mkdir()
+    for number in range(200):
+        (small / str(number)).write_bytes(bytes(1500))
+    snapshots.next_round(claim.volume, Question("", ""), lambda: Stage.NONE)
+    with pytest.raises(OSError, match="No space left"):  # noqa: PT012
+        for number in count(200):
+            (small / str(number)).write_bytes(bytes(1500))
+    shutil.rmtree(small)
+    snapshots.delete_all(claim.volume)
+    assert claim.lost() == []
+    btrfs.check_error_counts(claim.path)
