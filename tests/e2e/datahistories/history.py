@@ -209,6 +209,9 @@ class History:
         tried.update(chosen)
         return chosen
 
+    def has_tried(self, title: str) -> bool:
+        return title in self._report.outcomes
+
     def kill_point(self, writes: int) -> int:
         return self.random.randint(1, writes) if writes and self.chance(KILL_CHANCE) else 0
 

@@ -52,7 +52,7 @@ PAUSE_S = 0.3  # between a writer's uploads, until the disk is full
 FIRST_UPLOADS = 6  # are in the cache when the disk fills at once
 SLOW_START_BYTES = 32 << 20  # above the eviction threshold
 SLOW_SHARE, TICK_S = 1 / 1000, 0.25  # of the disk: what the other program takes at a time
-FULL_S = 8  # for this long, the writers use up the space that their volumes had taken in advance
+LONGEST_FULL_S = 40  # for the writers to use up the space that their volumes had taken in advance
 SILENCE_S = 10  # a writer that has not answered for this long counts as held
 # dd fails if a write or the close does.
 HANDLER = rf"""#!/bin/sh
@@ -88,7 +88,6 @@ class Uploader:
         most_bytes: `running` stops when this much is stored.
         stored: the uploads that the application has written without an error.
         errors: what the application said about the others. An upload without an answer is in neither list.
-        answered_at: by `time.monotonic`.
     """
 
     def __init__(self, namespace: str, address: str, most_bytes: float = math.inf) -> None:
@@ -96,7 +95,7 @@ class Uploader:
         self.most_bytes = most_bytes
         self.stored: list[int] = []
         self.errors: list[str] = []
-        self.answered_at = time.monotonic()
+        self._answered_at = time.monotonic()
         self._namespace = namespace
         self._numbers = count(1)
 
@@ -114,7 +113,7 @@ class Uploader:
             self.stored.append(number)
         else:
             self.errors.append(answer)
-        self.answered_at = time.monotonic()
+        self._answered_at = time.monotonic()
         return answer
 
     def is_storing(self) -> bool:
@@ -127,6 +126,7 @@ class Uploader:
     def running(self, pause_s: float) -> Iterator[None]:
         """Upload during the block, whatever the answers are."""
         ended = threading.Event()
+        self._answered_at = time.monotonic()
 
         def run() -> None:
             while len(self.stored) * FILE_BYTES < self.most_bytes and not ended.wait(pause_s):
@@ -142,6 +142,10 @@ class Uploader:
             finally:
                 ended.set()
                 uploading.result()
+
+    def is_stopped(self) -> bool:
+        """Whether the application has failed, or has not answered for a while."""
+        return bool(self.errors) or time.monotonic() > self._answered_at + SILENCE_S
 
     def other_errors(self) -> list[str]:
         """The errors that do not say that the space has run out."""
@@ -181,8 +185,8 @@ def fill(disk: Disk, way: str, writers: Sequence[Uploader], volumes: Sequence[Pa
         while disk.take(int(SLOW_SHARE * disk.size) if way == SLOWLY else disk.size):
             time.sleep(TICK_S)
     with _all_running(writers, 0):
-        ends_at = time.monotonic() + FULL_S
-        while time.monotonic() < ends_at:
+        ends_at = time.monotonic() + LONGEST_FULL_S
+        while time.monotonic() < ends_at and not all(each.is_stopped() for each in writers):
             disk.take(disk.size)
             time.sleep(TICK_S)
     for volume in volumes:
@@ -193,9 +197,8 @@ def fill(disk: Disk, way: str, writers: Sequence[Uploader], volumes: Sequence[Pa
 def run_away(disk: Disk, uploader: Uploader) -> int:
     """Upload until the writer falls silent or fails. Returns the least headroom that the disk had."""
     least_bytes = disk.headroom()[0]
-    uploader.is_storing()
     with uploader.running(0):
-        while time.monotonic() < uploader.answered_at + SILENCE_S and not uploader.errors:
+        while not uploader.is_stopped():
             least_bytes = min(least_bytes, disk.headroom()[0])
             time.sleep(TICK_S / 5)
     return least_bytes

@@ -26,7 +26,7 @@ from tests.e2e.datahistories.uploads import AT_ONCE, CLAIM_SIZES, RUNAWAY_SIZE, 
 from tests.e2e.raised import BUSYBOX, eventually
 from tests.support.patience import PATIENCE_S
 
-WRITERS = 3  # on one disk
+WRITERS = 4  # on one disk
 MODEST_PAUSE_S = 3  # it is never held, so it could pass the threshold by itself
 ROOM_BYTES = 220 << 20  # the claims of an action fit into this
 
@@ -89,6 +89,12 @@ def _roomy_node(user: History) -> str:
     return user.choose_node(node for node, disk in user.cluster.disks.items() if disk.spare()[0] > ROOM_BYTES)
 
 
+def _kill_agent(user: History, node: str) -> None:
+    user.model.begin(f"the agent of {node} is killed")
+    user.cluster.lab.kill_process(node, "node")
+    user.world.settle()
+
+
 # --- a full disk ---
 
 
@@ -110,7 +116,7 @@ def _choose_kinds(user: History, way: str) -> list[str]:
     return user.least_tried(f"uploads, disk fills {way}", kinds, WRITERS)
 
 
-@action(3, "uploads")
+@action(3, "uploads", urgent_if=lambda user: not user.has_tried("disk fills"))
 def upload_while_disk_fills(user: History) -> None:
     if not (node := _roomy_node(user)):
         return
@@ -118,7 +124,7 @@ def upload_while_disk_fills(user: History) -> None:
     (way,) = user.least_tried("disk fills", [SLOWLY, AT_ONCE])
     is_critical = user.chance(0.7)
     if user.chance(0.5):  # a replicated volume then finds little to take in advance
-        disk.take(disk.spare()[0] - 2 * ROOM_BYTES)
+        disk.take(disk.spare()[0] - 3 * ROOM_BYTES)
     writers, old = {}, set()
     for kind in _choose_kinds(user, way):
         key, writers[key] = _add_writer(user, kind, CLAIM_SIZES[kind], node, is_critical=is_critical)
@@ -128,6 +134,8 @@ def upload_while_disk_fills(user: History) -> None:
 
     model.begin(f"the disk of {node} fills {way}, under {'critical' if is_critical else 'ordinary'} pods")
     uploads.fill(disk, way, list(writers.values()), [_directory(user, key) for key in writers])
+    if user.chance(0.3):
+        _kill_agent(user, node)
     for key in sorted(writers.keys() - old):
         if is_critical:
             _holds(user, writers[key].upload, f"the writer of {key} gets an answer from the full disk")
@@ -191,7 +199,7 @@ def _release(user: History, key: str, disk: Disk) -> None:
         claims.request(user, key, disk.size - (32 << 20), writes=0)
 
 
-@action(1.5, "runaway")
+@action(1, "runaway", urgent_if=lambda user: not user.has_tried("runaway writer released by"))
 def run_away_beside_database(user: History) -> None:
     """The disk also has the member, trash, and a writer that stays within its claim."""
     if not (node := _roomy_node(user)):
@@ -211,10 +219,14 @@ def run_away_beside_database(user: History) -> None:
         disk.take(disk.spare()[0] - ROOM_BYTES // 2)
         with modest_uploader.running(MODEST_PAUSE_S):
             least_bytes = uploads.run_away(disk, uploader)
+        if user.chance(0.4):
+            _kill_agent(user, node)
+            least_bytes = min(least_bytes, uploads.run_away(disk, uploader))
         print(f"      it has stored {len(uploader.stored)} uploads; the least headroom was {least_bytes >> 20} MiB")
         model.require(least_bytes > 0, f"the disk has passed its eviction threshold by {-least_bytes >> 20} MiB")
         is_outgrown = len(uploader.stored) * uploads.FILE_BYTES > quantity.units(RUNAWAY_SIZE) - claims.SHAPE_BYTES
         model.require(is_outgrown, f"{key} is held within its size")
+        model.require(not uploader.errors, f"the writer of {key} is not held, and gets {uploader.errors[:1]}")
         _holds(user, modest_uploader.is_storing, f"the writer of {modest} is not held")
         _judge_neighbours(user, node, client, pods)
 
