@@ -48,7 +48,11 @@ def _application(name: str, node: str) -> Document:
 
 
 def _pod(owner: Owner, name: str) -> Pod:
-    pods = [pod for pod in owner.cluster.pods(UPLOADS) if pod.labels["app"] == name and pod.status.phase == "Running"]
+    pods = [
+        pod
+        for pod in owner.cluster.pods(UPLOADS)
+        if pod.metadata.labels["app"] == name and pod.status.phase == "Running"
+    ]
     assert pods, f"{name} has no running pod"
     return pods[0]
 
