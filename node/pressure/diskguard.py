@@ -254,7 +254,9 @@ class DiskGuard:
                         del self._holds[name]
                 elif hold is None and growth is not None and holds.is_runaway(growth, allowed):
                     runaways[name] = growth
-            lead = holds.runaway_lead(gauge, sum(growth.rate or 0 for growth in runaways.values()))
+            # A count of many files lags behind a writer that has just begun. The disk shows its speed sooner.
+            counted_rate = sum(growth.rate or 0 for growth in runaways.values())
+            lead = holds.runaway_lead(gauge, max(counted_rate, history.free[inodes].steady_rate(TICK_S)))
             if lead is not None:
                 for name, growth in runaways.items():
                     self._holds[name] = Hold(SIZE_EXCEEDED, lead, inodes, growth.last.used)

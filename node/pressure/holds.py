@@ -6,7 +6,7 @@ the eviction threshold, or the trash's margin if that is higher (`node.volumes.r
 | Level | What happens below it |
 |---|---|
 | limit + 2 margins + a minute of the disk's writes | The files of claims with an unenforced size are counted. |
-| limit + 1 margin + 2 s of the claims' writes | A claim that has outgrown its size, and still grows, is held. |
+| limit + 1 margin + 2 s of writes | A claim that has outgrown its size, and still grows, is held. |
 | limit | Pods are evicted. |
 | 1 margin | Trash is erased. |
 | half a margin + a few seconds of writes | Sparse ext4 images are held, and flushed. |
@@ -38,6 +38,9 @@ MIN_GROWTH: Final = Space(size=1 << 20, inodes=100)  # holding a claim for less 
 RECOUNT_S: Final = 0.25  # the least time between two counts of a claim
 IDLE_RECOUNT_S: Final = 5.0  # the same if the disk has not lost enough space to explain a change
 IDLE_FACTOR: Final = 50  # such counts take at most a fiftieth of the time
+CROSSING_S: Final = (
+    2 * IDLE_RECOUNT_S
+)  # a claim that was within its size this recently needs no second count to be held
 
 PAUSE_MARGINS: Final = 0.5
 RESUME_MARGINS: Final = 0.9  # below 1, because the trash frees no more than a margin
@@ -96,13 +99,13 @@ class Meter:
         then, before = next(older, self._samples[0])
         return max(0, before - amount) / (now - then) if now > then else 0.0
 
-    def steady_rate(self) -> float:
-        """Return the fall in the second-worst of the last seconds. One large allocation does not count."""
-        seconds = [self._samples[-1]]
+    def steady_rate(self, step_s: float = 1.0) -> float:
+        """Return the fall per second in the second-worst of the last steps. One large allocation does not count."""
+        steps = [self._samples[-1]]
         for sample in reversed(self._samples):
-            if sample[0] <= seconds[-1][0] - 1:
-                seconds.append(sample)
-        rates = sorted((before - amount) / (now - then) for (now, amount), (then, before) in pairwise(seconds))
+            if sample[0] <= steps[-1][0] - step_s:
+                steps.append(sample)
+        rates = sorted((before - amount) / (now - then) for (now, amount), (then, before) in pairwise(steps))
         return max(0.0, rates[-2]) if len(rates) > 1 else 0.0
 
 
@@ -141,11 +144,12 @@ def growth_after(before: Growth | None, count: Count, allowed: int, min_growth: 
     """Add a count. Small increases add up, so that a slow writer is noticed too."""
     if count.used <= allowed:
         return Growth(count, None, 0.0)
-    if before is None or before.baseline is None:
+    if before is None or (before.baseline is None and count.began - before.last.ended > CROSSING_S):
         return Growth(count, count.used, None)
-    grown = count.used - before.baseline
+    baseline = before.last.used if before.baseline is None else before.baseline
+    grown = count.used - baseline
     if grown < min_growth:
-        return Growth(count, min(before.baseline, count.used), 0.0)
+        return Growth(count, min(baseline, count.used), 0.0)
     return Growth(count, count.used, grown / max(count.ended - before.last.ended, RECOUNT_S))
 
 
@@ -161,7 +165,9 @@ def is_count_due(growth: Growth | None, allowed: int, min_growth: int, consumed:
     last = growth.last
     took_s = last.ended - last.began
     may_have_outgrown = consumed - last.consumed >= max(allowed - last.used, min_growth)
-    if may_have_outgrown or growth.rate != 0:
+    if growth.rate is None or (may_have_outgrown and growth.baseline is None):  # a hold may be waiting for this count
+        return now - last.ended >= RECOUNT_S
+    if may_have_outgrown or growth.rate:
         return now - last.ended >= max(RECOUNT_S, took_s)
     return now - last.ended >= max(IDLE_RECOUNT_S, IDLE_FACTOR * took_s)
 
@@ -171,7 +177,7 @@ def is_runaway(growth: Growth, allowed: int) -> bool:
 
 
 def runaway_lead(disk: Gauge, rate: float) -> int | None:
-    """Return the lead if claims that together grow at `rate` must be held now."""
+    """Return the lead if runaway claims must be held now, because they or their disk fill at `rate`."""
     lead = disk.lead(rate, REACTION_S)
     return lead if disk.free < disk.limit + disk.margin + lead else None
 

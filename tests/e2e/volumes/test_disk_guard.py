@@ -27,7 +27,9 @@ THRESHOLD_MIB = 230  # 15% of the disk. A percentage would also apply to the dis
 FILLER = f"{DEFAULT_PARENT}/filler"
 IDLE = "trap exit TERM; sleep 999 & wait"
 # It ignores SIGTERM, as a shell does, and stops writing once /data/enough exists.
-RUNAWAY = "until [ -e /data/enough ]; do dd if=/dev/zero bs=1M count=8 2>/dev/null >>/data/log; done; sleep 999"
+RUNAWAY = (
+    "until [ -e /data/enough ]; do dd if=/dev/zero bs=8M count=1 >>/data/log 2>/dev/null; sleep 0.03; done; sleep 999"
+)
 UPLOADS = "i=0; while sleep 0.1; do i=$((i+1)); yes $i | head -c 1000000 >/data/$i && echo $i; done"
 LIVENESS = {"exec": {"command": ["true"]}, "periodSeconds": 1, "timeoutSeconds": 10, "failureThreshold": 1}
 

@@ -38,7 +38,7 @@ def meter(*amounts: int) -> Meter:
     [
         pytest.param((0, SIZE), False, id="within its size"),
         pytest.param((2 * SIZE,), False, id="counted once"),
-        pytest.param((SIZE, 2 * SIZE), False, id="may have grown long ago"),
+        pytest.param((SIZE, 2 * SIZE), True, id="has just outgrown it"),
         pytest.param((2 * SIZE, 2 * SIZE + MI), True, id="grows"),
         pytest.param((2 * SIZE, 2 * SIZE + MI - 1), False, id="hardly grows"),
         pytest.param((2 * SIZE, 2 * SIZE + MI // 2, 2 * SIZE + MI), True, id="grows slowly"),
@@ -48,6 +48,16 @@ def meter(*amounts: int) -> Meter:
 )
 def test_only_a_claim_above_its_size_that_still_grows_is_a_runaway(usages: tuple[int, ...], is_runaway: bool) -> None:
     assert holds.is_runaway(counted(*usages), SIZE) == is_runaway
+
+
+def test_a_claim_that_may_have_outgrown_its_size_long_ago_needs_a_second_count() -> None:
+    growth = holds.growth_after(counted(SIZE), Count(2 * SIZE, 60, 60, 0), SIZE, MI)
+    assert growth.rate is None
+
+
+@pytest.mark.parametrize("usage", [SIZE, 2 * SIZE])
+def test_a_slow_count_does_not_delay_the_one_that_a_hold_waits_for(usage: int) -> None:
+    assert holds.is_count_due(counted(usage, took_s=10), SIZE, MI, SIZE, now=holds.RECOUNT_S)
 
 
 def test_an_expansion_counts_before_the_next_count() -> None:
