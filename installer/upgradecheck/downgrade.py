@@ -301,7 +301,10 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
     ),
     "shrunk-volumes": (
         storage.shrunk_volumes,
-        "after the rollback, run `sudo btrfs filesystem resize max PATH` for each of these volumes on its node",
+        (
+            "free space on their disks until `df` shows their whole size again, or their writes will fail early. To go "
+            "back anyway, run `sudo btrfs filesystem resize max PATH` on each node afterwards"
+        ),
     ),
     "replicated-classes": (_replicated_classes, "delete these classes after the rollback"),
     "incremental-backups": (
@@ -327,7 +330,6 @@ WARNINGS: Final = frozenset(
         "nodes-behind-nat",
         "replicated-classes",
         "sparse-copies",
-        "shrunk-volumes",
         "salvaged-claims",
         "restored-live-copies",
         "backup-retention",
@@ -375,8 +377,12 @@ async def examine(client: AsyncClient, names: list[str], ignored: Collection[str
     report = Report()
     for index, name in enumerate(names):
         find, fix = CHECKS.get(name) or (partial(_reopened, DEFAULTS[name]), "it applies again after the next upgrade")
+        objects = []
         try:
-            objects = [item async for item in find(client, await client.get(Namespace, trash.SETTINGS_NAMESPACE))]
+            async for item in find(client, await client.get(Namespace, trash.SETTINGS_NAMESPACE)):
+                objects.append(item)  # noqa: PERF401 - what was found before a node's error still counts
+        except ConnectionError as error:
+            report.not_checked[str(error)] = [name]
         except ApiError as error:
             report.not_checked[f"cannot read the cluster: {error}"] = names[index:]
             break

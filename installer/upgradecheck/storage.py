@@ -89,18 +89,22 @@ async def shrunk_volumes(client: AsyncClient, _settings: Namespace) -> AsyncIter
     """Before a rollback, find the replicated volumes that an agent of 0.9.0 would leave resized down.
 
     It resizes the others up, as for an expansion. It refuses that for a claim that is larger than its disk.
+    Raises ConnectionError at the end if a node has not answered.
     """
+    unanswered = []
     volumes = [volume for volume in await client.list(PersistentVolume) if failover.is_replicated(volume)]
     for node in sorted({local.node_of(volume) for volume in volumes}):
         try:
             protections = margins.decode(await _page(client, node, margins.PAGE))
         except ConnectionError as error:
-            yield f"{node} may have replicated volumes that are resized down: {error}"
+            unanswered.append(f"{node} does not say which of its volumes are resized down: {error}")
             continue
         for volume in volumes:
             found = protections.get(volume.name)
             if found and found.is_shrunk and quantity.units(volume.spec.capacity["storage"]) > found.disk_bytes:
                 yield f"{label('pv', volume)} would stay resized down, at {path_of(volume.to_dict())} on {node}"
+    if unanswered:
+        raise ConnectionError("; ".join(unanswered))
 
 
 async def _page(client: AsyncClient, node: str, path: str, query: str = "") -> str:

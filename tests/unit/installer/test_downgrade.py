@@ -392,5 +392,10 @@ async def test_a_rollback_names_the_volumes_that_version_0_9_0_leaves_resized_do
         for name in page
     ]
     assert "shrunk-volumes" in downgrade.lost_features(VERSION, "0.9.0")
-    (finding,) = (await downgrade.examine(client, ["shrunk-volumes"], [])).findings
-    assert finding.objects == ["pv/small-disk would stay resized down, at /volumes/a on n"]
+    report = await downgrade.examine(client, ["shrunk-volumes"], [])
+    assert report.errors == ["shrunk-volumes"]
+    assert report.findings[0].objects == ["pv/small-disk would stay resized down, at /volumes/a on n"]
+
+    monkeypatch.setattr("steersman_storage.nodepages.read", AsyncMock(return_value=(503, "no session")))
+    report = await downgrade.examine(client, ["shrunk-volumes"], [])
+    assert (report.errors, list(report.not_checked.values())) == ([], [["shrunk-volumes"]])
