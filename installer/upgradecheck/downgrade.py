@@ -380,7 +380,7 @@ async def examine(client: AsyncClient, names: list[str], ignored: Collection[str
         objects = []
         try:
             async for item in find(client, await client.get(Namespace, trash.SETTINGS_NAMESPACE)):
-                objects.append(item)  # noqa: PERF401 - what was found before a node's error still counts
+                objects.append(item)  # what was found before a node's error still counts
         except ConnectionError as error:
             report.not_checked[str(error)] = [name]
         except ApiError as error:
