@@ -21,7 +21,6 @@ from collections.abc import Iterable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
 
 from node.host import mounts as kernel
 from node.state.persistentvolumes import PersistentVolume
@@ -45,8 +44,6 @@ from steersman._files import sync_directory
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import COPY_OF, is_local
 from steersman_common.volumes.room import NoRoomError
-
-NO_LIMIT_BYTES: Final = 1 << 50
 
 
 class TornError(OSError):
@@ -126,9 +123,7 @@ def _copy(volume: PersistentVolume, source: _Source, temporary: Path, allowance:
         _clone_image(volume, source, temporary, allowance)
         return
     with allowance.enforced():
-        # The source may have outgrown its size. So a directory gets its quota only when it has all files.
-        copy.create(size if isinstance(copy, layouts.DiskImage) else NO_LIMIT_BYTES)
-        copy.mount(discard=not reservations.is_wanted(volume))
+        copy.create_for_data(size, discard=not reservations.is_wanted(volume))
     _clone_files(volume, source, copy, allowance)
 
 

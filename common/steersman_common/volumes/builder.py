@@ -123,8 +123,7 @@ def settings_of_volume(volume: Mapping[str, Any]) -> Settings:
 def wants_directory(volume: Mapping[str, Any]) -> bool:
     """Whether a local volume's settings ask for a plain directory. Its data may still be in a disk image."""
     settings = settings_of_volume(volume)
-    is_block = volume["spec"].get("volumeMode") == "Block"
-    return not (is_block or settings.is_shared or settings.is_replicated or settings.size_mode == local.RESERVED)
+    return not settings.is_shared and not needs_image(settings, volume)
 
 
 def is_convertible(volume: Mapping[str, Any]) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from contextlib import suppress
 from pathlib import Path
+from typing import Final
 
 from node.host import mounts
 from node.volumes import quota
@@ -12,6 +13,8 @@ from node.volumes.extents import Extent
 from node.volumes.layouts.layout import Layout
 from node.volumes.usage import tree_size
 from steersman_common.volumes.local import DIRECTORY
+
+NO_LIMIT_BYTES: Final = 1 << 50  # a quota of 0 would mark its project ID as free
 
 
 class Directory(Layout):
@@ -35,6 +38,10 @@ class Directory(Layout):
         if self._gets_quota:
             quota.limit(temporary, size)
         temporary.rename(self.path)
+
+    def create_for_data(self, size: int, *, discard: bool) -> None:  # noqa: ARG002
+        """The data may have outgrown the volume's size, so the quota takes effect only with the next `grow`."""
+        self.create(NO_LIMIT_BYTES)
 
     def mount(self, size: int = 0, *, discard: bool = True) -> Path:  # noqa: ARG002
         return self.path

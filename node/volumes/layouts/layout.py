@@ -34,6 +34,11 @@ class Layout(ABC):
     def create(self, size: int) -> None:
         """Atomically create an empty volume that holds `size` bytes."""
 
+    def create_for_data(self, size: int, *, discard: bool) -> None:
+        """Create and mount an empty volume that a restore or a clone then fills."""
+        self.create(size)
+        self.mount(discard=discard)
+
     @abstractmethod
     def mount(self, size: int = 0, *, discard: bool = True) -> Path:
         """Return the directory or the device for pods. This can be repeated. Raises GrowthError, InUseError.

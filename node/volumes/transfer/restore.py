@@ -12,7 +12,6 @@ import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -27,8 +26,6 @@ from steersman_common.gate.erasing import Overwrite
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.archives import BLOCK_FILE
 from steersman_common.volumes.room import NoRoomError
-
-UNLIMITED: Final = 1 << 50  # bytes. A quota of 0 would mark its project ID as free.
 
 
 class DataExistsError(ConfigError):
@@ -76,14 +73,6 @@ class Target:
             raise ConfigError("the archive does not hold a block volume")
         if (size := self._image.stat().st_size) >= self._size + diskimage.BLOCK:
             raise ConfigError(f"the block volume has {size} bytes, which is more than the claim's size")
-
-
-def _size_while_filling(layout: layouts.Layout, size: int) -> int:
-    """A directory's quota must not refuse the files of a full image, or of a directory that has outgrown its size.
-
-    The quota is lowered to the volume's size when a pod gets the volume.
-    """
-    return UNLIMITED if isinstance(layout, layouts.Directory) else size
 
 
 class Restore:
@@ -152,9 +141,9 @@ class Restore:
                     if is_shared or provisioned.is_block(self._volume):
                         path.mkdir(mode=0o700)
                     else:
-                        layout = layouts.for_new(self._volume, path)
-                        layout.create(_size_while_filling(layout, provisioned.size_of(self._volume)))
-                        layout.mount(discard=not reservations.is_wanted(self._volume))
+                        layouts.for_new(self._volume, path).create_for_data(
+                            provisioned.size_of(self._volume), discard=not reservations.is_wanted(self._volume)
+                        )
                 yield Target(self._volume, path, allowance)
         except NoRoomError as error:
             if not is_replacing:

@@ -47,7 +47,7 @@ deletedage.py   records for how long a backup has been kept only for deleted dat
 erasure.py      deletes backups
 restore.py      restores the control plane's files, all volumes, a namespace or a claim
 sources.py      finds the copy for a volume or claim
-source.py       is such a copy, with its backup
+restoresource.py is such a copy, with its backup
 claimrestore.py gives one claim its saved data, through the next three modules
 restoreplan.py  decides how a volume gets a copy, or refuses
 newvolumes.py   decides which PersistentVolume a new claim gets

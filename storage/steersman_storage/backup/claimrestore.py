@@ -32,8 +32,8 @@ from steersman_storage.backup.newvolumes import ClassLookup
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.restoreexecutor import Executor
 from steersman_storage.backup.restoreplan import ExistingData, Facts, Plan, RestoreOptions
+from steersman_storage.backup.restoresource import Source
 from steersman_storage.backup.selection import claim_key, label
-from steersman_storage.backup.source import Source
 from steersman_storage.volumes import datacheck, moving, transfer, usage
 from steersman_storage.volumes.listing import list_volumes
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError

@@ -13,8 +13,8 @@ from steersman_common.volumes.data import DATA_ID
 from steersman_common.volumes.lineage import LINEAGE
 from steersman_storage.backup.destinations import Request
 from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.restoresource import Source
 from steersman_storage.backup.selection import claim_key
-from steersman_storage.backup.source import Source
 from steersman_storage.volumes import placement
 
 

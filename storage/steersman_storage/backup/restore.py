@@ -56,9 +56,9 @@ from steersman_storage.backup.namespacecopy import NamespaceCopy
 from steersman_storage.backup.newerdata import newer_data
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.restoreplan import RestoreOptions
+from steersman_storage.backup.restoresource import Source
 from steersman_storage.backup.salvage import Loss
 from steersman_storage.backup.selection import NO_DATA_YET, claim_key, is_opted_out, label, of_kind
-from steersman_storage.backup.source import Source
 from steersman_storage.backup.sources import CLAIM_KIND, Sources, UnsavedError, UsedCopy, claim_label, saved_claim
 from steersman_storage.backup.writer import ObjectWriter, with_warnings
 from steersman_storage.images.cluster_registry import ClusterRegistry

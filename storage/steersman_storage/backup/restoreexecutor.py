@@ -24,8 +24,8 @@ from steersman_common.volumes.listing import MISSING, Volume
 from steersman_storage.backup import livecopies, salvagedclaims, switching
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.restoreplan import RESTORED_TO, HoldTime, Plan, Route
+from steersman_storage.backup.restoresource import Source
 from steersman_storage.backup.selection import label
-from steersman_storage.backup.source import Source
 from steersman_storage.volumes import moving, orphaned, rehoming, transfer, usage
 from steersman_storage.volumes.orphaned import VOLUMES
 from steersman_storage.volumes.transfer import DataExistsError, Progress

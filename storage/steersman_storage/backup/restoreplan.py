@@ -26,8 +26,8 @@ from steersman_common.volumes.data import SWAPPING, State, data_id, is_provision
 from steersman_common.volumes.listing import MISSING, ORPHANED, Volume, compare
 from steersman_storage.backup.destinations import Request
 from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.restoresource import Source
 from steersman_storage.backup.selection import label
-from steersman_storage.backup.source import Source
 from steersman_storage.backup.switching import MOVED_MEANWHILE
 from steersman_storage.volumes import placement
 from steersman_storage.volumes.orphaned import VolumeError

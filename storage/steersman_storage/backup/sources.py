@@ -28,9 +28,9 @@ from steersman_storage.backup.choice import Choice, describe
 from steersman_storage.backup.holders import holder_of
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.restoreplan import RestoreOptions
+from steersman_storage.backup.restoresource import Source
 from steersman_storage.backup.savedcopies import History, copies_in, passing_over, saved_volume
 from steersman_storage.backup.selection import claim_key, label, of_kind
-from steersman_storage.backup.source import Source
 from steersman_storage.volumes.orphaned import VOLUMES
 from steersman_storage.volumes.transfer import Progress
 

@@ -20,6 +20,7 @@ from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import clones, filecopy, freezing, layouts, loopdevices, preparation, provisioned, quota
+from node.volumes.layouts.directory import NO_LIMIT_BYTES
 from node.volumes.room import Allowance
 from node.volumes.transfer import changes, export, inodecopy, mirror
 from node.volumes.transfer.mirror import Mirror
@@ -300,4 +301,4 @@ def test_a_clone_gets_its_quota_only_after_its_files_because_its_source_may_have
     document = host.document(2)
     document["metadata"]["annotations"][COPY_OF] = str(original)
     clones.create(PersistentVolume.from_dict(document), host.notes, host.room)
-    assert limits == [(clones.NO_LIMIT_BYTES, False), (16 << 20, True)]
+    assert limits == [(NO_LIMIT_BYTES, False), (16 << 20, True)]

@@ -42,7 +42,7 @@ from steersman_storage.backup.noderecovery.survey import (
 )
 from steersman_storage.backup.restic import BackupError, ResticError
 from steersman_storage.backup.restoreplan import RESTORED_TO, RestoreOptions
-from steersman_storage.backup.source import Source
+from steersman_storage.backup.restoresource import Source
 from steersman_storage.volumes import datacheck
 from steersman_storage.volumes.companions import claims_of
 from steersman_storage.volumes.orphaned import VOLUMES, VolumeError

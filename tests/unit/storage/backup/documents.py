@@ -10,7 +10,7 @@ from steersman.types import Node
 from steersman_common.volumes import local
 from steersman_common.volumes.builder import affinity
 from steersman_storage.backup.catalog import OBJECTS, Backup, Manifest, Part, SavedVolume
-from steersman_storage.backup.source import Source
+from steersman_storage.backup.restoresource import Source
 
 ARCHIVE_BYTES = 1000
 
@@ -46,3 +46,9 @@ def source_of(saved: dict[str, Any], size: int = ARCHIVE_BYTES) -> Source:
     copy = SavedVolume(saved["metadata"]["name"], "shop/data", "a", Part("s1", "data.tar", size, "0" * 64, size))
     manifest = Manifest("b1", "prod", "2026-01-01T00:00:00Z", "0", volumes=[copy])
     return Source(Backup(Mock(), manifest, {OBJECTS: json.dumps([saved]).encode()}), copy)
+
+
+def annotated_claim(name: str, annotations: dict[str, str]) -> dict[str, Any]:
+    metadata = {"name": name, "namespace": "default", "annotations": annotations}
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}

@@ -11,8 +11,7 @@ from steersman_common.volumes.data import FROM_LIVE_COPY, HELD
 from steersman_storage.backup import livecopies
 from steersman_storage.backup.monitoring import BoundClaims
 from tests.support.clusters import bootstrapped
-from tests.unit.storage.backup.documents import provisioned, source_of
-from tests.unit.storage.backup.test_salvagedclaims import claim
+from tests.unit.storage.backup.documents import annotated_claim, provisioned, source_of
 
 CONSISTENT = source_of(provisioned()).saved
 LIVE = msgspec.structs.replace(CONSISTENT, live_reason="no space")
@@ -32,7 +31,7 @@ ACCEPTED = msgspec.structs.replace(LIVE, live_accepted=True)
 )
 async def test_the_hold_follows_the_copy(saved, before, hold) -> None:
     client = await bootstrapped({})
-    metadata = (await client.create(claim("data", before)))["metadata"]
+    metadata = (await client.create(annotated_claim("data", before)))["metadata"]
     volume = provisioned(claimRef={key: metadata[key] for key in ("namespace", "name", "uid")})
     await livecopies.hold(client, volume, saved)
     await livecopies.end_earlier_hold(client, volume, saved)
@@ -41,7 +40,7 @@ async def test_the_hold_follows_the_copy(saved, before, hold) -> None:
 
 @pytest.mark.parametrize(("annotations", "expected"), [({HELD: FROM_LIVE_COPY}, True), ({HELD: "other"}, False)])
 def test_the_backup_of_a_held_live_copy_is_live_too(annotations, expected) -> None:
-    held = claim("data", annotations)
+    held = annotated_claim("data", annotations)
     held["metadata"]["uid"] = "u1"
     claims = BoundClaims([held, provisioned(claimRef={"uid": "u1"})])
     assert claims.with_earlier_tear(CONSISTENT).may_be_torn == expected

@@ -15,7 +15,7 @@ from steersman_storage.backup import restoreplan
 from steersman_storage.backup.destinations import Request
 from steersman_storage.backup.restic import BackupError
 from steersman_storage.backup.restoreplan import RESTORED_TO, ExistingData, Facts, HoldTime, Plan, RestoreOptions, Route
-from steersman_storage.backup.source import Source
+from steersman_storage.backup.restoresource import Source
 from steersman_storage.volumes.orphaned import VolumeError
 from steersman_storage.volumes.transfer import DataExistsError
 from tests.unit.storage.backup import documents

@@ -6,19 +6,14 @@ from unittest.mock import Mock
 
 import pytest
 
-from steersman.document import Document, annotations_of
+from steersman.document import annotations_of
 from steersman_common.volumes.data import HELD, LACKS_FILES, SALVAGED_FROM
 from steersman_storage.backup import salvagedclaims
 from tests.support.clusters import bootstrapped
+from tests.unit.storage.backup.documents import annotated_claim
 
 ACCEPTED = {SALVAGED_FROM: "damaged"}
 WAITING = ACCEPTED | {HELD: LACKS_FILES}
-
-
-def claim(name: str, annotations: dict[str, str]) -> Document:
-    metadata = {"name": name, "namespace": "default", "annotations": annotations}
-    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-    return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
 
 
 @pytest.mark.parametrize(
@@ -34,12 +29,12 @@ def claim(name: str, annotations: dict[str, str]) -> Document:
 )
 async def test_a_claim_is_marked_like_the_copy_that_it_gets(saved, name, before, after) -> None:
     client, warn = await bootstrapped({}), Mock()
-    metadata = (await client.create(claim(name, before)))["metadata"]
+    metadata = (await client.create(annotated_claim(name, before)))["metadata"]
     volume = {
         "metadata": {"name": "pv"},
         "spec": {"claimRef": {key: metadata[key] for key in ("namespace", "name", "uid")}},
     }
-    backup = Mock(objects=[claim("data", saved)])
+    backup = Mock(objects=[annotated_claim("data", saved)])
     await salvagedclaims.follow_copy(client, volume, backup, Mock(claim="default/data"), warn)
     annotations = annotations_of(await client.get("persistentvolumeclaims", name, "default"))
     assert {key: annotations[key] for key in annotations.keys() & WAITING.keys()} == after
