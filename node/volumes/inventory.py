@@ -17,7 +17,7 @@ from typing import Any, Final
 import msgspec
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, layouts, provisioned, reservations, shared
+from node.volumes import diskimage, disks, layouts, provisioned, shared
 from steersman import quantity
 from steersman._files import write_atomically
 from steersman_common.volumes import failover
@@ -53,7 +53,7 @@ def describe(volume: PersistentVolume, notes: Path) -> None:
         recorded = provisioned.read_description(path)
         if "lineage" in recorded and LOSS_ACCEPTED not in volume.metadata.annotations:
             description["lineage"] = recorded["lineage"]
-        if reservations.awaits_first(volume):
+        if provisioned.awaits_reservation(volume):
             description["size"] = ""
         if recorded != description:
             write_atomically(provisioned.description_of(path), msgspec.json.encode(description))

@@ -22,7 +22,7 @@ from typing import Any, Final
 import msgspec
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import disks, layouts, shared
+from node.volumes import diskimage, disks, layouts, shared
 from node.volumes.locks import KeyedLocks
 from node.volumes.plugin import VolumeUsage, of_file_system
 from node.volumes.usage import tree_size
@@ -87,6 +87,15 @@ def namespace_of(volume: PersistentVolume) -> str:
 def requires_reservation(volume: PersistentVolume) -> bool:
     """Whether a volume's class has `size: reserved`."""
     return volume.metadata.annotations.get(SIZE) == RESERVED
+
+
+def awaits_reservation(volume: PersistentVolume) -> bool:
+    """Whether an image was sparse before its volume asked for a reservation, and has not got one yet. Raises OSError."""
+    if not requires_reservation(volume):
+        return False
+    layout = layout_of(volume)
+    is_sparse = isinstance(layout, layouts.DiskImage) and diskimage.unallocated(layout.image) > 0
+    return is_sparse and read_description(layout.path).get("size") == ""
 
 
 def size_of(volume: PersistentVolume) -> int:

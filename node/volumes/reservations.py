@@ -76,22 +76,13 @@ def reservation_of(volume: PersistentVolume) -> Reservation:
         return Reservation.REQUIRED
     if layout.image.stat().st_size > shutil.disk_usage(layout.image).total:
         return Reservation.IMPOSSIBLE
-    return Reservation.PENDING if awaits_first(volume) else Reservation.REQUIRED
+    return Reservation.PENDING if provisioned.awaits_reservation(volume) else Reservation.REQUIRED
 
 
 def is_wanted(volume: PersistentVolume) -> bool:
     """Whether a volume's image should have all of its space, and so must not discard any."""
     is_small = provisioned.size_of(volume) <= OPTIONAL_UP_TO and failover.REPLICATED not in volume.metadata.annotations
     return provisioned.requires_reservation(volume) or is_small
-
-
-def awaits_first(volume: PersistentVolume) -> bool:
-    """Whether an image was sparse before its volume asked for a reservation, and has not got one yet. Raises OSError."""
-    if not provisioned.requires_reservation(volume):
-        return False
-    layout = provisioned.layout_of(volume)
-    is_sparse = isinstance(layout, DiskImage) and diskimage.unallocated(layout.image) > 0
-    return is_sparse and provisioned.read_description(layout.path).get("size") == ""
 
 
 def reserve_for_pod(volume: PersistentVolume, keep_free: KeepFree, obstacle: ReservationObstacle) -> None:
@@ -169,7 +160,7 @@ class Reservations:
         if not (needed := diskimage.unallocated(image)):
             return ""
         levels = self._room.levels(image.parent)
-        is_new = not layout.has_content() or awaits_first(volume)
+        is_new = not layout.has_content() or provisioned.awaits_reservation(volume)
         floor = levels.floor.size if is_new else 0
         margins = NEW_VOLUME_MARGINS if is_new else 1
         free = shutil.disk_usage(image).free
