@@ -27,8 +27,8 @@ from lab import hosts
 from lab.drill.applications import BUSYBOX
 from lab.topology import Topology
 from node.volumes.transfer.changes import RECENT_S
-from steersman_storage.backup import ledger, rotation, turns
-from steersman_storage.backup.restic import Restic
+from steersman_storage.backup.repository.restic import Restic
+from steersman_storage.backup.verifying import ledger, rotation, turns
 from tests.support.restic import served
 
 FILE_COUNTS: Final = (2000, 20_000)

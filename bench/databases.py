@@ -26,7 +26,7 @@ from typing import Final, NamedTuple
 from bench import replicated
 from bench.harness import Figure, timed
 from bench.volumes import KINDS, row, volume_and_directory
-from node.volumes import btrfs
+from node.volumes.diskimages import btrfs
 from steersman_common.volumes import failover
 
 ROUNDS: Final = 9

@@ -15,11 +15,14 @@ from typing import Final
 from bench.harness import CLOCK, Figure, at_most, timed
 from bench.volumes import new_volume
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, layouts, preparation, provisioned
+from node.volumes import layouts
+from node.volumes.diskimages import diskimage
 from node.volumes.failover import copies, snapshots
 from node.volumes.failover.protocol import Question
-from node.volumes.lineage import Stage
-from node.volumes.room import Room
+from node.volumes.records import provisioned
+from node.volumes.records.lineage import Stage
+from node.volumes.space.room import Room
+from node.volumes.upkeep import preparation
 from steersman.clock import rfc3339
 from steersman_common.volumes import failover, local
 

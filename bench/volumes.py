@@ -14,7 +14,9 @@ from typing import Final
 from bench.harness import CLOCK, Figure
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import erasure, preparation, provisioned
+from node.volumes.records import provisioned
+from node.volumes.trash import erasure
+from node.volumes.upkeep import preparation
 from steersman_common.volumes.local import RESERVED, SIZE
 
 ROUNDS: Final = 15  # the rounds alternate, because a shared disk's speed changes within seconds

@@ -41,12 +41,12 @@ from steersman.transport import GrpcTransport
 from steersman.types import Node
 from steersman_common.backups import snapshots
 from steersman_common.network.ipfamilies import host_port
-from steersman_storage.backup import catalog
-from steersman_storage.backup.catalog import Backup
-from steersman_storage.backup.restic import Restic
-from steersman_storage.backup.restore import Outcome, Restorer
-from steersman_storage.backup.restoreplan import RestoreOptions
-from steersman_storage.backup.selection import of_kind
+from steersman_storage.backup.contents import catalog
+from steersman_storage.backup.contents.catalog import Backup
+from steersman_storage.backup.contents.selection import of_kind
+from steersman_storage.backup.repository.restic import Restic
+from steersman_storage.backup.restoring.restore import Outcome, Restorer
+from steersman_storage.backup.restoring.restoreplan import RestoreOptions
 from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.volumes.transfer import Progress
 

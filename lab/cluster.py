@@ -28,7 +28,8 @@ from lab.topology import (
     Topology,
 )
 from node.host import mounts
-from node.volumes import labdisk, loopdevices
+from node.volumes.diskimages import loopdevices
+from node.volumes.labpaths import labdisk
 from steersman import config as configuration
 from steersman._files import write_atomically
 from steersman.client import AsyncClient

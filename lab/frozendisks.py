@@ -15,7 +15,7 @@ from pathlib import Path
 
 from lab.topology import STATE_ROOT
 from node.host import mounts
-from node.volumes import freezer
+from node.volumes.copying import freezer
 from steersman_common.volumes.mountpoints import unescaped
 
 

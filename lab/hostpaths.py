@@ -1,6 +1,6 @@
 """Lists the paths of the user's machine that a lab's pods wrote under a version whose nodes shared all paths.
 
-Their applications have data there, so these paths stay on the machine (`node.volumes.labdisk`). A new lab has an empty
+Their applications have data there, so these paths stay on the machine (`node.volumes.labpaths.labdisk`). A new lab has an empty
 list. An older lab has none until its API has answered, and until then its nodes share every path as before.
 """
 

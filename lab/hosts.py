@@ -33,7 +33,7 @@ from lab.topology import (
 from lab.uplink import nodes
 from net.dns.resolvconf import DEFAULT_PATH, ResolvConf
 from node.checks import ports
-from node.volumes.labdisk import MACHINE_MOUNTS
+from node.volumes.labpaths.labdisk import MACHINE_MOUNTS
 from steersman._files import write_atomically
 from steersman_cli.machine.invoker import PROXY_VARIABLES
 from steersman_common.volumes.room import BOOT_ID, LAB_MACHINE_BOOT_ID

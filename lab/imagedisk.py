@@ -11,7 +11,8 @@ from typing import Final
 
 from lab.topology import LabError
 from node.checks import storage
-from node.volumes import layouts, loopdevices
+from node.volumes import layouts
+from node.volumes.diskimages import loopdevices
 from steersman_cli.machine import packages
 
 FILE: Final = "containerd.img"

@@ -10,7 +10,7 @@ from control.store import recovery
 from lab.topology import RAFT_PORT, LabError, Topology
 from steersman.clock import SystemClock, SystemEntropy
 from steersman_common.backups import snapshots
-from steersman_storage.backup import catalog
+from steersman_storage.backup.contents import catalog
 
 PKI, STATE = catalog.PKI, catalog.STATE
 

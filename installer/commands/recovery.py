@@ -22,7 +22,7 @@ from steersman_cli.framework.confirmation import confirm, yes_option
 from steersman_cli.framework.output import format_option
 from steersman_cli.framework.progress import on_interrupt
 from steersman_common.network.ipfamilies import canonical
-from steersman_storage.backup.catalog import LATEST
+from steersman_storage.backup.contents.catalog import LATEST
 
 
 @contextmanager

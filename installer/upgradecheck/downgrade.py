@@ -14,7 +14,7 @@ from control.promql.annotations import queries_in
 from installer.upgradecheck import podfields, storage, workloads
 from installer.upgradecheck.report import Finding, Report
 from installer.upgradecheck.state import Cluster, label, pages
-from node.volumes.volumes import VOLUME_GID
+from node.volumes.pods.volumes import VOLUME_GID
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError

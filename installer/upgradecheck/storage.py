@@ -12,7 +12,7 @@ import msgspec
 
 from installer.upgradecheck.state import Affected, Cluster, label
 from installer.upgradecheck.workloads import workloads
-from node.volumes.btrfs import image_size
+from node.volumes.diskimages.btrfs import image_size
 from steersman import quantity
 from steersman.client import AsyncClient
 from steersman.types import KubeObject, Namespace

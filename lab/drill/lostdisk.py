@@ -17,7 +17,7 @@ from lab.drill.applications import stateful_set
 from lab.drill.verdict import Promise, Verdict
 from lab.patience import patience
 from lab.topology import LabError, Topology
-from node.volumes.volumes import PROVISIONED_RECORDS
+from node.volumes.pods.volumes import PROVISIONED_RECORDS
 from steersman import ApiError, Client
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock

@@ -18,11 +18,12 @@ from steersman import Client, streams
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Pod
 from steersman_cli.machine.progress import Progress
-from steersman_storage.backup import catalog, livecopies, verification
-from steersman_storage.backup.create import Creator
-from steersman_storage.backup.restic import BackupError, Restic
-from steersman_storage.backup.restore import Restorer
-from steersman_storage.backup.restoreplan import RestoreOptions
+from steersman_storage.backup.contents import catalog, livecopies
+from steersman_storage.backup.repository.restic import BackupError, Restic
+from steersman_storage.backup.restoring.restore import Restorer
+from steersman_storage.backup.restoring.restoreplan import RestoreOptions
+from steersman_storage.backup.saving.create import Creator
+from steersman_storage.backup.verifying import verification
 from steersman_storage.images.cluster_registry import ClusterRegistry
 
 NAME: Final = "restore-backup"

@@ -70,23 +70,26 @@ from node.state.persistentvolumes import PersistentVolume
 from node.state.tokens import ServiceAccountTokens
 from node.status.nodestatus import Observer, allocatable
 from node.status.updater import StatusUpdater
-from node.volumes import handmade, layouts, pathusers, seenmounts
+from node.volumes import layouts
 from node.volumes.csi.manager import CSIManager
 from node.volumes.failover.receiver import Receiver
 from node.volumes.failover.sender import Sender
-from node.volumes.health import VolumeMonitor
-from node.volumes.inventory import unreadable_directories, volumes_on_disk
-from node.volumes.labdisk import LabDisk
-from node.volumes.lineage import Stage
-from node.volumes.marginkeeper import MarginKeeper
-from node.volumes.provisioned import path_of
-from node.volumes.provisioner import ProvisionedVolumes
-from node.volumes.reservations import Reservations
-from node.volumes.room import Room
+from node.volumes.files import seenmounts
+from node.volumes.labpaths.labdisk import LabDisk
+from node.volumes.pods.volumes import PROVISIONED_RECORDS, Volumes
+from node.volumes.records import pathusers
+from node.volumes.records.inventory import unreadable_directories, volumes_on_disk
+from node.volumes.records.lineage import Stage
+from node.volumes.records.provisioned import path_of
+from node.volumes.sources import handmade
+from node.volumes.space.reservations import Reservations
+from node.volumes.space.room import Room
 from node.volumes.transfer.streams import VolumeStreams
-from node.volumes.trash import Trash
-from node.volumes.trimming import OrphanTrimmer
-from node.volumes.volumes import PROVISIONED_RECORDS, Volumes
+from node.volumes.trash.trash import Trash
+from node.volumes.upkeep.health import VolumeMonitor
+from node.volumes.upkeep.marginkeeper import MarginKeeper
+from node.volumes.upkeep.provisioner import ProvisionedVolumes
+from node.volumes.upkeep.trimming import OrphanTrimmer
 from steersman.clock import Clock
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.volumes.local import node_of

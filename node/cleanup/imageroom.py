@@ -1,4 +1,4 @@
-"""Stops an image pull before it fills the disk (`node.volumes.room`), and first frees kept logs and unused images.
+"""Stops an image pull before it fills the disk (`node.volumes.space.room`), and first frees kept logs and unused images.
 
 As under the kubelet, a pull may pass the eviction threshold, and evictions do not wait for it.
 """
@@ -13,7 +13,7 @@ from typing import TypeVar
 from node.host.isolation import InThread
 from node.pressure.signals import device_of
 from node.runtime.interface import RuntimeFailure
-from node.volumes.room import ExhaustedError, Room
+from node.volumes.space.room import ExhaustedError, Room
 
 log = logging.getLogger(__name__)
 

@@ -18,7 +18,7 @@ from node.host.isolation import InThread, Sleep
 from node.metrics.exposition import Page, labels
 from node.state.assignments import Assignments
 from node.volumes.plugin import VolumeUsage
-from node.volumes.volumes import Volumes
+from node.volumes.pods.volumes import Volumes
 from steersman import quantity
 from steersman.clock import Clock, rfc3339
 from steersman.types.core import Pod, Volume

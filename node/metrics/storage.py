@@ -17,7 +17,7 @@ from node.host.isolation import InThread
 from node.metrics.claims import IDLE_FACTOR
 from node.metrics.exposition import Page, labels
 from node.metrics.host import Filesystem, filesystem
-from node.volumes import trashfiles
+from node.volumes.space import trashfiles
 from steersman.clock import Clock
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.trash import TrashedVolume

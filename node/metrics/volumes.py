@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from node.metrics.host import Filesystem, filesystem
-from node.volumes.usage import tree_size
+from node.volumes.files.usage import tree_size
 
 CACHE_TTL_S: Final = 60.0  # how long the result of a directory walk is reused
 

@@ -18,7 +18,7 @@ from typing import Final
 
 from node.pods.context import ContainerContext
 from node.podspec import envfile
-from node.volumes.volumes import Volumes
+from node.volumes.pods.volumes import Volumes
 from steersman.types.core import FileKeySelector, Pod
 from steersman_common.kubelet.environment import FileValues
 from steersman_common.kubelet.sources import ConfigError

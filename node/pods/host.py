@@ -25,9 +25,9 @@ from node.runtime.interface import Runtime
 from node.runtime.oci import apparmor, selinux
 from node.state.assignments import Assignments
 from node.state.tokens import ServiceAccountTokens
-from node.volumes import freezing
-from node.volumes.pauses import Pauses
-from node.volumes.volumes import Volumes
+from node.volumes.copying import freezing
+from node.volumes.copying.pauses import Pauses
+from node.volumes.pods.volumes import Volumes
 from steersman.clock import Clock
 from steersman.types.core import ContainerPort
 from steersman_common.kubelet.allocations import Allocations

@@ -1,4 +1,4 @@
-"""What a pod's worker does while the agent has paused the pod (`node.volumes.pauses`).
+"""What a pod's worker does while the agent has paused the pod (`node.volumes.copying.pauses`).
 
 Probes, hooks, starts and restarts wait for the end of the pause. The grace period of a stopping pod does not wait: when it
 is over, the whole pod is killed without running again, so a copy of its volume stays intact.
@@ -13,7 +13,7 @@ from typing import Final
 
 from node.pods.host import PodHost
 from node.pods.probes import ProbeResult
-from node.volumes import freezer
+from node.volumes.copying import freezer
 from steersman.types.core import Pod
 from steersman_common.pods.references import claim_name
 

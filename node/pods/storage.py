@@ -12,7 +12,7 @@ from pathlib import Path
 
 from node.pods.host import PodHost
 from node.runtime import interface as rt
-from node.volumes.usage import tree_size
+from node.volumes.files.usage import tree_size
 from steersman import quantity
 from steersman.types.core import Pod, Volume
 from steersman_common.pods.resources import as_integers, effective_limit, limits_of, sidecars, sum_containers

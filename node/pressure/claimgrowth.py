@@ -10,8 +10,8 @@ from node.host.isolation import InThread
 from node.pressure import holds
 from node.pressure.holds import Count, Growth
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import provisioned
-from node.volumes.usage import tree_size
+from node.volumes.files.usage import tree_size
+from node.volumes.records import provisioned
 from steersman.clock import Clock
 
 log = logging.getLogger(__name__)

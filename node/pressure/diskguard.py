@@ -28,8 +28,8 @@ from node.pressure.guardeddisks import Disk, DiskReader
 from node.pressure.holds import Hold, ImageWrites, Meter
 from node.pressure.pausing import ContainerPauser
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import provisioned, shared
-from node.volumes.room import Room
+from node.volumes.records import provisioned, shared
+from node.volumes.space.room import Room
 from steersman_common.kubelet.state import Waiting
 from steersman_common.volumes import local
 from steersman_common.volumes.holds import (

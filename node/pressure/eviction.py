@@ -3,7 +3,7 @@
 Memory is reclaimed first. A disk first gives up the kept logs of deleted pods, before it counts as short. For
 containerd's disk, unused images are removed before any pod is evicted. After an
 eviction, the manager waits for the pod's cleanup and measures again, so that it evicts no more pods than necessary.
-The space of trashed volumes counts as available, although they are not erased for it (`node.volumes.trash`).
+The space of trashed volumes counts as available, although they are not erased for it (`node.volumes.trash.trash`).
 Before an eviction for a disk, the claims that outgrow their sizes there are held (`holds`), or more pods would follow.
 
 A new agent's cached objects may lack the latest trash. Until the control plane has sent its state, a low disk is only

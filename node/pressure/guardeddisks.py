@@ -11,8 +11,10 @@ from typing import NamedTuple
 
 from node.pressure.holds import Gauge
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, layouts, provisioned
-from node.volumes.room import Room
+from node.volumes import layouts
+from node.volumes.diskimages import diskimage
+from node.volumes.records import provisioned
+from node.volumes.space.room import Room
 from steersman_common.volumes.local import SIZE, WATCHED
 
 

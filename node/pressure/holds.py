@@ -1,7 +1,7 @@
 """Decides when the containers of a volume are held because its disk is nearly full, and when they continue. No I/O.
 
 There are two reasons for a hold. Their levels are amounts of free space, from the highest to the lowest. The *limit* is
-the eviction threshold, or the trash's margin if that is higher (`node.volumes.room.Levels`).
+the eviction threshold, or the trash's margin if that is higher (`node.volumes.space.room.Levels`).
 
 | Level | What happens below it |
 |---|---|

@@ -23,7 +23,7 @@ from node.pods.worker import PodWorker
 from node.pressure.holds import Hold
 from node.runtime import interface as rt
 from node.runtime.oci.cgroups import container_path
-from node.volumes import freezer, freezing
+from node.volumes.copying import freezer, freezing
 from steersman_common.kubelet.state import Waiting
 
 log = logging.getLogger(__name__)

@@ -12,7 +12,7 @@ from node.pressure.signals import Reading, Signals, device_of
 from node.runtime import interface as rt
 from node.runtime.oci.cgroups import pod_path
 from node.settings.pressure import INODES, MEMORY, PIDS, SIGNALS
-from node.volumes.usage import tree_size
+from node.volumes.files.usage import tree_size
 from steersman.types.core import Pod
 
 

@@ -42,9 +42,9 @@ AREAS: Final = (
             "common/steersman_common/volumes/data.py",
             "control/controllers/storage/reclaiming.py",
             "control/controllers/storage/trash.py",
-            "node/volumes/lineage.py",
-            "node/volumes/replaced.py",
-            "node/volumes/trash*.py",
+            "node/volumes/records/lineage.py",
+            "node/volumes/records/replaced.py",
+            "node/volumes/*/trash*.py",
         ),
         (
             "tests/unit/common/volumes/test_lineage.py",

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import layouts, provisioned
+from node.volumes import layouts
+from node.volumes.records import provisioned
 
 
 def give_sparse_image(volume: PersistentVolume) -> PersistentVolume:

@@ -18,10 +18,12 @@ from random import Random
 
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, diskimage, layouts, provisioned
+from node.volumes import layouts
+from node.volumes.diskimages import btrfs, diskimage
 from node.volumes.failover import copies
 from node.volumes.failover.protocol import Offer
-from node.volumes.room import Room
+from node.volumes.records import provisioned
+from node.volumes.space.room import Room
 from steersman.clock import SystemClock
 from steersman_common.volumes import failover
 from steersman_common.volumes.lineage import Lineage

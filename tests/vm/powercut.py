@@ -24,7 +24,7 @@ from threading import Barrier, Thread
 
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import preparation
+from node.volumes.upkeep import preparation
 from steersman_common.volumes.local import RESERVED, SIZE
 from tests.support.oldvolumes import give_sparse_image
 from tests.support.patience import wait_until

@@ -32,8 +32,8 @@ from steersman_common.volumes import data as volumedata
 from steersman_common.volumes import local
 from steersman_common.volumes.builder import build_volume, request_of
 from steersman_common.volumes.local import FINGERPRINT
-from steersman_storage.backup.restic import BackupError
-from steersman_storage.backup.writer import ObjectWriter
+from steersman_storage.backup.repository.restic import BackupError
+from steersman_storage.backup.restoring.writer import ObjectWriter
 from steersman_storage.volumes import datacheck, transfer
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from steersman_storage.volumes.transfer import Progress, format_size

@@ -25,8 +25,8 @@ from steersman_common.changes import LAST_APPLIED
 from steersman_common.notfound import or_none
 from steersman_common.volumes import local
 from steersman_common.wellknown import ARCH_LABEL, NAMESPACE_NAME_LABEL, SERVICE_ACCOUNT_TOKEN_TYPE
-from steersman_storage.backup import helm
-from steersman_storage.backup.writer import ObjectWriter, is_blank_default_account
+from steersman_storage.backup.restoring import helm
+from steersman_storage.backup.restoring.writer import ObjectWriter, is_blank_default_account
 from steersman_storage.volumes.orphaned import VOLUMES
 
 TARGET_KINDS: Final = (

@@ -19,7 +19,7 @@ from steersman_cli.migration.inventory import CLAIM, key, name, namespace, pod_t
 from steersman_cli.migration.plan import Level, Plan
 from steersman_common.backups.savedobjects import core_kind, is_history
 from steersman_common.volumes.builder import Settings, build_volume, request_of
-from steersman_storage.backup.writer import ObjectWriter, with_warnings
+from steersman_storage.backup.restoring.writer import ObjectWriter, with_warnings
 from steersman_storage.volumes.companions import ClaimUsers
 from steersman_storage.volumes.orphaned import VolumeError
 from steersman_storage.volumes.placement import NodeFinder, ready_node

@@ -22,8 +22,8 @@ from steersman_common.wellknown import (
     HELM_RELEASE_NAMESPACE,
     RANCHER_OWNER_KIND,
 )
-from steersman_storage.backup import helm
-from steersman_storage.backup.writer import is_blank_default_account
+from steersman_storage.backup.restoring import helm
+from steersman_storage.backup.restoring.writer import is_blank_default_account
 
 SYSTEM_NAMESPACES: Final = ("kube-system", "kube-public", "kube-node-lease")
 COMPONENT_NAMESPACE: Final = re.compile(

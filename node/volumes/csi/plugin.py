@@ -27,7 +27,7 @@ from node.volumes.csi.expansion import Expander
 from node.volumes.csi.records import Records, Target, VolumeRecord
 from node.volumes.csi.request import PublishRequest
 from node.volumes.csi.teardown import Teardown
-from node.volumes.ownership import give_to_pod
+from node.volumes.files.ownership import give_to_pod
 from node.volumes.plugin import NodeIsFullError, NotReadyYetError, VolumePlugin, VolumeUsage, VolumeUse
 from steersman.types.core import Pod
 from steersman.types.storage import CSIDriver

@@ -24,13 +24,16 @@ from msgspec.structs import replace
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, diskimage, disks, inventory, layouts, provisioned, replaced, staging
+from node.volumes import layouts
+from node.volumes.diskimages import btrfs, diskimage
 from node.volumes.failover import streams
 from node.volumes.failover.protocol import Offer
+from node.volumes.files import disks
 from node.volumes.interface import make_directory
 from node.volumes.layouts.btrfsimage import BtrfsCopy, BtrfsImage
 from node.volumes.margins import margin
-from node.volumes.room import Allowance, Room
+from node.volumes.records import inventory, provisioned, replaced, staging
+from node.volumes.space.room import Allowance, Room
 from steersman._files import sync_directory, write_atomically
 from steersman.clock import SystemEntropy, rfc3339
 from steersman_common.volumes import failover, local

@@ -18,12 +18,12 @@ import msgspec
 
 from node.host.isolation import Sleep, in_thread
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import provisioned
 from node.volumes.failover import copies, protocol, streams
 from node.volumes.failover.protocol import Offer, Question
 from node.volumes.failover.silence import Silence
 from node.volumes.layouts.btrfsimage import BtrfsImage, stable_message
-from node.volumes.room import Room
+from node.volumes.records import provisioned
+from node.volumes.space.room import Room
 from steersman.clock import Clock, parse_time, rfc3339
 from steersman.v1 import node_pb2
 from steersman_common.kubelet.sources import ConfigError

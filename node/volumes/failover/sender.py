@@ -22,12 +22,13 @@ from prometheus_client import Gauge
 
 from node.host.isolation import Sleep, in_thread
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, inventory, provisioned
+from node.volumes.copying.filecopy import ending_with_agent
+from node.volumes.diskimages import btrfs
 from node.volumes.failover import protocol, snapshots
 from node.volumes.failover.protocol import Question
-from node.volumes.filecopy import ending_with_agent
 from node.volumes.layouts.btrfsimage import BtrfsImage, stable_message, unmount_leftovers
-from node.volumes.lineage import Stage
+from node.volumes.records import inventory, provisioned
+from node.volumes.records.lineage import Stage
 from steersman.clock import Clock
 from steersman_common.text.shell import shell_command
 from steersman_common.transport.httpserver import PLAIN, Response, Stream

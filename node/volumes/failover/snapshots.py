@@ -11,10 +11,12 @@ from contextlib import contextmanager
 from typing import Final, NamedTuple
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, freezing, provisioned
+from node.volumes.copying import freezing
+from node.volumes.diskimages import btrfs
 from node.volumes.failover.protocol import Offer, Question
 from node.volumes.layouts import BtrfsImage, DiskImage
-from node.volumes.lineage import Stage
+from node.volumes.records import provisioned
+from node.volumes.records.lineage import Stage
 from steersman_common.volumes.lineage import Lineage
 from steersman_common.volumes.listing import lineage_in
 

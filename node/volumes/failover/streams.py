@@ -11,9 +11,10 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, diskimage, provisioned
-from node.volumes.filecopy import ending_with_agent
-from node.volumes.room import Allowance, Room
+from node.volumes.copying.filecopy import ending_with_agent
+from node.volumes.diskimages import btrfs, diskimage
+from node.volumes.records import provisioned
+from node.volumes.space.room import Allowance, Room
 from steersman_common.volumes.archives import environment
 
 

@@ -15,7 +15,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, diskimage, loopdevices, quota
+from node.volumes.diskimages import btrfs, diskimage, loopdevices
+from node.volumes.files import quota
 from node.volumes.layouts import superblock
 from node.volumes.layouts.block import BlockImage
 from node.volumes.layouts.btrfsimage import BtrfsImage

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from node.volumes import diskimage, loopdevices
+from node.volumes.diskimages import diskimage, loopdevices
 from node.volumes.layouts.image import DiskImage
 
 

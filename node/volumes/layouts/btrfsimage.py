@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from node.host import mounts
-from node.volumes import btrfs, btrfschunks, diskimage, loopdevices
+from node.volumes.diskimages import btrfs, btrfschunks, diskimage, loopdevices
 from node.volumes.layouts.image import FileSystemImage, remove_mount_point
 from node.volumes.layouts.layout import GrowthError
 

@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import Final
 
 from node.host import mounts
-from node.volumes import quota
-from node.volumes.extents import Extent
+from node.volumes.files import quota
+from node.volumes.files.extents import Extent
+from node.volumes.files.usage import tree_size
 from node.volumes.layouts.layout import Layout
-from node.volumes.usage import tree_size
 from steersman_common.volumes.local import DIRECTORY
 
 NO_LIMIT_BYTES: Final = 1 << 50  # a quota of 0 would mark its project ID as free

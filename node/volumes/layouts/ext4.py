@@ -23,8 +23,8 @@ from typing import Final
 
 from node.host import mounts
 from node.host.commands import run
-from node.volumes import diskimage, loopdevices
-from node.volumes.diskimage import BLOCK, MEBIBYTE
+from node.volumes.diskimages import diskimage, loopdevices
+from node.volumes.diskimages.diskimage import BLOCK, MEBIBYTE
 from node.volumes.layouts import superblock
 from node.volumes.layouts.image import FileSystemImage, remove_mount_point
 from node.volumes.layouts.layout import GrowthError

@@ -16,10 +16,10 @@ from pathlib import Path
 
 from node.host import mounts
 from node.host.commands import run
-from node.volumes import diskimage, loopdevices
-from node.volumes.extents import Extent
+from node.volumes.diskimages import diskimage, loopdevices
+from node.volumes.files.extents import Extent
+from node.volumes.files.usage import file_size
 from node.volumes.layouts.layout import GrowthError, InUseError, Layout
-from node.volumes.usage import file_size
 from steersman_common.volumes.local import IMAGE
 
 

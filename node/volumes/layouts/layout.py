@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from pathlib import Path
 from typing import ClassVar
 
-from node.volumes.extents import Extent
+from node.volumes.files.extents import Extent
 
 
 class InUseError(OSError):

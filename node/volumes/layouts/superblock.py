@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from node.volumes.diskimage import BLOCK, MEBIBYTE, in_blocks
+from node.volumes.diskimages.diskimage import BLOCK, MEBIBYTE, in_blocks
 
 EXT4_MAGIC: Final = 0xEF53
 CLEAN: Final = 1  # state: unmounted without errors

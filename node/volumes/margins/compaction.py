@@ -9,7 +9,7 @@ from __future__ import annotations
 import shutil
 from typing import Final
 
-from node.volumes.diskimage import MEBIBYTE
+from node.volumes.diskimages.diskimage import MEBIBYTE
 from node.volumes.margins.margin import Margin
 
 KEPT_BYTES: Final = 64 * MEBIBYTE

@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterable
 from typing import Final
 
-from node.volumes import extents
+from node.volumes.files import extents
 
 KEEP_SIZE: Final = 0x1  # flags of fallocate(2)
 PUNCH_HOLE: Final = 0x2

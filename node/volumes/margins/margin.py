@@ -17,11 +17,12 @@ from typing import Final, NamedTuple
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, btrfschunks, diskimage, loopdevices, provisioned
-from node.volumes.btrfschunks import FileSystem
+from node.volumes.diskimages import btrfs, btrfschunks, diskimage, loopdevices
+from node.volumes.diskimages.btrfschunks import FileSystem
 from node.volumes.layouts.btrfsimage import BtrfsImage, stable_message
 from node.volumes.margins import holes, planning
 from node.volumes.margins.planning import Facts, Plan
+from node.volumes.records import provisioned
 
 log = logging.getLogger(__name__)
 

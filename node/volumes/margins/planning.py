@@ -17,8 +17,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from node.volumes.btrfs import MIN_RESIZE_BYTES
-from node.volumes.diskimage import MEBIBYTE
+from node.volumes.diskimages.btrfs import MIN_RESIZE_BYTES
+from node.volumes.diskimages.diskimage import MEBIBYTE
 
 MARGIN: Final = 1 << 30  # the largest chunk that Btrfs creates
 STEP: Final = 16 * MEBIBYTE  # a writer always has this much room, unless the disk is full

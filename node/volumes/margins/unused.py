@@ -12,8 +12,10 @@ from typing import Final
 
 import msgspec
 
-from node.volumes import btrfs, layouts, provisioned
+from node.volumes import layouts
+from node.volumes.diskimages import btrfs
 from node.volumes.margins import margin
+from node.volumes.records import provisioned
 from steersman._files import write_atomically
 from steersman_common.volumes.local import RESERVED
 

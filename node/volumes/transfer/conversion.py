@@ -30,8 +30,11 @@ import msgspec
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import archives, diskimage, disks, layouts, loopdevices, provisioned, staging
-from node.volumes.room import Room
+from node.volumes import layouts
+from node.volumes.diskimages import diskimage, loopdevices
+from node.volumes.files import archives, disks
+from node.volumes.records import provisioned, staging
+from node.volumes.space.room import Room
 from node.volumes.transfer.restore import Restore, Target
 from steersman._files import sync_directory, write_atomically
 from steersman.clock import SystemClock

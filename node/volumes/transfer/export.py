@@ -19,8 +19,11 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import filecopy, freezing, layouts, loopdevices, provisioned, shared, staging
-from node.volumes.room import Allowance, Room
+from node.volumes import layouts
+from node.volumes.copying import filecopy, freezing
+from node.volumes.diskimages import loopdevices
+from node.volumes.records import provisioned, shared, staging
+from node.volumes.space.room import Allowance, Room
 from node.volumes.transfer import mirror, volumecopy
 from node.volumes.transfer.changes import Layer
 from node.volumes.transfer.volumecopy import FileCopy, ImageCopy, Original, SnapshotCopy, VolumeCopy

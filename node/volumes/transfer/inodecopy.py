@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Final
 
 from node.host import syscalls
-from node.volumes import imagedata
-from node.volumes.filecopy import FICLONE, Check
+from node.volumes.copying import imagedata
+from node.volumes.copying.filecopy import FICLONE, Check
 
 CHUNK_BYTES: Final = 256 << 10  # two of these fit into a CPU's cache, which makes comparing them fast
 CHECK_BYTES: Final = 4 << 20  # how much is read between two checks

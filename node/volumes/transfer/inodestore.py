@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
 from node.host.commands import run
-from node.volumes.filecopy import Check
+from node.volumes.copying.filecopy import Check
 from node.volumes.transfer import inodecopy
 from node.volumes.transfer.changes import DIRECTORY, REGULAR, Entry
 from steersman.clock import SystemEntropy

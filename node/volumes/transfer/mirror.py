@@ -23,8 +23,8 @@ from pathlib import Path
 from typing import Final
 
 from node.host import mounts, syscalls
-from node.volumes import filecopy
-from node.volumes.filecopy import Check
+from node.volumes.copying import filecopy
+from node.volumes.copying.filecopy import Check
 from node.volumes.transfer import changes
 from node.volumes.transfer.changes import DIRECTORY, Entry, Layer, Listing, NotComparableError, Scan
 from node.volumes.transfer.inodecopy import Tree

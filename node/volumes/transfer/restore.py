@@ -17,9 +17,13 @@ from msgspec.structs import replace
 
 from node.host import mounts as kernel
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, inventory, layouts, provisioned, replaced, reservations, shared, staging
+from node.volumes import layouts
+from node.volumes.diskimages import diskimage
+from node.volumes.files import disks
 from node.volumes.interface import make_directory
-from node.volumes.room import Allowance, Room
+from node.volumes.records import inventory, provisioned, replaced, shared, staging
+from node.volumes.space import reservations
+from node.volumes.space.room import Allowance, Room
 from steersman._files import sync_directory
 from steersman_common.gate import decide
 from steersman_common.gate.erasing import Overwrite

@@ -19,8 +19,8 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import provisioned, shared, staging
-from node.volumes.room import Room
+from node.volumes.records import provisioned, shared, staging
+from node.volumes.space.room import Room
 from node.volumes.transfer import changes, export
 from node.volumes.transfer.changes import Inode
 from node.volumes.transfer.mirror import Mirror

@@ -22,13 +22,14 @@ from node.host.isolation import in_thread
 from node.runtime.oci.cgroups import pod_path
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import archives, inventory, lineage, pathusers, provisioned
-from node.volumes.filecopy import Check
-from node.volumes.lineage import Stage
-from node.volumes.room import Room
+from node.volumes.copying.filecopy import Check
+from node.volumes.files import archives
+from node.volumes.records import inventory, lineage, pathusers, provisioned
+from node.volumes.records.lineage import Stage
+from node.volumes.space.room import Room
 from node.volumes.transfer import conversion, export, steps
 from node.volumes.transfer.restore import DataExistsError, Restore, Target
-from node.volumes.trash import Trash
+from node.volumes.trash.trash import Trash
 from steersman.types.core import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_common.gate.erasing import Overwrite, PathUser

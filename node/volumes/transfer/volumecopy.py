@@ -22,11 +22,15 @@ from typing import Final
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import archives, btrfs, diskimage, filecopy, imagedata, layouts, loopdevices, provisioned, staging
-from node.volumes.filecopy import Check
+from node.volumes import layouts
+from node.volumes.copying import filecopy, imagedata
+from node.volumes.copying.filecopy import Check
+from node.volumes.diskimages import btrfs, diskimage, loopdevices
+from node.volumes.files import archives
+from node.volumes.files.usage import tree_size
+from node.volumes.records import provisioned, staging
 from node.volumes.transfer import changes
 from node.volumes.transfer.mirror import Mirror
-from node.volumes.usage import tree_size
 
 ARCHIVE: Final = "layer.tar"
 

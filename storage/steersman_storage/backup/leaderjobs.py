@@ -40,11 +40,14 @@ from steersman_common.backups.job import STOP_S, WRITABLE_DIRECTORY, Report, Req
 from steersman_common.backups.results import ACCEPT_LIVE_ADVICE, OPT_OUT
 from steersman_common.backups.retention import Retention
 from steersman_common.process import memory
-from steersman_storage.backup import catalog, livecopies, ownership, pruning, room, rotation, sftp, verification
-from steersman_storage.backup.create import Creator
+from steersman_storage.backup.contents import catalog, livecopies
 from steersman_storage.backup.noderecovery.job import StepReporter, recover
-from steersman_storage.backup.restic import BackupError, Restic
-from steersman_storage.backup.volumesaving import Mode
+from steersman_storage.backup.pruning import pruning
+from steersman_storage.backup.repository import ownership, room, sftp
+from steersman_storage.backup.repository.restic import BackupError, Restic
+from steersman_storage.backup.saving.create import Creator
+from steersman_storage.backup.saving.volumesaving import Mode
+from steersman_storage.backup.verifying import rotation, verification
 from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.volumes.orphaned import VolumeError
 from steersman_storage.volumes.transfer import Progress

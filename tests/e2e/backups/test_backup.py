@@ -97,7 +97,7 @@ def test_a_reinstalled_application_gets_all_its_data_or_none(lab: Lab, namespace
     done = lab.run(*restore, "--overwrite")
     assert done.returncode == 0, done.stderr
     lab.steer(*restore)
-    follow(lab, done.stderr, "backup.restore: steer backup restore {} --claim {}/{}", *flags)
+    follow(lab, done.stderr, "restoring.restore: steer backup restore {} --claim {}/{}", *flags)
     assert rows("data-db-0") == rows("data-db-1") == rows(released) == "old-rows\n"
     command = follow(lab, done.stderr, "volumes.trash: steer volume restore {} --claim {}-{}")
     assert rows(command[command.index("--claim") + 1]) == "new-rows\n"

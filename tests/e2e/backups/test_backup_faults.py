@@ -13,8 +13,8 @@ import pytest
 from lab.drill.applications import BUSYBOX
 from steersman.clock import SystemEntropy
 from steersman.types import Node
-from steersman_storage.backup import catalog
-from steersman_storage.backup.restic import Restic
+from steersman_storage.backup.contents import catalog
+from steersman_storage.backup.repository.restic import Restic
 from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.sampledata import database, repository_flags, scale, start_database

@@ -66,7 +66,7 @@ def test_a_copy_reaches_only_itself_until_it_is_opened(lab: Lab, namespace: str,
     eventually(lambda: reachable("on-host", {"its Service": "web"}), "the copy works by itself")
     assert reachable("web", outside) == reachable("on-host", outside) == set()
 
-    follow(lab, result.stderr, "backup.closedcopies: steer backup open {}")
+    follow(lab, result.stderr, "restoring.closedcopies: steer backup open {}")
     eventually(lambda: reachable("web", outside) == set(outside), "the copy is open")
     refused = lab.run(*restore)
     assert (refused.returncode, "already runs pod/" in refused.stderr) == (1, True), refused.stderr

@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from node.flags.pressure import EVICTION_HARD
 from node.settings.pressure import thresholds
-from node.volumes import loopdevices
+from node.volumes.diskimages import loopdevices
 from steersman_common.volumes.local import DEFAULT_PARENT
 
 DISK_MIB, DISK_INODES = 400, 24_000

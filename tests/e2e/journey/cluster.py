@@ -20,7 +20,7 @@ import steersman_servers
 from lab import cluster as labs
 from lab import faults, hosts, restrictions
 from lab.topology import GRPC_PORT, RAFT_PORT, REST_PORT, Host, Topology
-from node.volumes import loopdevices
+from node.volumes.diskimages import loopdevices
 from steersman import Client, config
 from tests.e2e.datahistories.disks import Disk, Thresholds
 from tests.e2e.labs import raised

@@ -212,10 +212,10 @@ def test_missing_data_is_restored_or_given_up(lab: Lab, namespace: str, claim: C
     assert claim.files(claim.source) == ["rows"]
     unsaved = Claim(lab, namespace)
     lose(lab, unsaved)
-    follow(lab, refusal(lab, "backup", "restore", "--all", *flags), "backup.restore: steer volume accept-loss {}")
+    follow(lab, refusal(lab, "backup", "restore", "--all", *flags), "restoring.restore: steer volume accept-loss {}")
     lose(lab, claim)
     output = refusal(lab, "backup", "restore", back_up(lab, flags)["id"], f"--claim={namespace}/{claim.name}", *flags)
-    follow(lab, output, "backup.choice: steer backup restore {} --{}", *flags)
+    follow(lab, output, "contents.choice: steer backup restore {} --{}", *flags)
     assert claim.files(claim.source) == ["rows"]
     follow(lab, lose(lab, claim), "volumes.local: steer volume accept-loss {}")
     start_pod(lab, claim)
@@ -249,7 +249,7 @@ def test_a_deleted_namespace_comes_from_an_older_backup(lab: Lab, flags: tuple) 
     lab.steer("delete", "namespace", "deleted")
     back_up(lab, flags)
     output = refusal(lab, "backup", "restore", "-n", "deleted", *flags)
-    follow(lab, output, "backup.sources: steer backup restore {} --namespace={}", *flags)
+    follow(lab, output, "restoring.sources: steer backup restore {} --namespace={}", *flags)
     assert files(lab, "deleted", claim.name) == ["rows"]
     lab.steer("delete", "namespace", "deleted")
 

@@ -20,7 +20,7 @@ from steersman.client import AsyncClient
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman_storage.backup.noderecovery import job, planning, survey
-from steersman_storage.backup.restic import Restic
+from steersman_storage.backup.repository.restic import Restic
 from tests.e2e.raised import Lab, eventually, own_topology
 from tests.e2e.sampledata import database, repository_flags
 from tests.interruptions import Scenario, interrupt_each_step

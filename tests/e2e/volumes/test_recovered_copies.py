@@ -16,9 +16,9 @@ from steersman.client import AsyncClient
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.volumes.data import FROM_LIVE_COPY, SWAPPING
-from steersman_storage.backup import switching
 from steersman_storage.backup.noderecovery import job
-from steersman_storage.backup.restic import Restic
+from steersman_storage.backup.repository.restic import Restic
+from steersman_storage.backup.restoring import switching
 from steersman_storage.volumes.orphaned import VolumeError
 from tests.e2e.advice import follow
 from tests.e2e.raised import Lab, eventually, own_topology

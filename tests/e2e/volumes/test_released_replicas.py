@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from node.volumes import diskimage
+from node.volumes.diskimages import diskimage
 from steersman_common.volumes import failover, local
 from steersman_common.wellknown import HOSTNAME
 from tests.e2e import raised as labs

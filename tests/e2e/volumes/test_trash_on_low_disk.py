@@ -88,7 +88,7 @@ def restored_rows(lab: Lab, volume: str) -> str:
 
 
 def advised_command(lab: Lab) -> list[str]:
-    suggestion = "volumes.reservations: steer volume delete {}"
+    suggestion = "space.reservations: steer volume delete {}"
     return eventually(lambda: advised(lab.steer("why", "pod/db"), suggestion), "steer why names the trash", every=1)
 
 

@@ -28,7 +28,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from node.volumes.volumes import PROVISIONED_RECORDS
+from node.volumes.pods.volumes import PROVISIONED_RECORDS
 from steersman.document import Document
 from steersman.types import Pod
 from steersman_common.volumes.local import DEFAULT_PARENT, LAYOUT

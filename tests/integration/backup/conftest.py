@@ -9,7 +9,7 @@ import pytest
 
 from node.host import mounts
 from node.volumes.transfer import changes
-from steersman_storage.backup.restic import PASSWORD_VARIABLES, Restic
+from steersman_storage.backup.repository.restic import PASSWORD_VARIABLES, Restic
 from tests.integration.backup.layered import RECENT_S
 from tests.integration.volumes.conftest import detach_images
 from tests.integration.volumes.transfers import TransferHost

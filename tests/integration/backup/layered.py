@@ -19,13 +19,15 @@ from unittest.mock import Mock
 
 import msgspec
 
-from node.volumes import staging
+from node.volumes.records import staging
 from node.volumes.transfer import changes
 from steersman.clock import rfc3339
 from steersman.errors import ApiError
 from steersman_common.backups.retention import Retention
-from steersman_storage.backup import catalog, finishing, incremental, layers, pruning, smallarchives
-from steersman_storage.backup.restic import Restic
+from steersman_storage.backup.contents import catalog, layers, smallarchives
+from steersman_storage.backup.pruning import pruning
+from steersman_storage.backup.repository.restic import Restic
+from steersman_storage.backup.saving import finishing, incremental
 from steersman_storage.volumes import transfer
 from tests.integration.backup.manifests import NOW, OBJECTS
 from tests.integration.volumes.transfers import Frame, TransferHost

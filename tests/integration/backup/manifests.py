@@ -6,7 +6,7 @@ import datetime as dt
 from unittest.mock import Mock
 
 from steersman.clock import SystemClock, rfc3339
-from steersman_storage.backup import catalog
+from steersman_storage.backup.contents import catalog
 
 PROGRESS = Mock()
 NOW = SystemClock().now()

@@ -16,12 +16,13 @@ from steersman_common.backups.savedcopies import Holder
 from steersman_common.gate.pruning import Facts, Prune
 from steersman_common.volumes import local
 from steersman_common.volumes.lineage import LINEAGE
-from steersman_storage.backup import catalog, erasure, listing, pruning
-from steersman_storage.backup.choice import choose
-from steersman_storage.backup.restic import BackupError, Restic
-from steersman_storage.backup.restoreplan import RestoreOptions
-from steersman_storage.backup.savedcopies import History, lineage_tag
-from steersman_storage.backup.sources import Sources
+from steersman_storage.backup.contents import catalog, listing
+from steersman_storage.backup.contents.choice import choose
+from steersman_storage.backup.contents.savedcopies import History, lineage_tag
+from steersman_storage.backup.pruning import erasure, pruning
+from steersman_storage.backup.repository.restic import BackupError, Restic
+from steersman_storage.backup.restoring.restoreplan import RestoreOptions
+from steersman_storage.backup.restoring.sources import Sources
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
 from tests.integration.backup.twovolumes import steer_backup
 from tests.unit.storage.backup.documents import volume

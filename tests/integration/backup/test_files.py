@@ -13,8 +13,8 @@ from click.testing import CliRunner, Result
 
 from node.volumes.transfer import changes
 from steersman_cli.main import steer as steer_command
-from steersman_storage.backup import catalog
-from steersman_storage.backup.restic import Restic
+from steersman_storage.backup.contents import catalog
+from steersman_storage.backup.repository.restic import Restic
 from tests.integration.backup.layered import Volume, describe
 from tests.integration.backup.manifests import OBJECTS, PROGRESS, manifest_of
 from tests.integration.volumes.transfers import TransferHost

@@ -15,8 +15,12 @@ from unittest.mock import Mock
 import pytest
 
 from node.volumes.transfer import volumecopy
-from steersman_storage.backup import catalog, damagerecords, erasure, finishing, layers, repositorycheck, verification
-from steersman_storage.backup.restic import BackupError, LockedError, Restic
+from steersman_storage.backup.contents import catalog, layers
+from steersman_storage.backup.pruning import erasure
+from steersman_storage.backup.repository.restic import BackupError, LockedError, Restic
+from steersman_storage.backup.salvaging import damagerecords
+from steersman_storage.backup.saving import finishing
+from steersman_storage.backup.verifying import repositorycheck, verification
 from tests.integration.backup.layered import Volume, change, describe
 from tests.integration.volumes.transfers import Frame, TransferHost
 

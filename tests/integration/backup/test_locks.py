@@ -17,9 +17,9 @@ from pathlib import Path
 
 import pytest
 
-from steersman_storage.backup import restic as restic_module
-from steersman_storage.backup.restic import LockedError, Restic
-from steersman_storage.backup.unlocking import RepositoryLocks
+from steersman_storage.backup.repository import restic as restic_module
+from steersman_storage.backup.repository.restic import LockedError, Restic
+from steersman_storage.backup.repository.unlocking import RepositoryLocks
 from tests.support.patience import wait_until
 from tests.support.restic import create_repository, served, write_lock
 
@@ -28,7 +28,7 @@ UNUSED_PID = 2**22 + 1
 PROGRAM = """
 import os, sys
 from pathlib import Path
-from steersman_storage.backup import restic
+from steersman_storage.backup.repository import restic
 repository, records, user, *command = sys.argv[1:]
 os.setuid(int(user))
 restic.LOCK_WAIT_S = 0

@@ -12,7 +12,7 @@ import pytest
 
 from steersman.document import Document
 from steersman.types import Job
-from steersman_storage.backup.writer import ObjectWriter
+from steersman_storage.backup.restoring.writer import ObjectWriter
 from tests.integration.api.conftest import ControlPlane, control  # noqa: F401 - a fixture
 from tests.integration.backup.cluster import APPLICATION, DATABASE, DEFINITION, SETTINGS, BackupCluster
 from tests.interruptions import Scenario, interrupt_each_step

@@ -18,9 +18,10 @@ from node.volumes.transfer import export, streams, volumecopy
 from steersman.types import Pod
 from steersman_common.volumes.listing import Volume
 from steersman_common.volumes.room import Space
-from steersman_storage.backup import catalog, incremental, volumesaving
-from steersman_storage.backup.restic import Restic
-from steersman_storage.backup.selection import Group
+from steersman_storage.backup.contents import catalog
+from steersman_storage.backup.contents.selection import Group
+from steersman_storage.backup.repository.restic import Restic
+from steersman_storage.backup.saving import incremental, volumesaving
 from tests.integration.backup.layered import Call
 from tests.integration.volumes.transfers import Frame, Start, TransferHost, pod
 from tests.support.patience import wait_until

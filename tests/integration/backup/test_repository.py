@@ -19,10 +19,12 @@ from unittest.mock import Mock
 import pytest
 
 from steersman_common.backups.retention import Retention
-from steersman_storage.backup import catalog, pruning, restore
 from steersman_storage.backup import leaderjobs as job
-from steersman_storage.backup.holders import Storage
-from steersman_storage.backup.restic import PASSWORD_VARIABLES, BackupError, Restic
+from steersman_storage.backup.contents import catalog
+from steersman_storage.backup.contents.holders import Storage
+from steersman_storage.backup.pruning import pruning
+from steersman_storage.backup.repository.restic import PASSWORD_VARIABLES, BackupError, Restic
+from steersman_storage.backup.restoring import restore
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
 from tests.interruptions import Scenario, interrupt_each_step, run
 from tests.support.patience import PATIENCE_S

@@ -12,8 +12,9 @@ import pytest
 
 from steersman.clock import rfc3339
 from steersman_common.backups.retention import Retention
-from steersman_storage.backup import catalog, expiry, pruning
-from steersman_storage.backup.restic import Restic
+from steersman_storage.backup.contents import catalog, expiry
+from steersman_storage.backup.pruning import pruning
+from steersman_storage.backup.repository.restic import Restic
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
 from tests.support.restic import write_file
 

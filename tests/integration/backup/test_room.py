@@ -15,8 +15,10 @@ from steersman.types import Node
 from steersman_common.nodes import conditionfields
 from steersman_common.volumes import mountpoints
 from steersman_common.volumes.room import DiskFloor, DiskFloors, Space, disk_id
-from steersman_storage.backup import catalog, erasure, room
-from steersman_storage.backup.restic import BackupError, NoSpaceError, Restic
+from steersman_storage.backup.contents import catalog
+from steersman_storage.backup.pruning import erasure
+from steersman_storage.backup.repository import room
+from steersman_storage.backup.repository.restic import BackupError, NoSpaceError, Restic
 from tests.support.restic import create_repository
 
 MIB = 1 << 20

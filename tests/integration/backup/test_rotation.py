@@ -14,10 +14,11 @@ import pytest
 
 from steersman.clock import rfc3339
 from steersman_common.backups.retention import Retention
-from steersman_storage.backup import ledger, pruning, rotation, turns, verification
-from steersman_storage.backup.restic import Restic
-from steersman_storage.backup.turns import DAY, TURNS
-from steersman_storage.backup.verification import Verification
+from steersman_storage.backup.pruning import pruning
+from steersman_storage.backup.repository.restic import Restic
+from steersman_storage.backup.verifying import ledger, rotation, turns, verification
+from steersman_storage.backup.verifying.turns import DAY, TURNS
+from steersman_storage.backup.verifying.verification import Verification
 from tests.integration.backup.manifests import NOW, PROGRESS
 from tests.integration.backup.twovolumes import (
     corrupt,

@@ -12,7 +12,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from steersman_storage.backup.restic import Restic, ResticError
+from steersman_storage.backup.repository.restic import Restic, ResticError
 from tests.support.restic import create_repository
 
 

@@ -23,10 +23,12 @@ from unittest.mock import Mock
 import pytest
 
 from node.volumes.transfer import changes
-from steersman_storage.backup import catalog, layers, pieces, rotation, verification
-from steersman_storage.backup.catalog import DamagedError, Stream
-from steersman_storage.backup.restic import BackupError, Restic
-from steersman_storage.backup.salvage import Loss, Salvage
+from steersman_storage.backup.contents import catalog, layers
+from steersman_storage.backup.contents.catalog import DamagedError, Stream
+from steersman_storage.backup.repository.restic import BackupError, Restic
+from steersman_storage.backup.salvaging import pieces
+from steersman_storage.backup.salvaging.salvage import Loss, Salvage
+from steersman_storage.backup.verifying import rotation, verification
 from tests.integration.backup.layered import Volume, describe
 from tests.integration.backup.twovolumes import steer_backup
 from tests.integration.volumes.transfers import TransferHost

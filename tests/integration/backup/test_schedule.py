@@ -19,9 +19,9 @@ from steersman.v1 import cluster_pb2 as pb
 from steersman.version import VERSION
 from steersman_cli.doctor.cluster import _backup_schedule as doctor
 from steersman_common.backups.retention import KEEP_ALL
-from steersman_storage.backup import catalog
-from steersman_storage.backup import restic as restic_module
-from steersman_storage.backup.restic import LockedError, Restic
+from steersman_storage.backup.contents import catalog
+from steersman_storage.backup.repository import restic as restic_module
+from steersman_storage.backup.repository.restic import LockedError, Restic
 from tests.integration.backup.scheduled import PASSWORD, Scheduled
 from tests.integration.served import CLOCK, InProcessCluster
 from tests.support.patience import PATIENCE_S

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from steersman.v1 import cluster_pb2 as pb
-from steersman_storage.backup import rawfiles
-from steersman_storage.backup import sftp as connection
-from steersman_storage.backup.restic import Restic
+from steersman_storage.backup.repository import rawfiles
+from steersman_storage.backup.repository import sftp as connection
+from steersman_storage.backup.repository.restic import Restic
 from tests.e2e.backups.backup import SSH_UID, sftp
 from tests.integration.backup.scheduled import PASSWORD, Scheduled
 from tests.integration.served import InProcessCluster

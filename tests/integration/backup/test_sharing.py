@@ -10,10 +10,11 @@ import pytest
 
 from steersman_common.backups.retention import Retention
 from steersman_common.volumes.data import RESTORING, SALVAGED_FROM
-from steersman_storage.backup import catalog, layers, pruning
-from steersman_storage.backup.clusters import Cluster, Wanted
-from steersman_storage.backup.holders import Storage
-from steersman_storage.backup.restic import Restic
+from steersman_storage.backup.contents import catalog, layers
+from steersman_storage.backup.contents.holders import Storage
+from steersman_storage.backup.pruning import pruning
+from steersman_storage.backup.pruning.clusters import Cluster, Wanted
+from steersman_storage.backup.repository.restic import Restic
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
 
 OWN = Cluster("prod", "first")

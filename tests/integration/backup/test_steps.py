@@ -11,8 +11,9 @@ import pytest
 
 from node.volumes.transfer import changes, streams
 from steersman_common.kubelet.sources import ConfigError
-from steersman_storage.backup import incremental, layers
-from steersman_storage.backup.restic import Restic
+from steersman_storage.backup.contents import layers
+from steersman_storage.backup.repository.restic import Restic
+from steersman_storage.backup.saving import incremental
 from tests.integration.backup.layered import Volume, change, describe
 from tests.integration.volumes.transfers import Frame, TransferHost
 

@@ -13,8 +13,9 @@ import pytest
 
 from node.volumes.transfer import changes
 from steersman_common.volumes import archives, stamps
-from steersman_storage.backup import comparison, survivors
-from steersman_storage.backup.survivors import Gap
+from steersman_storage.backup.restoring import comparison
+from steersman_storage.backup.salvaging import survivors
+from steersman_storage.backup.salvaging.survivors import Gap
 
 FIRST_SEED = int(os.environ.get("STEERSMAN_FIRST_SEED", "0"))
 SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("STEERSMAN_SALVAGE_SEEDS", "6")))

@@ -10,10 +10,13 @@ from unittest.mock import Mock
 import pytest
 
 from steersman_common.backups.retention import Retention
-from steersman_storage.backup import catalog, damagerecords, erasure, pruning, repositorycheck, verification
-from steersman_storage.backup.catalog import DamagedError
-from steersman_storage.backup.restic import BackupError, Restic
-from steersman_storage.backup.savedcopies import History
+from steersman_storage.backup.contents import catalog
+from steersman_storage.backup.contents.catalog import DamagedError
+from steersman_storage.backup.contents.savedcopies import History
+from steersman_storage.backup.pruning import erasure, pruning
+from steersman_storage.backup.repository.restic import BackupError, Restic
+from steersman_storage.backup.salvaging import damagerecords
+from steersman_storage.backup.verifying import repositorycheck, verification
 from tests.integration.backup.manifests import NOW, PROGRESS
 from tests.integration.backup.twovolumes import (
     corrupt,
@@ -92,7 +95,7 @@ def test_a_network_failure_changes_no_record(
 @pytest.mark.slow
 def test_damage_that_cannot_be_recorded_is_reported(restic: Restic, monkeypatch: pytest.MonkeyPatch) -> None:
     backup_id = save(restic, 1)
-    monkeypatch.setattr("steersman_storage.backup.restic.LOCK_WAIT_S", 0)
+    monkeypatch.setattr("steersman_storage.backup.repository.restic.LOCK_WAIT_S", 0)
     restic = replace(restic, warn=Mock())
     with restic.read_lock(catalog.open_backup(restic, backup_id).snapshots["orders.tar"], "orders.tar", 60):
         damagerecords.record(restic, [DamagedError(backup_id, "orders.tar", "")])

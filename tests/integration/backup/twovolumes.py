@@ -11,9 +11,10 @@ from pathlib import Path
 from click.testing import CliRunner, Result
 
 from steersman_cli.commands.admin.backup import backup as backup_command
-from steersman_storage.backup import catalog, finishing
-from steersman_storage.backup.restic import Restic
-from steersman_storage.backup.savedcopies import History
+from steersman_storage.backup.contents import catalog
+from steersman_storage.backup.contents.savedcopies import History
+from steersman_storage.backup.repository.restic import Restic
+from steersman_storage.backup.saving import finishing
 from tests.integration.backup.manifests import OBJECTS, PROGRESS, manifest_of
 
 SIZES = {"orders": 300_000, "users": 100_000}

@@ -27,7 +27,7 @@ from node.volumes.csi.records import Records
 from node.volumes.csi.registration import Registration
 from node.volumes.csi.teardown import Unstager
 from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits
-from node.volumes.volumes import Volumes
+from node.volumes.pods.volumes import Volumes
 from steersman.types import Pod
 from steersman.types.core import Container, Secret, VolumeMount
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim, VolumeAttachment

@@ -32,9 +32,9 @@ from installer.peers import Peer
 from installer.units import MEMBER
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups import snapshots
-from steersman_storage.backup import catalog
-from steersman_storage.backup.restic import Restic
-from steersman_storage.backup.restore import Outcome
+from steersman_storage.backup.contents import catalog
+from steersman_storage.backup.repository.restic import Restic
+from steersman_storage.backup.restoring.restore import Outcome
 from tests.integration.installer.machine import ADDRESS, NAME, OTHERS, FakeClient, Machine, Model
 from tests.interruptions.steps import INJECTED, Injector
 from tests.support.restic import create_repository

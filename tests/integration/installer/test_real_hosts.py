@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from installer import hostfacts
-from node.volumes.filecopy import COPY
+from node.volumes.copying.filecopy import COPY
 from tests.support.units import as_installed_agent
 
 

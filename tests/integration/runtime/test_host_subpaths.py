@@ -5,7 +5,7 @@ import pytest
 from node.host import mounts
 from node.podspec.surroundings import Surroundings
 from node.runtime.interface import Security
-from node.volumes.volumes import Volumes
+from node.volumes.pods.volumes import Volumes
 from steersman.types import Pod
 from steersman_common.kubelet.volumemounts import resolve_mounts
 from tests.support.objects import stored_pod

@@ -3,7 +3,7 @@
 import pytest
 
 from node.podspec.surroundings import Surroundings
-from node.volumes.volumes import Volumes
+from node.volumes.pods.volumes import Volumes
 from steersman.types import ConfigMap, Pod
 from steersman_common.kubelet.volumemounts import resolve_mounts
 from tests.support.objects import stored_pod

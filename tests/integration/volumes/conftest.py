@@ -15,9 +15,10 @@ import pytest
 from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import clones, loopdevices
-from node.volumes.local import LocalPlugin
+from node.volumes.diskimages import loopdevices
 from node.volumes.plugin import VolumeUse
+from node.volumes.sources.local import LocalPlugin
+from node.volumes.upkeep import clones
 from steersman.types import Pod
 from steersman_common.volumes.local import COPY_OF, PROVISIONED_BY, PROVISIONER
 from tests.integration.volumes.transfers import room_without_trash

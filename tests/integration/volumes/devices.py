@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from node.host.commands import run
-from node.volumes import loopdevices
+from node.volumes.diskimages import loopdevices
 from tests.integration.volumes.conftest import MIB, Disk
 from tests.integration.volumes.trashhost import Host
 

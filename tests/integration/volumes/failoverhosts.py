@@ -11,10 +11,13 @@ from pathlib import Path
 import pytest
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, diskimage, inventory, layouts, preparation, provisioned, replaced
+from node.volumes import layouts
+from node.volumes.diskimages import btrfs, diskimage
 from node.volumes.failover import copies, snapshots, streams
 from node.volumes.failover.protocol import Offer, Question
-from node.volumes.lineage import Stage
+from node.volumes.records import inventory, provisioned, replaced
+from node.volumes.records.lineage import Stage
+from node.volumes.upkeep import preparation
 from steersman_common.volumes import failover, local
 from tests.integration.volumes.transfers import room_without_trash
 

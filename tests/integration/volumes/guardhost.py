@@ -19,9 +19,11 @@ from node.pressure.diskguard import DiskGuard
 from node.pressure.pausing import ContainerPauser
 from node.runtime.oci.cgroups import ROOT, Cgroups, container_path
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import freezer, freezing, health, layouts
-from node.volumes.room import Room
-from node.volumes.trash import Trash
+from node.volumes import layouts
+from node.volumes.copying import freezer, freezing
+from node.volumes.space.room import Room
+from node.volumes.trash.trash import Trash
+from node.volumes.upkeep import health
 from steersman import quantity
 from steersman.clock import SystemClock
 from steersman.types.storage import PersistentVolumeClaim

@@ -12,10 +12,13 @@ from pathlib import Path
 from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import btrfs, btrfschunks, diskimage, health, inventory, layouts, loopdevices, preparation
-from node.volumes.marginkeeper import MarginKeeper
+from node.volumes import layouts
+from node.volumes.diskimages import btrfs, btrfschunks, diskimage, loopdevices
 from node.volumes.margins import margin
-from node.volumes.room import Room
+from node.volumes.records import inventory
+from node.volumes.space.room import Room
+from node.volumes.upkeep import health, preparation
+from node.volumes.upkeep.marginkeeper import MarginKeeper
 from steersman.clock import SystemClock
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.trash import TrashedVolume

@@ -11,10 +11,12 @@ import pytest
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, health, provisioned, shared
-from node.volumes.hostpath import HostPathPlugin
+from node.volumes.diskimages import diskimage
 from node.volumes.layouts import ext4
 from node.volumes.plugin import VolumeUse
+from node.volumes.records import provisioned, shared
+from node.volumes.sources.hostpath import HostPathPlugin
+from node.volumes.upkeep import health
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import local
 from steersman_common.volumes.room import NoRoomError

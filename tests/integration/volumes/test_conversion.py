@@ -23,7 +23,9 @@ import pytest
 from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import inventory, layouts, lineage, loopdevices, provisioned, staging
+from node.volumes import layouts
+from node.volumes.diskimages import loopdevices
+from node.volumes.records import inventory, lineage, provisioned, staging
 from node.volumes.transfer import conversion
 from steersman._files import write_atomically
 from steersman.types import Pod
@@ -42,7 +44,8 @@ RELEASED_AGENT = """
 import json, sys
 from pathlib import Path
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import provisioned, staging
+from node.volumes.records import provisioned
+from node.volumes.records import staging
 
 staging.sweep(Path(sys.argv[2]))
 provisioned.prepare(PersistentVolume.from_dict(json.loads(sys.argv[1])), Path(sys.argv[2]))

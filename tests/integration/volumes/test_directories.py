@@ -10,7 +10,7 @@ import pytest
 
 from node.host import mounts
 from node.host.commands import run
-from node.volumes import erasure
+from node.volumes.trash import erasure
 from tests.integration.volumes.conftest import MIB, Disk, ext4_disk
 from tests.integration.volumes.failoverhosts import needs_btrfs
 

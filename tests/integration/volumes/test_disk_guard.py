@@ -13,7 +13,10 @@ import pytest
 from node.host import mounts
 from node.host.commands import run
 from node.pressure import claimgrowth, diskguard
-from node.volumes import diskimage, freezing, health, layouts
+from node.volumes import layouts
+from node.volumes.copying import freezing
+from node.volumes.diskimages import diskimage
+from node.volumes.upkeep import health
 from steersman_common.volumes import local
 from tests.integration.volumes.conftest import MIB, Disk, fill_at_once, free
 from tests.integration.volumes.guardhost import INODE_THRESHOLD, THRESHOLD, GuardedNode

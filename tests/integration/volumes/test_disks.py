@@ -14,7 +14,10 @@ import pytest
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import disks, erasure, health, seenmounts, staging
+from node.volumes.files import disks, seenmounts
+from node.volumes.records import staging
+from node.volumes.trash import erasure
+from node.volumes.upkeep import health
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import local, mountpoints
 from tests.integration.volumes.conftest import Disk

@@ -15,12 +15,16 @@ from unittest.mock import Mock
 import pytest
 
 from node.host.commands import run
-from node.volumes import btrfs, diskimage, growth, health, layouts, lineage, preparation, provisioned
+from node.volumes import layouts
+from node.volumes.diskimages import btrfs, diskimage
 from node.volumes.failover import copies, snapshots, streams
 from node.volumes.failover.protocol import Question
 from node.volumes.layouts import ext4
-from node.volumes.lineage import Stage
+from node.volumes.records import lineage, provisioned
+from node.volumes.records.lineage import Stage
+from node.volumes.space import growth
 from node.volumes.transfer import export
+from node.volumes.upkeep import health, preparation
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.lineage import Lineage

@@ -14,7 +14,8 @@ import msgspec
 import pytest
 
 from node.host.commands import run
-from node.volumes import btrfs, layouts
+from node.volumes import layouts
+from node.volumes.diskimages import btrfs
 from node.volumes.failover import copies, protocol, receiver
 from node.volumes.failover.protocol import Question
 from steersman.clock import ManualClock

@@ -12,10 +12,13 @@ import msgspec
 import pytest
 
 from node.host.commands import run
-from node.volumes import btrfs, freezing, layouts, provisioned
+from node.volumes import layouts
+from node.volumes.copying import freezing
+from node.volumes.diskimages import btrfs
 from node.volumes.failover import copies, protocol, sender
 from node.volumes.failover.sender import Sender
-from node.volumes.lineage import Stage
+from node.volumes.records import provisioned
+from node.volumes.records.lineage import Stage
 from steersman.clock import ManualClock
 from steersman_common.process.cancellation import cancel_all
 from steersman_common.transport.httpserver import Response

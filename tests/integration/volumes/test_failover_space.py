@@ -11,11 +11,13 @@ import pytest
 
 from node.host import mounts
 from node.host.commands import run
-from node.volumes import btrfs, diskimage, health, inventory, lineage, preparation, provisioned
+from node.volumes.diskimages import btrfs, diskimage
 from node.volumes.failover import copies, snapshots
-from node.volumes.reservations import Reservations
-from node.volumes.room import Room
-from node.volumes.trimming import OrphanTrimmer
+from node.volumes.records import inventory, lineage, provisioned
+from node.volumes.space.reservations import Reservations
+from node.volumes.space.room import Room
+from node.volumes.upkeep import health, preparation
+from node.volumes.upkeep.trimming import OrphanTrimmer
 from steersman.clock import ManualClock
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.lineage import Lineage

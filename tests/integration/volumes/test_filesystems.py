@@ -8,10 +8,11 @@ import pytest
 
 from node.host import mounts
 from node.host.commands import run
-from node.volumes import devicegrowth, trashfiles
 from node.volumes.layouts import ext4
-from node.volumes.local import LocalPlugin
-from node.volumes.trashclones import apportioned
+from node.volumes.sources import devicegrowth
+from node.volumes.sources.local import LocalPlugin
+from node.volumes.space import trashfiles
+from node.volumes.space.trashclones import apportioned
 from steersman_common.volumes.trash import TrashedVolume
 from tests.integration.volumes.conftest import MIB, Disk, free
 from tests.integration.volumes.devices import DEVICE_MIB, device_with, host_on

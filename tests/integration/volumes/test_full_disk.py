@@ -9,7 +9,10 @@ from pathlib import Path
 import pytest
 
 from node.host.commands import run
-from node.volumes import diskimage, health, layouts, loopdevices, provisioned
+from node.volumes import layouts
+from node.volumes.diskimages import diskimage, loopdevices
+from node.volumes.records import provisioned
+from node.volumes.upkeep import health
 from steersman_common.volumes import failover, local
 from tests.integration.volumes.conftest import MIB, Disk, ext4_disk, fill_at_once
 from tests.integration.volumes.failoverhosts import needs_btrfs

@@ -14,9 +14,11 @@ import pytest
 from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import erasure, layouts, provisioned
-from node.volumes.nfs import NfsPlugin
+from node.volumes import layouts
 from node.volumes.plugin import VolumeUse
+from node.volumes.records import provisioned
+from node.volumes.sources.nfs import NfsPlugin
+from node.volumes.trash import erasure
 from tests.integration.volumes.conftest import MIB, Disk, fill
 from tests.integration.volumes.transfers import Frame, Start, TransferHost
 

@@ -14,10 +14,13 @@ import pytest
 
 from node.host.commands import run
 from node.podspec.surroundings import Surroundings
-from node.volumes import deletion, diskimage, health, inventory, layouts, provisioned, shared
+from node.volumes import layouts
+from node.volumes.diskimages import diskimage
 from node.volumes.layouts import ext4, superblock
-from node.volumes.local import LocalPlugin
 from node.volumes.plugin import VolumeUse
+from node.volumes.records import deletion, inventory, provisioned, shared
+from node.volumes.sources.local import LocalPlugin
+from node.volumes.upkeep import health
 from steersman.types import Pod
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import local

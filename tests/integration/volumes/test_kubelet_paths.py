@@ -12,8 +12,8 @@ from node.host import mounts
 from node.pods import podlogs
 from node.podspec.surroundings import Surroundings
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes.kubeletpaths import KUBELET_STATE
-from node.volumes.volumes import Volumes
+from node.volumes.pods.kubeletpaths import KUBELET_STATE
+from node.volumes.pods.volumes import Volumes
 from steersman.types import Pod
 from steersman.types.core import Container
 from steersman.types.storage import PersistentVolumeClaim

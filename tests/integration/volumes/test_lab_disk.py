@@ -14,10 +14,12 @@ import pytest
 from node.host import mounts
 from node.podspec.surroundings import Surroundings
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import handmade, labcopy, provisioned
 from node.volumes.interface import VolumeError
-from node.volumes.labdisk import LabDisk
-from node.volumes.volumes import Volumes
+from node.volumes.labpaths import labcopy
+from node.volumes.labpaths.labdisk import LabDisk
+from node.volumes.pods.volumes import Volumes
+from node.volumes.records import provisioned
+from node.volumes.sources import handmade
 from steersman.types import Pod
 from steersman_common.kubelet.volumemounts import resolve_mounts
 from tests.support.objects import stored_pod

@@ -11,7 +11,7 @@ from unittest.mock import Mock
 import pytest
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import inventory, lineage, provisioned
+from node.volumes.records import inventory, lineage, provisioned
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_common.volumes.lineage import Ancestry, Lineage, Relation

@@ -13,13 +13,14 @@ from pathlib import Path
 import pytest
 
 from node.host.commands import run
-from node.volumes import btrfs, btrfschunks, diskimage, trashfiles
+from node.volumes.diskimages import btrfs, btrfschunks, diskimage
 from node.volumes.failover import snapshots
 from node.volumes.failover.protocol import Question
-from node.volumes.lineage import Stage
-from node.volumes.marginkeeper import MarginKeeper
 from node.volumes.margins import holes, margin
-from node.volumes.trimming import OrphanTrimmer
+from node.volumes.records.lineage import Stage
+from node.volumes.space import trashfiles
+from node.volumes.upkeep.marginkeeper import MarginKeeper
+from node.volumes.upkeep.trimming import OrphanTrimmer
 from steersman.clock import SystemClock
 from steersman_common.volumes import local
 from steersman_common.volumes.trash import TrashedVolume
@@ -358,7 +359,8 @@ IN_0_9_0 = """
 import json, sys
 from pathlib import Path
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import health, provisioned
+from node.volumes.upkeep import health
+from node.volumes.records import provisioned
 volume, notes = PersistentVolume.from_dict(json.loads(sys.argv[1])), Path(sys.argv[2])
 provisioned.prepare(volume, notes, lambda _: 0)
 state = health.observe(volume, notes, lambda _: 0)

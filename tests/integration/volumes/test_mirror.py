@@ -19,11 +19,16 @@ from lab import cgroups
 from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import clones, filecopy, freezing, layouts, loopdevices, preparation, provisioned, quota
+from node.volumes import layouts
+from node.volumes.copying import filecopy, freezing
+from node.volumes.diskimages import loopdevices
+from node.volumes.files import quota
 from node.volumes.layouts.directory import NO_LIMIT_BYTES
-from node.volumes.room import Allowance
+from node.volumes.records import provisioned
+from node.volumes.space.room import Allowance
 from node.volumes.transfer import changes, export, inodecopy, mirror
 from node.volumes.transfer.mirror import Mirror
+from node.volumes.upkeep import clones, preparation
 from steersman_common.volumes import failover
 from steersman_common.volumes.local import COPY_OF
 from tests.integration.backup.layered import RECENT_S, describe

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from lab import cgroups
-from node.volumes import freezing
+from node.volumes.copying import freezing
 from tests.support.patience import wait_until
 
 

@@ -14,10 +14,13 @@ import pytest
 
 from node.host import mounts
 from node.host.commands import run
-from node.volumes import btrfs, diskimage, health, layouts, loopdevices, provisioned
+from node.volumes import layouts
+from node.volumes.diskimages import btrfs, diskimage, loopdevices
 from node.volumes.layouts import ext4, superblock
 from node.volumes.plugin import VolumeUse
+from node.volumes.records import provisioned
 from node.volumes.transfer import export
+from node.volumes.upkeep import health
 from steersman_common.volumes import local
 from tests.integration.volumes.conftest import MIB, Disk, fill, small_disk
 from tests.support.patience import wait_until

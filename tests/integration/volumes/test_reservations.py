@@ -15,8 +15,11 @@ import pytest
 from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import clones, diskimage, health, imagedata, provisioned
+from node.volumes.copying import imagedata
+from node.volumes.diskimages import diskimage
+from node.volumes.records import provisioned
 from node.volumes.transfer import export
+from node.volumes.upkeep import clones, health
 from steersman_common.volumes import local
 from tests.integration.volumes.conftest import MIB, Disk, free
 from tests.integration.volumes.devices import host_on

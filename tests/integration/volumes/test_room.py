@@ -20,9 +20,13 @@ from node.host.commands import run
 from node.host.isolation import in_thread
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import archives, clones, deletion, diskimage, filecopy, health, preparation, provisioned, staging
-from node.volumes.provisioner import ProvisionedVolumes
+from node.volumes.copying import filecopy
+from node.volumes.diskimages import diskimage
+from node.volumes.files import archives
+from node.volumes.records import deletion, provisioned, staging
 from node.volumes.transfer.streams import VolumeStreams
+from node.volumes.upkeep import clones, health, preparation
+from node.volumes.upkeep.provisioner import ProvisionedVolumes
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import local
 from steersman_common.volumes.archives import BLOCK_FILE

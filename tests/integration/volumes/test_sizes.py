@@ -14,8 +14,12 @@ import pytest
 
 from node.host import mounts
 from node.host.commands import run
-from node.volumes import diskimage, erasure, layouts, loopdevices, preparation, provisioned
+from node.volumes import layouts
+from node.volumes.diskimages import diskimage, loopdevices
 from node.volumes.layouts import ext4, superblock
+from node.volumes.records import provisioned
+from node.volumes.trash import erasure
+from node.volumes.upkeep import preparation
 from steersman._files import write_atomically
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import RESERVED, SIZE

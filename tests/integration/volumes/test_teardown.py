@@ -8,8 +8,8 @@ import sys
 import pytest
 
 from node.host import mounts
-from node.volumes import loopdevices
-from node.volumes.volumes import Volumes
+from node.volumes.diskimages import loopdevices
+from node.volumes.pods.volumes import Volumes
 from steersman_common.kubelet.sources import ConfigError
 
 

@@ -20,7 +20,10 @@ import pytest
 from lab import cgroups
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import archives, freezer, freezing, inventory, loopdevices, replaced, shared, staging
+from node.volumes.copying import freezer, freezing
+from node.volumes.diskimages import loopdevices
+from node.volumes.files import archives
+from node.volumes.records import inventory, replaced, shared, staging
 from node.volumes.transfer import export, volumecopy
 from steersman.types import Node, Pod
 from steersman_common.kubelet.sources import ConfigError
@@ -35,7 +38,8 @@ MIB = 1 << 20
 DYING_AGENT = """
 import os, signal, sys
 from pathlib import Path
-from node.volumes import freezing, staging
+from node.volumes.copying import freezing
+from node.volumes.records import staging
 
 place, notes = map(Path, sys.argv[1:3])
 with staging.staged(place, "backup", notes) as copy:

@@ -13,8 +13,13 @@ from msgspec.structs import replace
 from node.host import mounts
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, erasure, handmade, health, pathusers, preparation, provisioned, staging, trashfiles
-from node.volumes.reservations import Reservations
+from node.volumes.diskimages import diskimage
+from node.volumes.records import pathusers, provisioned, staging
+from node.volumes.sources import handmade
+from node.volumes.space import trashfiles
+from node.volumes.space.reservations import Reservations
+from node.volumes.trash import erasure
+from node.volumes.upkeep import health, preparation
 from steersman.types import Pod
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.trash import NAMESPACE_UID, RESTORED_FROM, TrashedVolume

@@ -17,9 +17,10 @@ from lab import cgroups
 from node.host.commands import run
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import preparation, provisioned
-from node.volumes.room import Room
+from node.volumes.records import provisioned
+from node.volumes.space.room import Room
 from node.volumes.transfer.streams import VolumeStreams
+from node.volumes.upkeep import preparation
 from steersman.clock import ManualClock
 from steersman.v1 import streams_pb2 as pb
 from steersman_common.volumes.failover import REPLICATED

@@ -12,9 +12,10 @@ from msgspec.structs import replace
 
 from node.host.isolation import in_thread
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import health, preparation, provisioned, shared
-from node.volumes.room import Room
-from node.volumes.trash import Trash
+from node.volumes.records import provisioned, shared
+from node.volumes.space.room import Room
+from node.volumes.trash.trash import Trash
+from node.volumes.upkeep import health, preparation
 from steersman.clock import ManualClock
 from steersman.v1 import node_pb2
 from steersman_common.volumes import local

@@ -12,10 +12,10 @@ import pytest
 from steersman.clock import rfc3339
 from steersman_cli.commands.admin.node import _merged, _outcome, _plan_lines
 from steersman_common.text.durations import days_as_hours, parse_duration
-from steersman_storage.backup import switching
 from steersman_storage.backup.noderecovery.description import describe
 from steersman_storage.backup.noderecovery.execution import Executor
-from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.repository.restic import BackupError
+from steersman_storage.backup.restoring import switching
 from tests.sim.controllers.conftest import bring_back
 from tests.sim.controllers.recovering import Site, two_nodes
 

@@ -10,7 +10,7 @@ import pytest
 from steersman.document import annotations_of
 from steersman_common.volumes import failover, local
 from steersman_storage.backup.noderecovery import description
-from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.repository.restic import BackupError
 from tests.e2e.advice import advised
 from tests.sim.controllers.placing import put_on, scale, taint
 from tests.sim.controllers.recovering import Site, two_nodes

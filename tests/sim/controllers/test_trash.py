@@ -20,11 +20,11 @@ from steersman_common.volumes.data import RESTORING, data_id, volume_state
 from steersman_common.volumes.local import ADOPTED
 from steersman_common.volumes.trash import AGE, ERASING, PERIOD, TRASHED, TrashedVolume
 from steersman_storage import nodepages
-from steersman_storage.backup.catalog import Manifest
-from steersman_storage.backup.claimrestore import ClaimRestorer
-from steersman_storage.backup.restic import BackupError
-from steersman_storage.backup.restore import Restorer
-from steersman_storage.backup.restoreplan import RestoreOptions
+from steersman_storage.backup.contents.catalog import Manifest
+from steersman_storage.backup.repository.restic import BackupError
+from steersman_storage.backup.restoring.claimrestore import ClaimRestorer
+from steersman_storage.backup.restoring.restore import Restorer
+from steersman_storage.backup.restoring.restoreplan import RestoreOptions
 from steersman_storage.volumes import datacheck, listing, orphaned, rehoming, removal, trash
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class

@@ -12,7 +12,7 @@ import pytest
 
 from steersman.types import Node
 from steersman_common.volumes import builder
-from steersman_storage.backup.destinations import Destinations, Request
+from steersman_storage.backup.restoring.destinations import Destinations, Request
 from steersman_storage.volumes import loss
 from steersman_storage.volumes.moveplan import plan_moves
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError

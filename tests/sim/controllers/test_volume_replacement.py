@@ -16,7 +16,7 @@ from steersman_common.notfound import ignoring
 from steersman_common.volumes import listing, local
 from steersman_common.volumes.lineage import PREDECESSORS
 from steersman_common.wellknown import VOLUME_FINALIZER
-from steersman_storage.backup import switching
+from steersman_storage.backup.restoring import switching
 from steersman_storage.volumes import rehoming, replacement
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from steersman_storage.volumes.replacement import POLICY

@@ -23,7 +23,7 @@ from node.podspec.surroundings import Surroundings
 from node.state.assignments import Assignments
 from node.volumes.csi.manager import CSIManager
 from node.volumes.interface import AttachLimitExceeded, VolumeError
-from node.volumes.volumes import Volumes
+from node.volumes.pods.volumes import Volumes
 from steersman import AsyncClient
 from steersman.types import Pod
 from steersman.v1 import node_pb2

@@ -13,7 +13,7 @@ from steersman import ApiError
 from steersman.document import Document
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.backups.savedobjects import KEEP_STATUS, is_status_pending
-from steersman_storage.backup.writer import ObjectWriter
+from steersman_storage.backup.restoring.writer import ObjectWriter
 from tests.sim.undo.world import UndoCluster, caller, definition, manifest, simulated
 
 DB = "example.com/v1/Db"

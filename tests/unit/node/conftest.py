@@ -25,8 +25,8 @@ from node.pods.worker import PodWorker
 from node.runtime.interface import Container
 from node.settings.agent import KEPT_LOGS_BYTES
 from node.state.assignments import Assignments
-from node.volumes.pauses import Pauses
-from node.volumes.volumes import Volumes
+from node.volumes.copying.pauses import Pauses
+from node.volumes.pods.volumes import Volumes
 from steersman.clock import ManualClock
 from steersman.types import ConfigMap, Namespace, ObjectMeta, Pod, Secret
 from steersman_common.kubelet.events import EventRecorder

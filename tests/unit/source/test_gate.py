@@ -1,4 +1,4 @@
-"""Only the gate's modules can destroy a user's data. An import contract protects `node.volumes.deletion` too."""
+"""Only the gate's modules can destroy a user's data. An import contract protects `node.volumes.records.deletion` too."""
 
 import ast
 import re
@@ -11,17 +11,17 @@ DATA_CODE = re.compile(r"node\.volumes\.|steersman_storage\.(backup|volumes)\.|s
 DESTRUCTIVE = re.compile(r"rm|-delete|forget|prune|wipefs|blkdiscard|mkfs\..*|rmtree")
 
 # The modules that ask the gate before they act.
-GATED = {"node.volumes.erasure", "steersman_storage.backup.erasure"}
+GATED = {"node.volumes.trash.erasure", "steersman_storage.backup.pruning.erasure"}
 # The other modules that may use such a call, and what they use it on.
 NOT_ON_USER_DATA = {
-    "node.volumes.deletion": "what `erasure` and `staging` give it",
-    "node.volumes.atomicwriter": "the files of a ConfigMap or Secret",
-    "node.volumes.btrfs": "a new, temporary image",
-    "node.volumes.filecopy": "an unfinished temporary copy",
+    "node.volumes.records.deletion": "what `erasure` and `staging` give it",
+    "node.volumes.pods.atomicwriter": "the files of a ConfigMap or Secret",
+    "node.volumes.diskimages.btrfs": "a new, temporary image",
+    "node.volumes.copying.filecopy": "an unfinished temporary copy",
     "node.volumes.layouts.ext4": "a new, temporary image",
     "node.volumes.transfer.inodestore": "its own store, inside a temporary copy",
     "node.volumes.transfer.volumecopy": "its own probe for reflinks",
-    "node.volumes.volumes": "the emptyDir volumes of a deleted pod",
+    "node.volumes.pods.volumes": "the emptyDir volumes of a deleted pod",
     "steersman_storage.backup.leaderjobs": "its own temporary directory",
 }
 

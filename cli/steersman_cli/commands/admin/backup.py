@@ -43,24 +43,18 @@ from steersman_cli.framework.units import duration_option
 from steersman_common.backups.results import ACCEPT_LIVE_ADVICE
 from steersman_common.gate.pruning import DELETED_PERIOD_S
 from steersman_common.text.shell import shell_command
-from steersman_storage.backup import (
-    catalog,
-    closedcopies,
-    clusters,
-    ledger,
-    listing,
-    livecopies,
-    pruning,
-    room,
-    verification,
-)
-from steersman_storage.backup import restore as restoring
-from steersman_storage.backup.create import Creator
-from steersman_storage.backup.holders import Storage
-from steersman_storage.backup.restic import Restic
-from steersman_storage.backup.restoreplan import RestoreOptions
-from steersman_storage.backup.savedcopies import History
-from steersman_storage.backup.volumesaving import Mode
+from steersman_storage.backup.contents import catalog, listing, livecopies
+from steersman_storage.backup.contents.holders import Storage
+from steersman_storage.backup.contents.savedcopies import History
+from steersman_storage.backup.pruning import clusters, pruning
+from steersman_storage.backup.repository import room
+from steersman_storage.backup.repository.restic import Restic
+from steersman_storage.backup.restoring import closedcopies
+from steersman_storage.backup.restoring import restore as restoring
+from steersman_storage.backup.restoring.restoreplan import RestoreOptions
+from steersman_storage.backup.saving.create import Creator
+from steersman_storage.backup.saving.volumesaving import Mode
+from steersman_storage.backup.verifying import ledger, verification
 from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.volumes.transfer import format_size
 

@@ -15,11 +15,13 @@ from steersman_cli.commands.admin.backuprepository import backup_argument, read_
 from steersman_cli.framework.output import DATA_FORMATS, print_data, print_line, print_outcome
 from steersman_cli.framework.progress import TransferProgress, on_interrupt
 from steersman_cli.framework.session import Session
-from steersman_storage.backup import catalog, damagerecords, localfiles, salvage, savedfiles
-from steersman_storage.backup.catalog import Backup, DamagedError, SavedVolume
-from steersman_storage.backup.restic import BackupError, Restic
-from steersman_storage.backup.salvage import Loss, Salvage, printable_path
-from steersman_storage.backup.savedfiles import SavedFile, SavedFiles
+from steersman_storage.backup.contents import catalog
+from steersman_storage.backup.contents.catalog import Backup, DamagedError, SavedVolume
+from steersman_storage.backup.fetching import localfiles, savedfiles
+from steersman_storage.backup.fetching.savedfiles import SavedFile, SavedFiles
+from steersman_storage.backup.repository.restic import BackupError, Restic
+from steersman_storage.backup.salvaging import damagerecords, salvage
+from steersman_storage.backup.salvaging.salvage import Loss, Salvage, printable_path
 
 _claim_option = click.option("--claim", required=True, metavar="[NAMESPACE/]NAME", help="Claim that had the files.")
 

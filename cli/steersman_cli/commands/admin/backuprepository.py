@@ -26,8 +26,9 @@ from steersman_cli.framework.progress import TransferProgress, transfer_progress
 from steersman_cli.framework.session import Session
 from steersman_common.backups.job import sftp_server
 from steersman_common.process import memory
-from steersman_storage.backup import catalog, room
-from steersman_storage.backup.restic import NAME_REPOSITORY, PROBE_TIMEOUT_S, BackupError, Restic
+from steersman_storage.backup.contents import catalog
+from steersman_storage.backup.repository import room
+from steersman_storage.backup.repository.restic import NAME_REPOSITORY, PROBE_TIMEOUT_S, BackupError, Restic
 
 SCHEDULE_TIMEOUT_S: Final = 15.0  # a cluster without a leader does not answer
 

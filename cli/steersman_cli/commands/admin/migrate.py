@@ -27,8 +27,8 @@ from steersman_cli.migration.plan import Level, Options, Plan
 from steersman_cli.migration.source import MigrationError, Source
 from steersman_common.backups.savedobjects import display_name
 from steersman_common.text.shell import shell_command
-from steersman_storage.backup import helm
-from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.repository.restic import BackupError
+from steersman_storage.backup.restoring import helm
 from steersman_storage.volumes.orphaned import VolumeError
 from steersman_storage.volumes.transfer import Progress, format_size
 

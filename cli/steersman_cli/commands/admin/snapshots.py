@@ -27,7 +27,7 @@ from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
 from steersman_common.backups import snapshots
 from steersman_common.text.shell import shell_command
-from steersman_storage.backup.room import floor_for
+from steersman_storage.backup.repository.room import floor_for
 
 STATUS_TIMEOUT_S = 3.0  # per member, because a lost member never answers
 

@@ -25,9 +25,7 @@ from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.notfound import ignoring, or_none
 from steersman_common.volumes.data import State, data_id, volume_state
-from steersman_storage.backup import switching
-from steersman_storage.backup.catalog import DamagedError
-from steersman_storage.backup.claimrestore import ClaimRestorer
+from steersman_storage.backup.contents.catalog import DamagedError
 from steersman_storage.backup.noderecovery import liveness
 from steersman_storage.backup.noderecovery.datachoice import choose_data
 from steersman_storage.backup.noderecovery.plans import GroupPlan, Recovery, rounded_up_now
@@ -40,9 +38,11 @@ from steersman_storage.backup.noderecovery.survey import (
     is_stuck,
     marker_of,
 )
-from steersman_storage.backup.restic import BackupError, ResticError
-from steersman_storage.backup.restoreplan import RESTORED_TO, RestoreOptions
-from steersman_storage.backup.restoresource import Source
+from steersman_storage.backup.repository.restic import BackupError, ResticError
+from steersman_storage.backup.restoring import switching
+from steersman_storage.backup.restoring.claimrestore import ClaimRestorer
+from steersman_storage.backup.restoring.restoreplan import RESTORED_TO, RestoreOptions
+from steersman_storage.backup.restoring.restoresource import Source
 from steersman_storage.volumes import datacheck
 from steersman_storage.volumes.companions import claims_of
 from steersman_storage.volumes.orphaned import VOLUMES, VolumeError

@@ -17,7 +17,7 @@ from steersman_storage.backup.noderecovery.description import describe
 from steersman_storage.backup.noderecovery.execution import Executor
 from steersman_storage.backup.noderecovery.repository import Repository
 from steersman_storage.backup.noderecovery.survey import marker_of
-from steersman_storage.backup.restic import Restic
+from steersman_storage.backup.repository.restic import Restic
 from steersman_storage.volumes import replacement
 
 REPORT_BYTES: Final = 4 << 20  # between two reports of a transfer

@@ -21,8 +21,8 @@ from steersman_common.volumes.builder import path_of
 from steersman_common.volumes.listing import ORPHANED, Listing
 from steersman_storage import nodepages
 from steersman_storage.backup.noderecovery.survey import Group
-from steersman_storage.backup.restic import BackupError
-from steersman_storage.backup.restoreplan import RESTORED_TO
+from steersman_storage.backup.repository.restic import BackupError
+from steersman_storage.backup.restoring.restoreplan import RESTORED_TO
 from steersman_storage.volumes.placement import Fit, NodeFinder, has_replicated
 from steersman_storage.volumes.transfer import format_size
 

@@ -28,6 +28,7 @@ from steersman_common.gate.mounting import UseClaim
 from steersman_common.nodes.recovery import outage_of
 from steersman_common.volumes import local
 from steersman_common.volumes.listing import Listing
+from steersman_storage.backup.contents.selection import claim_key
 from steersman_storage.backup.noderecovery import liveness, promotion, runningnode, sideeffects
 from steersman_storage.backup.noderecovery import survey as surveying
 from steersman_storage.backup.noderecovery.datachoice import choose_data
@@ -35,8 +36,7 @@ from steersman_storage.backup.noderecovery.placing import Placer
 from steersman_storage.backup.noderecovery.plans import GroupPlan, Recovery, rounded_up_now
 from steersman_storage.backup.noderecovery.repository import Repository
 from steersman_storage.backup.noderecovery.survey import Group, Objects, Survey
-from steersman_storage.backup.restic import BackupError
-from steersman_storage.backup.selection import claim_key
+from steersman_storage.backup.repository.restic import BackupError
 from steersman_storage.volumes.companions import WORKLOADS, ClaimUsers
 from steersman_storage.volumes.listing import list_volumes
 from steersman_storage.volumes.placement import NodeFinder

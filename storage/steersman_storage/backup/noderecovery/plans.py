@@ -8,10 +8,10 @@ from dataclasses import dataclass, field, replace
 from steersman.clock import Clock, rfc3339
 from steersman.document import Document
 from steersman_common.backups.savedobjects import controller_of
-from steersman_storage.backup.catalog import Backup, SavedVolume
+from steersman_storage.backup.contents.catalog import Backup, SavedVolume
+from steersman_storage.backup.contents.selection import claim_key
 from steersman_storage.backup.noderecovery.promotion import Promotion
 from steersman_storage.backup.noderecovery.survey import Claim, Group, Loss, Objects, Survey, marker_of
-from steersman_storage.backup.selection import claim_key
 from steersman_storage.volumes.companions import claims_of
 
 

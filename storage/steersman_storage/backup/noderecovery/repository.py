@@ -19,9 +19,9 @@ from typing import Final
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.savedcopies import Holder, Quality, SavedCopy
 from steersman_common.text.shell import shell_command
-from steersman_storage.backup import catalog, damagerecords
-from steersman_storage.backup.catalog import Backup, DamagedError, SavedVolume
-from steersman_storage.backup.choice import (
+from steersman_storage.backup.contents import catalog
+from steersman_storage.backup.contents.catalog import Backup, DamagedError, SavedVolume
+from steersman_storage.backup.contents.choice import (
     Choice,
     backups_of,
     choose,
@@ -30,11 +30,12 @@ from steersman_storage.backup.choice import (
     restore_command,
     warnings,
 )
-from steersman_storage.backup.holders import holder_of
+from steersman_storage.backup.contents.holders import holder_of
+from steersman_storage.backup.contents.savedcopies import History, passing_over, saved_volume
+from steersman_storage.backup.contents.selection import label
 from steersman_storage.backup.noderecovery.survey import Claim
-from steersman_storage.backup.restic import BackupError, LockedError, Restic, ResticError
-from steersman_storage.backup.savedcopies import History, passing_over, saved_volume
-from steersman_storage.backup.selection import label
+from steersman_storage.backup.repository.restic import BackupError, LockedError, Restic, ResticError
+from steersman_storage.backup.salvaging import damagerecords
 from steersman_storage.volumes.transfer import Progress
 
 OPEN_TIMEOUT_S: Final = 45.0  # restic itself would retry an unreachable server for 15 minutes

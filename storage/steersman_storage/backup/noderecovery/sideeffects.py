@@ -13,7 +13,7 @@ from steersman_common.volumes import failover
 from steersman_common.volumes.builder import path_of
 from steersman_common.volumes.listing import ORPHANED, Listing, compare
 from steersman_common.wellknown import UNREACHABLE_TAINT
-from steersman_storage.backup.newerdata import newer_data
+from steersman_storage.backup.contents.newerdata import newer_data
 from steersman_storage.backup.noderecovery.plans import GroupPlan
 from steersman_storage.backup.noderecovery.survey import Objects, Survey
 from steersman_storage.volumes.companions import claims_of

@@ -19,7 +19,7 @@ from steersman_common.backups.savedobjects import controller_of, is_ephemeral_cl
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import SWAPPING, State, belongs_to, is_provisioned, volume_state
 from steersman_common.volumes.listing import compare
-from steersman_storage.backup.selection import claim_key
+from steersman_storage.backup.contents.selection import claim_key
 from steersman_storage.volumes.companions import ClaimUsers, claims_of, is_finished, linked
 from steersman_storage.volumes.rehoming import revival_warnings
 

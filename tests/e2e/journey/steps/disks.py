@@ -6,7 +6,7 @@ import shutil
 from contextlib import suppress
 from typing import Final
 
-from node.volumes import loopdevices
+from node.volumes.diskimages import loopdevices
 from steersman_common.volumes import failover, local
 from tests.e2e.journey.applications import CLAIMS
 from tests.e2e.journey.cluster import PRESSURE_PERIOD_S

@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from node.cleanup.imageroom import ImageRoom
-from node.volumes.room import Room
+from node.volumes.space.room import Room
 from steersman.clock import ManualClock
 from steersman_common.volumes.room import NoRoomError
 

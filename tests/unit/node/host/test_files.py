@@ -16,10 +16,10 @@ from node.main import run
 from node.pods.checkpoint import Checkpoint, LeaseRecord
 from node.podspec.etcfiles import host_network_hosts, hosts, resolv_conf
 from node.podspec.surroundings import Surroundings
-from node.volumes.atomicwriter import write_payload
+from node.volumes.files.subpath import opened
 from node.volumes.interface import VolumeError
-from node.volumes.subpath import opened
-from node.volumes.volumes import Volumes
+from node.volumes.pods.atomicwriter import write_payload
+from node.volumes.pods.volumes import Volumes
 from steersman.types import ConfigMap, Pod, Secret
 from steersman_common.kubelet.hostnames import hostname, kernel_name
 from steersman_common.kubelet.payload import File, payload

@@ -12,7 +12,7 @@ from node.metrics.claims import ClaimUsage
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.plugin import VolumeUsage
-from node.volumes.volumes import Volumes
+from node.volumes.pods.volumes import Volumes
 from steersman.clock import ManualClock
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim

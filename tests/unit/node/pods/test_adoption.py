@@ -9,7 +9,7 @@ import pytest
 
 from node.pods.group import UNSUPERVISED_CHECK_S
 from node.volumes.interface import VolumeError
-from node.volumes.volumes import Volumes
+from node.volumes.pods.volumes import Volumes
 from tests.unit.node.conftest import make_pod
 from tests.unit.node.pods.containers import container, reboot, running, statuses
 

@@ -7,8 +7,8 @@ import pytest
 
 from node.pods import probes
 from node.pods.probes import ProbeResult
-from node.volumes import freezer
-from node.volumes.pauses import MAX_RECOVERY_S, Pauses
+from node.volumes.copying import freezer
+from node.volumes.copying.pauses import MAX_RECOVERY_S, Pauses
 from steersman.clock import ManualClock
 from tests.support.patience import until, wait_until
 

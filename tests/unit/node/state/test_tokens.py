@@ -125,7 +125,8 @@ def test_only_the_pod_may_read_its_token_where_it_says_who_it_is(pod, context, c
 async def test_an_fs_group_may_read_the_token_too(node, pod, leader, monkeypatch):
     owners = []
     monkeypatch.setattr(
-        "node.volumes.atomicwriter.os.chown", lambda path, user, group: owners.append((Path(path).name, user, group))
+        "node.volumes.pods.atomicwriter.os.chown",
+        lambda path, user, group: owners.append((Path(path).name, user, group)),
     )
     await node.start(pod(volumes=VOLUMES, containers=[USER], securityContext={"runAsUser": 7, "fsGroup": 5}))
     assert ("token", 7, 5) in owners

@@ -5,7 +5,10 @@ from unittest.mock import Mock
 import pytest
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import erasure, handmade, inventory, pathusers, preparation, staging
+from node.volumes.records import inventory, pathusers, staging
+from node.volumes.sources import handmade
+from node.volumes.trash import erasure
+from node.volumes.upkeep import preparation
 from steersman.types import Pod
 from steersman_common.gate.erasing import PathUser
 from steersman_common.volumes import local

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from node.podspec.surroundings import Surroundings
-from node.volumes import atomicwriter
-from node.volumes.atomicwriter import write_payload
-from node.volumes.volumes import Volumes
+from node.volumes.pods import atomicwriter
+from node.volumes.pods.atomicwriter import write_payload
+from node.volumes.pods.volumes import Volumes
 from steersman.types import Pod, Secret
 from steersman_common.kubelet.payload import File
 from steersman_common.kubelet.volumemounts import resolve_mounts

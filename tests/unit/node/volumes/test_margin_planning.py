@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from node.volumes.btrfs import MIN_RESIZE_BYTES
+from node.volumes.diskimages.btrfs import MIN_RESIZE_BYTES
 from node.volumes.margins.compaction import is_worthwhile
 from node.volumes.margins.planning import MARGIN, STEP, Facts, Plan, missing, plan
 

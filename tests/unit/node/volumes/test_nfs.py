@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import nfs, podmounts
 from node.volumes.plugin import VolumeUse
+from node.volumes.sources import nfs, podmounts
 from steersman.types import Pod
 from steersman_common.kubelet.sources import ConfigError
 

@@ -13,10 +13,10 @@ import pytest
 from node.podspec.surroundings import Surroundings
 from node.runtime.interface import Device
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import hostpath
 from node.volumes.interface import VolumeError
 from node.volumes.plugin import VolumePlugin, VolumeUse
-from node.volumes.volumes import Volumes
+from node.volumes.pods.volumes import Volumes
+from node.volumes.sources import hostpath
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_common.kubelet.volumemounts import resolve_mounts

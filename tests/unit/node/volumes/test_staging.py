@@ -1,6 +1,7 @@
 import pytest
 
-from node.volumes import freezing, staging
+from node.volumes.copying import freezing
+from node.volumes.records import staging
 
 
 @pytest.mark.parametrize("text", ["", "\0\0\0\0", "{parent}"])

@@ -13,10 +13,13 @@ import pytest
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, extents, lineage, provisioned, replaced, trashfiles
-from node.volumes import erasure as erasure_code
-from node.volumes.room import FREEING_S, STALLED_S, Room
-from node.volumes.trash import SETTLE_S, TICK_S, Trash
+from node.volumes.diskimages import diskimage
+from node.volumes.files import extents
+from node.volumes.records import lineage, provisioned, replaced
+from node.volumes.space import trashfiles
+from node.volumes.space.room import FREEING_S, STALLED_S, Room
+from node.volumes.trash import erasure as erasure_code
+from node.volumes.trash.trash import SETTLE_S, TICK_S, Trash
 from steersman.clock import ManualClock
 from steersman.types import Namespace, Pod
 from steersman.v1 import node_pb2

@@ -9,8 +9,8 @@ from unittest.mock import Mock
 from steersman.types import Node
 from steersman_common.volumes import local
 from steersman_common.volumes.builder import affinity
-from steersman_storage.backup.catalog import OBJECTS, Backup, Manifest, Part, SavedVolume
-from steersman_storage.backup.restoresource import Source
+from steersman_storage.backup.contents.catalog import OBJECTS, Backup, Manifest, Part, SavedVolume
+from steersman_storage.backup.restoring.restoresource import Source
 
 ARCHIVE_BYTES = 1000
 

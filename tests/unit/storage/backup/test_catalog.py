@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from steersman.document import Document
-from steersman_storage.backup import catalog, expiry
-from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.contents import catalog, expiry
+from steersman_storage.backup.repository.restic import BackupError
 
 NOW = dt.datetime(2026, 1, 20, tzinfo=dt.UTC)
 

@@ -6,7 +6,7 @@ import pytest
 
 from steersman_common.backups.savedcopies import Holder, Quality, SavedCopy
 from steersman_common.volumes.lineage import MAX_VERSIONS, Ancestry
-from steersman_storage.backup import choice
+from steersman_storage.backup.contents import choice
 
 HOLDER = Holder("shop/data", "rows", "pvc-1", Ancestry(tuple("abc")))
 WITHOUT_LINEAGE = HOLDER._replace(ancestry=Ancestry())

@@ -14,9 +14,9 @@ from steersman_common.network import networkpolicies
 from steersman_common.network.networkpolicies import Party
 from steersman_common.network.podsources import ALLOWED_SOURCES
 from steersman_common.wellknown import NAMESPACE_NAME_LABEL
-from steersman_storage.backup import closedcopies
-from steersman_storage.backup.namespacecopy import NamespaceCopy
-from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.repository.restic import BackupError
+from steersman_storage.backup.restoring import closedcopies
+from steersman_storage.backup.restoring.namespacecopy import NamespaceCopy
 from tests.support.clusters import bootstrapped
 
 OWN_NAMESPACE = f"{{namespaceSelector: {{matchLabels: {{{NAMESPACE_NAME_LABEL}: shop}}}}}}"

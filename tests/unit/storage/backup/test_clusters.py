@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from steersman_storage.backup.clusters import Cluster, Wanted, choose
-from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.pruning.clusters import Cluster, Wanted, choose
+from steersman_storage.backup.repository.restic import BackupError
 
 PROD = Cluster("prod", "1")
 SAME_NAME = Cluster("prod", "2")

@@ -12,7 +12,7 @@ import pytest
 from steersman._client.results import ObjectList
 from steersman.errors import ApiError
 from steersman.types import Pod
-from steersman_storage.backup.consistency import Reading, Users, live_reasons
+from steersman_storage.backup.saving.consistency import Reading, Users, live_reasons
 from tests.unit.storage.backup.documents import document
 
 

@@ -12,8 +12,8 @@ from click.testing import CliRunner
 from steersman.clock import parse_time, rfc3339
 from steersman_cli.commands.admin.backup import backup as backup_command
 from steersman_common.backups.retention import Retention
-from steersman_storage.backup import expiry
-from steersman_storage.backup.catalog import Summary
+from steersman_storage.backup.contents import expiry
+from steersman_storage.backup.contents.catalog import Summary
 
 NOW = dt.datetime(2026, 12, 1, tzinfo=dt.UTC)
 

@@ -11,8 +11,8 @@ import pytest
 from steersman import streams
 from steersman.errors import ApiError
 from steersman.types import Pod
-from steersman_storage.backup.hooks import Budget, Hook, Hooks
-from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.repository.restic import BackupError
+from steersman_storage.backup.saving.hooks import Budget, Hook, Hooks
 from tests.support.objects import pod
 
 
@@ -34,7 +34,7 @@ async def test_post_hooks_run_once_for_every_pod_that_was_reached_when_a_pre_hoo
         ran.append(f"{name} {command[0]}")
         return streams.Completed(int(command == ["fail"]), b"", b"locked")
 
-    monkeypatch.setattr("steersman_storage.backup.hooks._execute", run)
+    monkeypatch.setattr("steersman_storage.backup.saving.hooks._execute", run)
     hooks = Hooks(
         None,
         [hooked_pod("a", "fail", on_error="Continue"), hooked_pod("b", '["fail"]'), hooked_pod("c", "lock")],
@@ -51,8 +51,8 @@ async def test_post_hooks_run_once_for_every_pod_that_was_reached_when_a_pre_hoo
 async def test_a_post_hook_waits_for_an_agent_that_restarts(monkeypatch: pytest.MonkeyPatch) -> None:
     done = streams.Completed(0, b"", b"")
     run = AsyncMock(side_effect=[done, ApiError("ServiceUnavailable", "the node is not connected"), done])
-    monkeypatch.setattr("steersman_storage.backup.hooks._execute", run)
-    monkeypatch.setattr("steersman_storage.backup.hooks.RETRY_S", 0)
+    monkeypatch.setattr("steersman_storage.backup.saving.hooks._execute", run)
+    monkeypatch.setattr("steersman_storage.backup.saving.hooks.RETRY_S", 0)
     hooks = Hooks(None, [hooked_pod("a", "lock")], Budget())
     await hooks.before()
     await hooks.after()
@@ -70,7 +70,7 @@ async def test_post_hooks_finish_when_the_backup_is_cancelled_meanwhile(monkeypa
             released.append(hook.pod.name)
         return streams.Completed(0, b"", b"")
 
-    monkeypatch.setattr("steersman_storage.backup.hooks._execute", run)
+    monkeypatch.setattr("steersman_storage.backup.saving.hooks._execute", run)
     hooks = Hooks(None, [hooked_pod("a", "lock"), hooked_pod("b", "lock")], Budget())
     await hooks.before()
     backup = asyncio.create_task(hooks.after())
@@ -101,7 +101,7 @@ def test_an_invalid_annotation_is_named(invalid: dict[str, str]) -> None:
 async def test_the_hooks_of_a_namespace_cannot_delay_a_backup_beyond_their_budget(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("steersman_storage.backup.hooks._execute", lambda *_: asyncio.Event().wait())
+    monkeypatch.setattr("steersman_storage.backup.saving.hooks._execute", lambda *_: asyncio.Event().wait())
     budget = Budget(0.01)
     for message in ("had left", "used up their time"):
         with pytest.raises(BackupError, match=message):

@@ -6,9 +6,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from steersman_storage.backup import images
-from steersman_storage.backup.catalog import Manifest, Omission
-from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.contents import images
+from steersman_storage.backup.contents.catalog import Manifest, Omission
+from steersman_storage.backup.repository.restic import BackupError
 
 WEB, DB = "docker.io/library/web:1", "docker.io/library/db:1"
 

@@ -8,8 +8,9 @@ from unittest.mock import Mock
 import pytest
 
 from steersman_common.volumes import stamps
-from steersman_storage.backup import catalog, expiry, extraction, incremental, layers
-from steersman_storage.backup.layers import Layer
+from steersman_storage.backup.contents import catalog, expiry, extraction, layers
+from steersman_storage.backup.contents.layers import Layer
+from steersman_storage.backup.saving import incremental
 
 
 def layer(name, size, used):

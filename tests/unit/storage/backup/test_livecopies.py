@@ -8,8 +8,8 @@ import pytest
 from steersman.document import annotations_of
 from steersman_common.backups.results import ACCEPT_LIVE
 from steersman_common.volumes.data import FROM_LIVE_COPY, HELD
-from steersman_storage.backup import livecopies
-from steersman_storage.backup.monitoring import BoundClaims
+from steersman_storage.backup.contents import livecopies
+from steersman_storage.backup.saving.monitoring import BoundClaims
 from tests.support.clusters import bootstrapped
 from tests.unit.storage.backup.documents import annotated_claim, provisioned, source_of
 

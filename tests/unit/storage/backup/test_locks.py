@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from steersman_storage.backup.locks import EXPIRY_S, Lock, is_dead, parse
-from steersman_storage.backup.runs import Run
+from steersman_storage.backup.repository.locks import EXPIRY_S, Lock, is_dead, parse
+from steersman_storage.backup.repository.runs import Run
 
 LOCK = Lock("ab", 1000, is_readable=True, hostname="host", pid=7)
 KILLED = Run("/backups", "host", 7, started_at=999, seen_at=1010, has_ended=True)

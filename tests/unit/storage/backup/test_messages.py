@@ -14,11 +14,12 @@ from steersman_cli import main
 from steersman_cli.commands.admin import backup, volume
 from steersman_common.images.reference import parse
 from steersman_common.volumes.listing import Listing
-from steersman_storage.backup import catalog, restore
-from steersman_storage.backup.restic import BackupError
-from steersman_storage.backup.restore import Restorer
-from steersman_storage.backup.restoreplan import RestoreOptions
-from steersman_storage.backup.savedcopies import Entry, History
+from steersman_storage.backup.contents import catalog
+from steersman_storage.backup.contents.savedcopies import Entry, History
+from steersman_storage.backup.repository.restic import BackupError
+from steersman_storage.backup.restoring import restore
+from steersman_storage.backup.restoring.restore import Restorer
+from steersman_storage.backup.restoring.restoreplan import RestoreOptions
 from steersman_storage.images import transfer
 
 

@@ -12,8 +12,8 @@ from steersman.goyaml import load
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.network.podsources import ALLOWED_SOURCES
 from steersman_common.volumes.local import PROVISIONED_BY
-from steersman_storage.backup.namespacecopy import NamespaceCopy
-from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.repository.restic import BackupError
+from steersman_storage.backup.restoring.namespacecopy import NamespaceCopy
 from tests.support.objects import saved
 
 

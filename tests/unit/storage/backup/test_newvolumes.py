@@ -8,10 +8,10 @@ from steersman.document import Document, annotations_of
 from steersman.types import Node
 from steersman_common.volumes import local
 from steersman_common.volumes.data import data_id
-from steersman_storage.backup import newvolumes
-from steersman_storage.backup.destinations import Request
-from steersman_storage.backup.newvolumes import ClassLookup, NewVolume
-from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.repository.restic import BackupError
+from steersman_storage.backup.restoring import newvolumes
+from steersman_storage.backup.restoring.destinations import Request
+from steersman_storage.backup.restoring.newvolumes import ClassLookup, NewVolume
 from steersman_storage.volumes.orphaned import VolumeError
 from tests.unit.storage.backup import documents
 from tests.unit.storage.backup.documents import provisioned, source_of

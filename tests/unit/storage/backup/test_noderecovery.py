@@ -16,12 +16,12 @@ from steersman.v1 import scheduling_pb2
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import SWAPPING
 from steersman_common.volumes.listing import ORPHANED, Listing, Volume
-from steersman_storage.backup.catalog import Manifest, Part, SavedVolume
+from steersman_storage.backup.contents.catalog import Manifest, Part, SavedVolume
 from steersman_storage.backup.noderecovery import description, placing, planning, sideeffects
 from steersman_storage.backup.noderecovery.repository import Repository, Sources
 from steersman_storage.backup.noderecovery.survey import RECOVERY, Objects, survey
-from steersman_storage.backup.restic import BackupError, Restic
-from steersman_storage.backup.restoreplan import RESTORED_TO
+from steersman_storage.backup.repository.restic import BackupError, Restic
+from steersman_storage.backup.restoring.restoreplan import RESTORED_TO
 from tests.unit.storage.backup.documents import document, node, volume
 
 MB = 10**6

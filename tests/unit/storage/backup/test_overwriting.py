@@ -7,12 +7,12 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from steersman_storage.backup import switching
-from steersman_storage.backup.claimrestore import ClaimRestorer
-from steersman_storage.backup.restore import Restorer
-from steersman_storage.backup.restoreexecutor import Executor
-from steersman_storage.backup.restoreplan import RestoreOptions
-from steersman_storage.backup.sources import Sources
+from steersman_storage.backup.restoring import switching
+from steersman_storage.backup.restoring.claimrestore import ClaimRestorer
+from steersman_storage.backup.restoring.restore import Restorer
+from steersman_storage.backup.restoring.restoreexecutor import Executor
+from steersman_storage.backup.restoring.restoreplan import RestoreOptions
+from steersman_storage.backup.restoring.sources import Sources
 from steersman_storage.volumes.orphaned import VolumeError
 
 

@@ -11,11 +11,19 @@ from steersman.types import Node
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import DATA_ID, SWAPPING
 from steersman_common.volumes.listing import ORPHANED, Volume
-from steersman_storage.backup import restoreplan
-from steersman_storage.backup.destinations import Request
-from steersman_storage.backup.restic import BackupError
-from steersman_storage.backup.restoreplan import RESTORED_TO, ExistingData, Facts, HoldTime, Plan, RestoreOptions, Route
-from steersman_storage.backup.restoresource import Source
+from steersman_storage.backup.repository.restic import BackupError
+from steersman_storage.backup.restoring import restoreplan
+from steersman_storage.backup.restoring.destinations import Request
+from steersman_storage.backup.restoring.restoreplan import (
+    RESTORED_TO,
+    ExistingData,
+    Facts,
+    HoldTime,
+    Plan,
+    RestoreOptions,
+    Route,
+)
+from steersman_storage.backup.restoring.restoresource import Source
 from steersman_storage.volumes.orphaned import VolumeError
 from steersman_storage.volumes.transfer import DataExistsError
 from tests.unit.storage.backup import documents

@@ -8,7 +8,7 @@ import pytest
 
 from steersman.document import annotations_of
 from steersman_common.volumes.data import HELD, LACKS_FILES, SALVAGED_FROM
-from steersman_storage.backup import salvagedclaims
+from steersman_storage.backup.salvaging import salvagedclaims
 from tests.support.clusters import bootstrapped
 from tests.unit.storage.backup.documents import annotated_claim
 

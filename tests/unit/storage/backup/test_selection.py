@@ -6,9 +6,9 @@ from typing import Any
 from unittest.mock import Mock
 
 from steersman_common.volumes.local import JOURNAL
-from steersman_storage.backup.restoreplan import RestoreOptions
-from steersman_storage.backup.selection import select_volumes
-from steersman_storage.backup.sources import Sources
+from steersman_storage.backup.contents.selection import select_volumes
+from steersman_storage.backup.restoring.restoreplan import RestoreOptions
+from steersman_storage.backup.restoring.sources import Sources
 from tests.unit.storage.backup.documents import document, node, volume
 
 

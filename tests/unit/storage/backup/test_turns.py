@@ -7,8 +7,8 @@ import random
 
 import pytest
 
-from steersman_storage.backup import turns
-from steersman_storage.backup.turns import DAY, MAX_AGE, TURNS
+from steersman_storage.backup.verifying import turns
+from steersman_storage.backup.verifying.turns import DAY, MAX_AGE, TURNS
 
 START = dt.datetime(2026, 1, 1, 3, 17, tzinfo=dt.UTC)
 

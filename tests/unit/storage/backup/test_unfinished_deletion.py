@@ -8,10 +8,10 @@ from unittest.mock import AsyncMock, MagicMock, Mock
 import pytest
 
 from steersman_common.volumes.data import deletion_claim
-from steersman_storage.backup.catalog import Manifest, SavedVolume
-from steersman_storage.backup.restore import Outcome, Restorer
-from steersman_storage.backup.restoreplan import RestoreOptions
-from steersman_storage.backup.selection import select_volumes
+from steersman_storage.backup.contents.catalog import Manifest, SavedVolume
+from steersman_storage.backup.contents.selection import select_volumes
+from steersman_storage.backup.restoring.restore import Outcome, Restorer
+from steersman_storage.backup.restoring.restoreplan import RestoreOptions
 from tests.unit.storage.backup.documents import node, volume
 
 CLAIM = f"kube-system/{deletion_claim('old')}"

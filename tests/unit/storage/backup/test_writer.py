@@ -5,7 +5,7 @@ from contextlib import nullcontext
 import pytest
 
 from steersman_common.volumes import standardclass
-from steersman_storage.backup.writer import ObjectWriter, with_warnings
+from steersman_storage.backup.restoring.writer import ObjectWriter, with_warnings
 from tests.support.clusters import new_cluster
 from tests.unit.control.sessions.plane import running_plane
 

@@ -11,7 +11,7 @@ from steersman_common.volumes.failover import FailoverCopy
 from steersman_common.volumes.listing import Disks, Listing, Volume
 from steersman_storage.backup.noderecovery.placing import Placer
 from steersman_storage.backup.noderecovery.survey import Claim, Group
-from steersman_storage.backup.restic import BackupError
+from steersman_storage.backup.repository.restic import BackupError
 from steersman_storage.volumes import listing, removal
 from steersman_storage.volumes.placement import Fit
 
