@@ -40,12 +40,12 @@ from tests.support.releases import RELEASES, released_steer
 
 SWITCH = (5, 6, 7)  # the renames of the copy, of the image, and of the new note of the layout
 START = Frame(volume_end={})
+# This runs in 0.9.0, so it has that version's module names.
 RELEASED_AGENT = """
 import json, sys
 from pathlib import Path
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes.records import provisioned
-from node.volumes.records import staging
+from node.volumes import provisioned, staging
 
 staging.sweep(Path(sys.argv[2]))
 provisioned.prepare(PersistentVolume.from_dict(json.loads(sys.argv[1])), Path(sys.argv[2]))

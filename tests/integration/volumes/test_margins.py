@@ -355,12 +355,12 @@ def test_a_fast_writer_gets_no_room_at_the_cost_of_the_trash(disk: Disk) -> None
     assert free(node.parent) >= node.room.levels(node.parent).lower_floor.size
 
 
+# This runs in 0.9.0, so it has that version's module names.
 IN_0_9_0 = """
 import json, sys
 from pathlib import Path
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes.upkeep import health
-from node.volumes.records import provisioned
+from node.volumes import health, provisioned
 volume, notes = PersistentVolume.from_dict(json.loads(sys.argv[1])), Path(sys.argv[2])
 provisioned.prepare(volume, notes, lambda _: 0)
 state = health.observe(volume, notes, lambda _: 0)
