@@ -89,7 +89,7 @@ async def shrunk_volumes(client: AsyncClient, _settings: Namespace) -> AsyncIter
     """Before a rollback, find the replicated volumes that an agent of 0.9.0 would leave resized down.
 
     It resizes the others up, as for an expansion. It refuses that for a claim that is larger than its disk.
-    Raises ConnectionError at the end if a node has not answered.
+    Raises ConnectionError at the end if a node has not answered, or has left out one of its volumes.
     """
     unanswered = []
     volumes = [volume for volume in await client.list(PersistentVolume) if failover.is_replicated(volume)]
@@ -99,9 +99,11 @@ async def shrunk_volumes(client: AsyncClient, _settings: Namespace) -> AsyncIter
         except ConnectionError as error:
             unanswered.append(f"{node} does not say which of its volumes are resized down: {error}")
             continue
-        for volume in volumes:
+        for volume in (volume for volume in volumes if local.node_of(volume) == node):
             found = protections.get(volume.name)
-            if found and found.is_shrunk and quantity.units(volume.spec.capacity["storage"]) > found.disk_bytes:
+            if found is None:
+                unanswered.append(f"{node} does not say whether {label('pv', volume)} is resized down")
+            elif found.is_shrunk and quantity.units(volume.spec.capacity["storage"]) > found.disk_bytes:
                 yield f"{label('pv', volume)} would stay resized down, at {path_of(volume.to_dict())} on {node}"
     if unanswered:
         raise ConnectionError("; ".join(unanswered))

@@ -399,3 +399,9 @@ async def test_a_rollback_names_the_volumes_that_version_0_9_0_leaves_resized_do
     monkeypatch.setattr("steersman_storage.nodepages.read", AsyncMock(return_value=(503, "no session")))
     report = await downgrade.examine(client, ["shrunk-volumes"], [])
     assert (report.errors, list(report.not_checked.values())) == ([], [["shrunk-volumes"]])
+
+    del page["whole"]  # an agent lists no volume that has not been mounted since its start
+    monkeypatch.setattr("steersman_storage.nodepages.read", AsyncMock(return_value=(200, json.dumps(page))))
+    report = await downgrade.examine(client, ["shrunk-volumes"], [])
+    assert report.errors == ["shrunk-volumes"]
+    assert report.not_checked == {"n does not say whether pv/whole is resized down": ["shrunk-volumes"]}
