@@ -69,7 +69,8 @@ def with_gaps(content: bytes, rng: random.Random, count: int) -> tuple[bytes, li
 
 def listed_files(root: Path) -> list[stamps.File]:
     scan = changes.scan(root)
-    return list(changes.layer_of(scan._replace(started_at=scan.started_at + 60), ()).files)
+    later = scan.moment._replace(time=scan.moment.time + 60)
+    return list(changes.layer_of(scan._replace(moment=later), ()).files)
 
 
 @pytest.mark.parametrize(("has_list", "with_own_archive"), [(False, False), (True, True), (True, False)])
