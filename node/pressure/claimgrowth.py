@@ -32,7 +32,7 @@ class ClaimGrowth:
     ) -> Growth | None:
         """Return what is known of a claim. Start a count if one is due, or if the last began before `asked_at`."""
         growth = self._watched.setdefault((volume.name, inodes), None)
-        allowed = holds.allowed_by(provisioned.size_of(volume))[inodes]
+        allowed = holds.allowed_by(provisioned.size_in_effect(volume))[inodes]
         now = self._clock.monotonic()
         is_due = holds.is_count_due(growth, allowed, holds.MIN_GROWTH[inodes], consumed[inodes], now)
         is_asked = growth is not None and growth.last.began < asked_at
@@ -69,7 +69,7 @@ class ClaimGrowth:
             return
         finally:
             self._counting.pop(volume.name, None)
-        allowed = holds.allowed_by(provisioned.size_of(volume))
+        allowed = holds.allowed_by(provisioned.size_in_effect(volume))
         for inodes in (False, True):
             key = volume.name, inodes
             if key in self._watched:

@@ -30,6 +30,7 @@ from node.pressure.pausing import ContainerPauser
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.records import provisioned, shared
 from node.volumes.space.room import Room
+from steersman import quantity
 from steersman_common.kubelet.state import Waiting
 from steersman_common.volumes import local
 from steersman_common.volumes.holds import (
@@ -110,7 +111,7 @@ class DiskGuard:
         directory = provisioned.path_of(volume).parent
         if hold.reason == IMAGE_PAUSED:
             return hold.reason, image_message(claim, node, directory)
-        size = str(volume.spec["capacity"]["storage"])
+        size = quantity.render("storage", provisioned.size_in_effect(volume))
         needed = hold.used * BYTES_PER_INODE if hold.inodes else hold.used
         return hold.reason, outgrown_message(claim, size, needed, node, directory, inodes=hold.inodes)
 
@@ -240,7 +241,7 @@ class DiskGuard:
             runaways = {}
             for volume in claims:
                 name = volume.name
-                allowed = holds.allowed_by(provisioned.size_of(volume))[inodes]
+                allowed = holds.allowed_by(provisioned.size_in_effect(volume))[inodes]
                 hold = self._holds.get(name)
                 is_held = hold is not None and hold.inodes == inodes
                 if slack >= 0 and not is_held and not is_asked:

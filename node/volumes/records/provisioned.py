@@ -33,6 +33,7 @@ from steersman import quantity
 from steersman._files import write_atomically
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import (
+    ACTUAL_CAPACITY,
     DIRECTORY,
     IMAGE,
     LAYOUT,
@@ -106,6 +107,18 @@ def size_of(volume: PersistentVolume) -> int:
     return quantity.units(str(volume.spec["capacity"]["storage"]))
 
 
+def size_in_effect(volume: PersistentVolume) -> int:
+    """Return the size to which a volume's usage is compared.
+
+    A directory has no size of its own, so its expansion takes effect when the node has accepted and reported it.
+    """
+    size = size_of(volume)
+    annotations = volume.metadata.annotations
+    if annotations.get(LAYOUT) != DIRECTORY:
+        return size
+    return min(size, quantity.units(annotations.get(ACTUAL_CAPACITY, size)))
+
+
 def expected_layout(volume: PersistentVolume, notes: Path) -> str:
     """Return a volume's last known layout (DIRECTORY or IMAGE), or "" if the volume has never had data."""
     try:
@@ -172,7 +185,7 @@ def measure(volume: PersistentVolume, mount_point: Path) -> VolumeUsage:
     usage = of_file_system(mount_point)
     if layout_of(volume).enforces_size():
         return usage
-    size = size_of(volume)
+    size = size_in_effect(volume)
     used, inodes = tree_size(mount_point)
     left = max(0, min(size - used, usage.available))
     return dataclasses.replace(usage, capacity=size, used=used, available=left, inodes_used=inodes, enforced=False)

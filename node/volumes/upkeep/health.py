@@ -128,7 +128,14 @@ def _on_full_disk(state: VolumeState, volume: PersistentVolume) -> VolumeState:
         f"The disk that holds {provisioned.path_of(volume).parent} on {local.node_of(volume)} is full, so writes may "
         "fail. Free space on that disk"
     )
-    return replace(state, problem=local.DISK_FULL, message=message)
+    return _with_full_disk(state, "", message)
+
+
+def _with_full_disk(state: VolumeState, reason: str, message: str) -> VolumeState:
+    """A report has one reason and one message, which the claim's condition about a failed expansion shows too."""
+    if state.reason == local.RESIZE_FAILED:
+        reason, message = state.reason, f"{state.message}. {message}"
+    return replace(state, problem=local.DISK_FULL, reason=reason, message=message)
 
 
 def _epoch_of(volume: PersistentVolume) -> str:
@@ -252,8 +259,7 @@ class VolumeMonitor:
             message = f"The file system could not be repaired: {self._repair_errors[volume.uid]}"
             state = replace(state, problem=local.READ_ONLY, message=message)
         if state.problem in ("", local.DISK_FULL) and (hold := self._hold_of(volume)):
-            reason, message = hold
-            state = replace(state, problem=local.DISK_FULL, reason=reason, message=message)
+            state = _with_full_disk(state, *hold)
         if failover.is_replicated(volume):
             state = replace(
                 state, epoch=state.epoch or recorded(volume).epoch, failover_problem=self._failover_problem(volume)

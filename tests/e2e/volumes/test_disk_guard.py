@@ -12,7 +12,7 @@ import pytest
 
 from steersman.types import Node, Pod
 from steersman_common.volumes.holds import IMAGE_PAUSED, SIZE_EXCEEDED
-from steersman_common.volumes.local import DEFAULT_PARENT, DISK_FULL
+from steersman_common.volumes.local import DEFAULT_PARENT, DISK_FULL, RESIZE_ERROR
 from tests.e2e.advice import follow
 from tests.e2e.labs import raised
 from tests.e2e.raised import BUSYBOX, Lab, eventually
@@ -108,6 +108,28 @@ def test_a_runaway_job_stays_held_through_an_agent_restart_until_its_claim_is_ex
     assert lab.on(NODE, f"stat -c %s {path_of(lab)}/log") == size
     lab.on(NODE, f"touch {path_of(lab)}/enough")
     follow(lab, lab.run("why", "pod/app").stdout, "why: steer patch pvc {} -p {}")
+    wait_until_resumed(lab)
+
+
+def test_a_refused_expansion_does_not_end_a_hold(lab: Lab) -> None:
+    def conditions() -> dict[str, str]:
+        return {
+            entry["type"]: entry["message"] for entry in lab.client.get("pvc", "app", NAMESPACE)["status"]["conditions"]
+        }
+
+    def expand(size_mib: int) -> None:
+        lab.steer(
+            "patch", "pvc/app", "-p", json.dumps({"spec": {"resources": {"requests": {"storage": f"{size_mib}Mi"}}}})
+        )
+
+    hold_runaway(lab)
+    written = lab.on(NODE, f"stat -c %s {path_of(lab)}/log")
+    expand(2 * DISK_MIB)
+    eventually(lambda: "more than the whole file system" in conditions().get(RESIZE_ERROR, ""), "the node refuses")
+    assert "paused" in conditions()[DISK_FULL]
+    assert lab.on(NODE, f"stat -c %s {path_of(lab)}/log") == written
+    lab.on(NODE, f"touch {path_of(lab)}/enough")
+    expand(DISK_MIB - THRESHOLD_MIB)
     wait_until_resumed(lab)
 
 
