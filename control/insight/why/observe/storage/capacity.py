@@ -19,11 +19,13 @@ from steersman_common.nodes.recovery import recover_command
 from steersman_common.pods.references import claim_names
 from steersman_common.volumes import holds
 from steersman_common.volumes.failover import STALLED
-from steersman_common.volumes.local import RESIZE_FAILED, SELECTED_NODE, node_of
+from steersman_common.volumes.local import DISK_FULL, RESIZE_FAILED, SELECTED_NODE, node_of
 
 FULL_PERCENT: Final = 95  # large writes fail before a file system reports 100%
-SPARE_FACTOR: Final = 1.25  # the size that is suggested for a claim that has exceeded its own, relative to its usage
+SPARE_FACTOR: Final = 1.05  # the size to suggest for a paused claim, relative to its usage. Its disk has little more.
 UNWRITABLE: Final = ("volume-not-writable", "volume-stalled", "volume-size-exceeded", "volume-image-paused")  # codes
+MEBIBYTE: Final = 1 << 20
+FREE_SPACE: Final = f"free space on that disk ({holds.MANUAL})"
 CHECK_DISK: Final = "check the disk of the volume's node (docs/operating/recover-volumes.md)"
 
 
@@ -58,7 +60,8 @@ def of_claim(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
     if not full:
         return None
     cause = Cause("volume-full", "{object} is {percent}% full", object=Ref.of(claim), percent=percent)
-    return wrong("is running out of space", cause, _how_to_expand(view, claim))
+    doubled = 2 * quantity.units(claim.spec.resources.requests.get("storage", 0))
+    return wrong("is running out of space", cause, _or_expand("delete files", view, claim, doubled))
 
 
 def of_claims(view: View, namespace: str, names: Iterable[str]) -> Iterator[Explanation]:
@@ -81,9 +84,13 @@ def hold(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
     facts = as_clause(problem.message.rpartition(". ")[0] or problem.message)  # the last sentence is the remedy
     if problem.reason == holds.IMAGE_PAUSED:
         cause = Cause("volume-image-paused", "{message}", object=Ref.of(claim), message=facts)
-        return wrong("has its containers paused", cause, f"free space on that disk ({holds.MANUAL})")
+        return wrong("has its containers paused", cause, FREE_SPACE)
     cause = Cause("volume-size-exceeded", "{message}", object=Ref.of(claim), message=facts)
-    remedy = _how_to_expand(view, claim, holds.needed_size(problem.message) or 0)
+    needed = holds.needed_size(problem.message)
+    if needed is None:
+        return wrong("has its containers paused", cause, FREE_SPACE)
+    size = math.ceil(needed * SPARE_FACTOR / MEBIBYTE) * MEBIBYTE
+    remedy = _or_expand("free space on that disk, delete files", view, claim, size)
     return wrong("has its containers paused", cause, remedy)
 
 
@@ -114,7 +121,11 @@ def _not_writable(claim: PersistentVolumeClaim) -> Explanation | None:
         object=Ref.of(claim),
         message=as_clause(problem.message),
     )
-    return wrong("cannot write to its volume", cause, CHECK_DISK)
+    return wrong("cannot write to its volume", cause, disk_remedy(problem.type))
+
+
+def disk_remedy(condition: str) -> str:
+    return FREE_SPACE if condition == DISK_FULL else CHECK_DISK
 
 
 def used_percent(view: View, claim: PersistentVolumeClaim) -> int:
@@ -125,16 +136,13 @@ def used_percent(view: View, claim: PersistentVolumeClaim) -> int:
     return int(-(-usage["usedBytes"] * 100 // max(1, usage["usedBytes"] + usage["availableBytes"])))
 
 
-def _how_to_expand(view: View, claim: PersistentVolumeClaim, needed: int = 0) -> Remedy:
-    """`needed` is the usage of a claim that has exceeded its size."""
+def _or_expand(first: str, view: View, claim: PersistentVolumeClaim, size: int) -> Remedy:
+    """Return a remedy, followed by the expansion of a claim to `size` bytes."""
     name = claim.spec.storage_class_name or ""
     storage_class = view.get("storage.k8s.io/v1/StorageClass", "", name)
     if not name or (storage_class is not None and not storage_class.get("allowVolumeExpansion")):
-        return "delete files, or copy them to a larger claim, because this claim cannot be expanded"
-    doubled = 2 * quantity.units(claim.spec.resources.requests.get("storage", 0))
-    unit = 1 << 30 if needed > 4 << 30 else 1 << 20
-    size = quantity.render("storage", max(doubled, math.ceil(needed * SPARE_FACTOR / unit) * unit))
-    patch = f'{{"spec":{{"resources":{{"requests":{{"storage":"{size}"}}}}}}}}'
+        return f"{first}, or copy them to a larger claim, because this claim cannot be expanded"
+    patch = f'{{"spec":{{"resources":{{"requests":{{"storage":"{quantity.render("storage", size)}"}}}}}}}}'
     return advise(
-        "delete files, or expand the claim", "steer patch pvc {} -p {}", claim.name, patch, namespace=claim.namespace
+        f"{first}, or expand the claim", "steer patch pvc {} -p {}", claim.name, patch, namespace=claim.namespace
     )

@@ -224,7 +224,11 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
                 message=as_clause(problem.message),
             )
         explanation = Explanation(
-            grade=Grade.WRONG, state=state, cause=cause, remedy=capacity.CHECK_DISK, findings=_users(view, claim)
+            grade=Grade.WRONG,
+            state=state,
+            cause=cause,
+            remedy=capacity.disk_remedy(problem.type),
+            findings=_users(view, claim),
         )
         if problem.reason == DISK_UNAVAILABLE:
             explanation = replace(explanation, remedy=MOUNT)

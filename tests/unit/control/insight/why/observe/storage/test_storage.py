@@ -39,13 +39,14 @@ def paused_for(reason: str, message: str, **options: Any) -> Scene:
     return world
 
 
-@pytest.mark.parametrize(("needed", "size"), [(201 << 20, "400Mi"), (800 << 20, "1000Mi"), (30 << 30, "38Gi")])
+@pytest.mark.parametrize(("needed", "size"), [(201 << 20, "212Mi"), (800 << 20, "840Mi"), (20 << 30, "21Gi")])
 def test_a_claim_that_exceeds_its_size_gets_a_size_that_covers_its_usage(needed: int, size: str) -> None:
     message = holds.outgrown_message("notes", "200Mi", needed, "node-1", PurePath("/volumes"), inodes=False)
     world = paused_for(holds.SIZE_EXCEEDED, message)
     for answer in (world.why(CLAIM, "notes"), world.why("Pod", "web")):
         assert (answer.state, answer.code) == ("wrong", "volume-size-exceeded")
         assert f'"storage":"{size}"' in answer.remedy
+        assert answer.remedy.startswith("free space")
     assert "cannot be expanded" in paused_for(holds.SIZE_EXCEEDED, message, expandable=False).why("Pod", "web").remedy
 
 
