@@ -119,7 +119,10 @@ def awaits_acceptance(claim: Mapping[str, Any]) -> bool:
 def held_message(namespace: str, claim: str, reason: str) -> str:
     """Explain a value of the annotation HELD, and how to release the claim."""
     command = shell_command("steer annotate pvc {} {}-", claim, HELD, namespace=namespace)
-    return f"{reason}. To use the claim {claim} as it is, run `{command}`"
+    advice = f"To use the claim {claim} as it is, run `{command}`"
+    if reason == FROM_LIVE_COPY:
+        advice += ", or else restore a consistent copy (docs/operating/live-copies.md)"
+    return f"{reason}. {advice}"
 
 
 def unfinished_restore_advice(namespace: str, claim: str) -> str:
