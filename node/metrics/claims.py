@@ -138,7 +138,7 @@ class ClaimUsage:
             text = f'The volume of claim "{claim.name}" uses {used}, which exceeds its capacity of {size}'
             self._events.pod(pod, "VolumeConditionAbnormal", text, warning=True)
         capacity = str(volume.spec.get("capacity", {}).get("storage", "0"))
-        if usage.capacity < quantity.units(capacity):
+        if usage.enforced and usage.capacity < quantity.units(capacity):
             text = (
                 f'The volume of claim "{claim.name}" cannot be expanded to {capacity} while it is mounted. '
                 "Restart its pods to finish the expansion"

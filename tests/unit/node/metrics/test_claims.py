@@ -42,7 +42,8 @@ async def test_a_volume_that_takes_long_to_measure_is_measured_seldom(pod: Any) 
     held.pods[user.key] = user
     claim = {"metadata": {"namespace": "default", "name": "data", "uid": "c"}, "spec": {"volumeName": "pv"}}
     held.claims["default/data"] = PersistentVolumeClaim.from_dict(claim)
-    volume = {"metadata": {"name": "pv", "annotations": {PROVISIONED_BY: PROVISIONER}}, "spec": {"local": {}}}
+    spec = {"local": {}, "capacity": {"storage": "9Ti"}}  # a refused expansion, which no restart would finish
+    volume = {"metadata": {"name": "pv", "annotations": {PROVISIONED_BY: PROVISIONER}}, "spec": spec}
     held.volumes["pv"] = PersistentVolume.from_dict(volume)
     recorder = EventRecorder("n", clock, events.append)
     usage = ClaimUsage(held, cast(Volumes, tree), recorder, at_once, clock, ManualTime().sleep)
@@ -58,6 +59,7 @@ async def test_a_volume_that_takes_long_to_measure_is_measured_seldom(pod: Any) 
     (stats,) = usage.of_pod(user.key)
     assert stats["pvcRef"] == {"name": "data", "namespace": "default"}
     assert b"uses 3Mi, which exceeds its capacity of 1Mi" in events[0]
+    assert not any(b"Restart its pods" in event for event in events)
 
 
 async def test_a_failing_driver_or_a_vanishing_claim_does_not_hide_other_claims(pod: Any) -> None:
