@@ -15,6 +15,7 @@ WAITING_REASONS: Final = {SIZE_EXCEEDED: "VolumeSizeExceeded", IMAGE_PAUSED: "Di
 BYTES_PER_INODE: Final = 4096  # a claim's size allows as many files as a disk image of that size would
 MANUAL: Final = "docs/operating/recover-volumes.md"
 _NEEDED: Final = re.compile(r" needs (\d{1,15})Mi")
+_IMAGE_REMEDY: Final = "Its containers are paused until you free space on that disk"
 
 
 def outgrown_message(claim: str, size: str, needed: int, node: str, directory: PurePath, *, inodes: bool) -> str:
@@ -38,5 +39,12 @@ def image_message(claim: str, node: str, directory: PurePath) -> str:
     """Explain the reason IMAGE_PAUSED."""
     return (
         f"The disk of {directory} on {node} is nearly full, and the claim {claim} is a sparse disk image, which would "
-        "lose files on a full disk. Its containers are paused until you free space on that disk"
+        f"lose files on a full disk. {_IMAGE_REMEDY}"
     )
+
+
+def reason_in(message: str) -> str | None:
+    """Return the reason of the hold that a node's report mentions. A failed expansion takes the report's own reason."""
+    if needed_size(message) is not None:
+        return SIZE_EXCEEDED
+    return IMAGE_PAUSED if message.endswith(_IMAGE_REMEDY) else None

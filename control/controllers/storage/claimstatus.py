@@ -12,7 +12,7 @@ from steersman.clock import rfc3339
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.volumes import builder as volumebuilder
-from steersman_common.volumes import failover, local
+from steersman_common.volumes import failover, holds, local
 from steersman_common.volumes.trash import RESTORED_FROM
 
 RESIZE_PENDING: Final = "FileSystemResizePending"
@@ -85,7 +85,9 @@ def _reason(kind: str, volume: PersistentVolume, node: Node | None) -> str:
         return failover.FIRST_COPY if failover.is_first_copy(volume) else ""
     is_reported = node is not None and kind == volume.metadata.annotations.get(local.PROBLEM)
     reason = volume.metadata.annotations.get(local.PROBLEM_REASON, "")
-    return reason if is_reported and reason != local.RESIZE_FAILED else ""
+    if reason == local.RESIZE_FAILED:
+        reason = holds.reason_in(volume.metadata.annotations.get(local.PROBLEM_MESSAGE, "")) or ""
+    return reason if is_reported else ""
 
 
 def _doubts(volume: PersistentVolume) -> dict[str, str]:

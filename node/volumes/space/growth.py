@@ -92,6 +92,6 @@ def problem(volume: PersistentVolume, keep_free: KeepFree) -> str:
     if not reason:
         return ""
     return (
-        f"The volume cannot be expanded to {volume.spec['capacity']['storage']}: {reason}. It keeps working at its "
+        f"The volume cannot be expanded to {volume.spec['capacity']['storage']}: {reason}. It keeps its "
         "present size. Provide more disk space, or lower the claim's request to any size above the present one"
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from pathlib import PurePath
 from typing import Any
 from unittest.mock import Mock
 
@@ -13,15 +14,18 @@ from control.sessions.localvolumes import LocalVolumeReports
 from steersman import ApiError
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
-from steersman_common.volumes import failover
+from steersman_common.volumes import failover, holds
 from steersman_common.volumes import listing as volumelisting
 from steersman_common.volumes.local import (
     ACTUAL_CAPACITY,
     DISK_FULL,
     JOURNAL,
     PROBLEM,
+    PROBLEM_MESSAGE,
     PROBLEM_REASON,
     PROVISIONER,
+    RESIZE_ERROR,
+    RESIZE_FAILED,
     SELECTED_NODE,
     journal_name,
     name_on_node,
@@ -186,6 +190,30 @@ async def test_a_claim_shows_what_its_node_reports(world: Any) -> None:
     assert status["conditions"][0]["reason"] == "DiskUnavailable"
     await world.client.delete(Node, "n1")
     assert await status_after({}) == ("3Gi", ["DataMissing"])
+
+
+@pytest.mark.parametrize(
+    ("message", "reason"),
+    [
+        (holds.outgrown_message("data", "1Gi", 2 << 30, "n1", PurePath("/v"), inodes=False), holds.SIZE_EXCEEDED),
+        (holds.image_message("data", "n1", PurePath("/v")), holds.IMAGE_PAUSED),
+        ("The disk is full", None),
+    ],
+    ids=["outgrown", "image", "not paused"],
+)
+async def test_a_paused_claim_says_why_although_its_expansion_has_failed(
+    world: Any, message: str, reason: str | None
+) -> None:
+    await nodes(world, "n1")
+    await world.apply(storage_class(), claim(), pod_with_volume("a"))
+    await world.fixpoint()
+    (volume,) = await world.client.list("persistentvolumes")
+    report = {PROBLEM: DISK_FULL, PROBLEM_REASON: RESIZE_FAILED, PROBLEM_MESSAGE: f"It cannot be expanded. {message}"}
+    await world.client.patch("persistentvolumes", volume["metadata"]["name"], {"metadata": {"annotations": report}})
+    await world.fixpoint()
+    conditions = (await world.client.get("persistentvolumeclaims", "data", "default"))["status"]["conditions"]
+    reasons = {entry["type"]: entry.get("reason") for entry in conditions}
+    assert reasons == {DISK_FULL: reason, RESIZE_ERROR: RESIZE_FAILED}
 
 
 async def listed(world: Any) -> list[volumelisting.Volume]:
