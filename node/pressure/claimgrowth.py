@@ -28,16 +28,16 @@ class ClaimGrowth:
         self._counting: dict[str, asyncio.Task[None]] = {}
 
     def follow(
-        self, volume: PersistentVolume, consumed: Mapping[bool, int], asked_at: float, *, inodes: bool
+        self, volume: PersistentVolume, size: int, consumed: Mapping[bool, int], asked_at: float, *, inodes: bool
     ) -> Growth | None:
         """Return what is known of a claim. Start a count if one is due, or if the last began before `asked_at`."""
         growth = self._watched.setdefault((volume.name, inodes), None)
-        allowed = holds.allowed_by(provisioned.size_in_effect(volume))[inodes]
+        allowed = holds.allowed_by(size)[inodes]
         now = self._clock.monotonic()
         is_due = holds.is_count_due(growth, allowed, holds.MIN_GROWTH[inodes], consumed[inodes], now)
         is_asked = growth is not None and growth.last.began < asked_at
         if (is_due or is_asked) and volume.name not in self._counting:
-            self._counting[volume.name] = asyncio.create_task(self._count(volume, consumed))
+            self._counting[volume.name] = asyncio.create_task(self._count(volume, size, consumed))
         return growth
 
     def has_verdicts(self, names: Collection[str], since: float) -> bool:
@@ -59,7 +59,7 @@ class ClaimGrowth:
             task.cancel()
         self._counting.clear()
 
-    async def _count(self, volume: PersistentVolume, consumed: Mapping[bool, int]) -> None:
+    async def _count(self, volume: PersistentVolume, size: int, consumed: Mapping[bool, int]) -> None:
         began = self._clock.monotonic()
         try:
             usage = await self._in_thread(tree_size, provisioned.path_of(volume))
@@ -69,7 +69,7 @@ class ClaimGrowth:
             return
         finally:
             self._counting.pop(volume.name, None)
-        allowed = holds.allowed_by(provisioned.size_in_effect(volume))
+        allowed = holds.allowed_by(size)
         for inodes in (False, True):
             key = volume.name, inodes
             if key in self._watched:

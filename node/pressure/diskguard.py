@@ -111,7 +111,7 @@ class DiskGuard:
         directory = provisioned.path_of(volume).parent
         if hold.reason == IMAGE_PAUSED:
             return hold.reason, image_message(claim, node, directory)
-        size = quantity.render("storage", provisioned.size_in_effect(volume))
+        size = quantity.render("storage", hold.size)
         needed = hold.used * BYTES_PER_INODE if hold.inodes else hold.used
         return hold.reason, outgrown_message(claim, size, needed, node, directory, inodes=hold.inodes)
 
@@ -241,26 +241,27 @@ class DiskGuard:
             runaways = {}
             for volume in claims:
                 name = volume.name
-                allowed = holds.allowed_by(provisioned.size_in_effect(volume))[inodes]
+                size = provisioned.size_in_effect(volume, disk.gauges[False].capacity)
+                allowed = holds.allowed_by(size)[inodes]
                 hold = self._holds.get(name)
                 is_held = hold is not None and hold.inodes == inodes
                 if slack >= 0 and not is_held and not is_asked:
                     self._growth.forget(name, inodes=inodes)
                     continue
-                growth = self._growth.follow(volume, consumed, history.asked_at, inodes=inodes)
+                growth = self._growth.follow(volume, size, consumed, history.asked_at, inodes=inodes)
                 if hold is not None and is_held:
-                    if growth is not None:
-                        hold = self._holds[name] = replace(hold, used=growth.last.used)
+                    used = hold.used if growth is None else growth.last.used
+                    hold = self._holds[name] = replace(hold, used=used, size=size)
                     if not holds.stays_outgrown(hold, gauge, allowed):
                         del self._holds[name]
                 elif hold is None and growth is not None and holds.is_runaway(growth, allowed):
-                    runaways[name] = growth
+                    runaways[name] = growth, size
             # A count of many files lags behind a writer that has just begun. The disk shows its speed sooner.
-            counted_rate = sum(growth.rate or 0 for growth in runaways.values())
+            counted_rate = sum(growth.rate or 0 for growth, _ in runaways.values())
             lead = holds.runaway_lead(gauge, max(counted_rate, history.free[inodes].steady_rate(TICK_S)))
             if lead is not None:
-                for name, growth in runaways.items():
-                    self._holds[name] = Hold(SIZE_EXCEEDED, lead, inodes, growth.last.used)
+                for name, (growth, size) in runaways.items():
+                    self._holds[name] = Hold(SIZE_EXCEEDED, lead, inodes, growth.last.used, size)
         return delay_s
 
     def _guard_images(self, disk: Disk, history: _DiskHistory) -> float:

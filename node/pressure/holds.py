@@ -59,6 +59,7 @@ class Hold(Struct, frozen=True):
     lead: int
     inodes: bool = False
     used: int = 0  # by a claim that has outgrown its size
+    size: int = 0  # of such a claim, in bytes
 
 
 class Gauge(NamedTuple):

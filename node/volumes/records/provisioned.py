@@ -107,16 +107,16 @@ def size_of(volume: PersistentVolume) -> int:
     return quantity.units(str(volume.spec["capacity"]["storage"]))
 
 
-def size_in_effect(volume: PersistentVolume) -> int:
-    """Return the size to which a volume's usage is compared.
+def size_in_effect(volume: PersistentVolume, disk_size: int) -> int:
+    """Return the size to which a volume's usage is compared, if nothing enforces it.
 
-    A directory has no size of its own, so its expansion takes effect when the node has accepted and reported it.
+    An expansion beyond the whole disk is refused (`growth`). Any other counts at once, because the node's report of it
+    needs the volume's lock and the control plane.
     """
     size = size_of(volume)
-    annotations = volume.metadata.annotations
-    if annotations.get(LAYOUT) != DIRECTORY:
+    if size <= disk_size:
         return size
-    return min(size, quantity.units(annotations.get(ACTUAL_CAPACITY, size)))
+    return min(size, quantity.units(volume.metadata.annotations.get(ACTUAL_CAPACITY, size)))
 
 
 def expected_layout(volume: PersistentVolume, notes: Path) -> str:
@@ -185,7 +185,7 @@ def measure(volume: PersistentVolume, mount_point: Path) -> VolumeUsage:
     usage = of_file_system(mount_point)
     if layout_of(volume).enforces_size():
         return usage
-    size = size_in_effect(volume)
+    size = size_in_effect(volume, of_file_system(path_of(volume).parent).capacity)
     used, inodes = tree_size(mount_point)
     left = max(0, min(size - used, usage.available))
     return dataclasses.replace(usage, capacity=size, used=used, available=left, inodes_used=inodes, enforced=False)

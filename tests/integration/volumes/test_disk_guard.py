@@ -97,6 +97,29 @@ async def test_a_replicated_claim_that_outgrows_its_size_is_held(host: GuardedNo
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("layout", [layouts.Directory, layouts.BtrfsImage])
+async def test_only_an_expansion_within_the_disk_ends_a_hold_and_it_needs_no_report(
+    host: GuardedNode, layout: type[layouts.Layout]
+) -> None:
+    def expand(size: str) -> None:
+        host.claim("app", size)
+        host.volumes["pvc-app"].metadata.annotations.update({local.LAYOUT: layout.kind, local.ACTUAL_CAPACITY: "1Mi"})
+
+    if layout is layouts.BtrfsImage and (reason := layout.unsupported_reason()):
+        pytest.skip(reason)
+    host.claim("app", "1Mi", layout)
+    await host.writer("app", *SLOW)
+    host.leave_free(NEARLY_FULL)
+    await until(lambda: host.state("app") == HELD and host.is_frozen("app"), "the writer is held")
+    expand("2Gi")
+    await measure(host)
+    assert host.is_frozen("app")
+    assert "its size is 1Mi" in host.node.host.held_volumes["pvc-app"].message
+    expand("500Mi")
+    await host.writes_on("app")
+
+
+@pytest.mark.slow
 async def test_a_new_container_waits_for_the_end_of_the_hold(host: GuardedNode) -> None:
     await hold_runaway(host)
     worker = await host.pod("second", "app")
