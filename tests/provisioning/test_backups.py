@@ -138,8 +138,8 @@ def test_an_accepted_live_copy_is_restored(admin: Administrator, shop: Shop, hos
     hook = "pre.hook.backup.velero.io"
     shop.steer(f"annotate pod db-0 -n shop --overwrite {hook}/command=/bin/false {hook}/on-error=Continue")
     shop.write("live")
-    live = back_up(shop)
-    assert statuses(shop)[live] == "Live"
+    shop.steer("backup create", code=1)
+    assert list(statuses(shop).values())[-1] == "Partial"
     assert "hook" in admin.follow(host, runbook("live-copies.md", "A backup has live copies"))
 
     admin.follow(host, runbook("live-copies.md", "Accept live copies"), {"uploads": "data-db-0"})
