@@ -59,7 +59,7 @@ def back_up(shop: Shop) -> str:
 def statuses(shop: Shop) -> dict[str, str]:
     """The status of each backup by its ID, oldest first."""
     rows = shop.steer("backup list").splitlines()[1:]
-    return {row.split()[0]: re.findall("Complete|Live|Partial|Damaged", row)[0] for row in rows}
+    return {row.split()[0]: re.findall("Complete|Partial|Damaged", row)[0] for row in rows}
 
 
 def restore_deleted_claim(shop: Shop) -> None:
