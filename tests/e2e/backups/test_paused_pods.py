@@ -26,6 +26,7 @@ STRICT = {"periodSeconds": 1, "timeoutSeconds": 3, "failureThreshold": 1}
 
 @pytest.fixture
 def pod(lab: Lab, namespace: str) -> Iterator[Pod]:
+    """Its disk stays mounted, or the shared lab's node would report a missing disk to later tests."""
     disk = f"/var/lib/steersman/{namespace}"
     lab.on(NODE, f"/sbin/mkfs.ext4 -q -m0 -b 4096 {disk}.img 420m && mkdir {disk} && mount -o loop {disk}.img {disk}")
     storage_class = {
@@ -66,7 +67,6 @@ def pod(lab: Lab, namespace: str) -> Iterator[Pod]:
     yield lab.wait_ready(namespace, "app")[0]
     lab.steer("delete", "pod/app", "pvc/app", f"storageclass/{namespace}", "-n", namespace, "--ignore-not-found")
     eventually(lambda: "pvc-" not in lab.on(NODE, f"ls {disk}"), "the volume is erased")
-    lab.on(NODE, f"umount --lazy {disk}; rm {disk}.img")
 
 
 @contextmanager
