@@ -550,6 +550,7 @@ _SUITES = (
             "tests/e2e/volumes/test_released_replicas.py",
             "tests/e2e/volumes/test_released_volumes.py",
             "tests/integration/volumes/test_conversion.py",
+            "tests/integration/volumes/test_disk_guard.py",
             "tests/integration/volumes/test_margins.py",
         ),
         {"RELEASED": "1"},
