@@ -9,6 +9,8 @@ import re
 from pathlib import PurePath
 from typing import Final
 
+from steersman_common.volumes.room import mebibytes
+
 SIZE_EXCEEDED: Final = "SizeExceeded"  # the claim has outgrown its size, and its disk is nearly full
 IMAGE_PAUSED: Final = "ImagePaused"  # the volume is a sparse ext4 image, and its disk is nearly full
 WAITING_REASONS: Final = {SIZE_EXCEEDED: "VolumeSizeExceeded", IMAGE_PAUSED: "DiskFull"}  # of the claim's containers
@@ -23,7 +25,7 @@ def outgrown_message(claim: str, size: str, needed: int, node: str, directory: P
     counted = " at 4Ki for each file" if inodes else ""
     shortage = "running out of inodes" if inodes else "nearly full"
     return (
-        f"The claim {claim} needs {-(-needed >> 20)}Mi{counted}, but its size is {size}, and the disk of {directory} "
+        f"The claim {claim} needs {mebibytes(needed)}Mi{counted}, but its size is {size}, and the disk of {directory} "
         f"on {node} is {shortage}. Its containers are paused until you expand the claim, free space on that disk, or "
         f"delete files from a debug container ({MANUAL})"
     )

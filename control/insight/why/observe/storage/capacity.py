@@ -20,11 +20,11 @@ from steersman_common.pods.references import claim_names
 from steersman_common.volumes import holds
 from steersman_common.volumes.failover import STALLED
 from steersman_common.volumes.local import DISK_FULL, RESIZE_FAILED, SELECTED_NODE, node_of
+from steersman_common.volumes.room import mebibytes
 
 FULL_PERCENT: Final = 95  # large writes fail before a file system reports 100%
 SPARE_FACTOR: Final = 1.05  # the size to suggest for a paused claim, relative to its usage. Its disk has little more.
 UNWRITABLE: Final = ("volume-not-writable", "volume-stalled", "volume-size-exceeded", "volume-image-paused")  # codes
-MEBIBYTE: Final = 1 << 20
 FREE_SPACE: Final = f"free space on that disk ({holds.MANUAL})"
 CHECK_DISK: Final = "check the disk of the volume's node (docs/operating/recover-volumes.md)"
 
@@ -89,7 +89,7 @@ def hold(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
     needed = holds.needed_size(problem.message)
     if needed is None:
         return wrong("has its containers paused", cause, FREE_SPACE)
-    size = math.ceil(needed * SPARE_FACTOR / MEBIBYTE) * MEBIBYTE
+    size = mebibytes(math.ceil(needed * SPARE_FACTOR)) << 20
     remedy = _or_expand("free space on that disk, delete files", view, claim, size)
     return wrong("has its containers paused", cause, remedy)
 
