@@ -38,14 +38,14 @@ from steersman.errors import ApiError
 from steersman.version import VERSION
 from steersman_common import foreign
 from steersman_common.cluster.identity import CREATED_BY_VERSION
+from steersman_common.cluster.settings import API_OVER_IPV6, RETIRED_SWITCHES, WRITTEN_DEFAULTS
 from steersman_common.components import switches
 from steersman_common.components.ingressclass import CLASS
 from steersman_common.components.ingressclass import DEFAULT as DEFAULT_INGRESS_CLASS
 from steersman_common.foreign.values import local_path_class
-from steersman_common.network import nodebalancer
+from steersman_common.network import nodebalancer, proxyhealth
 from steersman_common.network.ingressproxy import BUILT_IN_CONTROLLER
 from steersman_common.network.ipfamilies import family_of
-from steersman_common.newdefaults import DEFAULTS
 from steersman_common.notfound import or_none
 from steersman_common.volumes.local import PROVISIONER
 from steersman_common.wellknown import DEFAULT_CLASS_ANNOTATION, SERVICE_NAME_LABEL
@@ -174,7 +174,7 @@ async def ensure(
     """Create the missing initial objects. Raises ApiError if the store is unavailable, and only logs conflicts.
 
     `balance_on_nodes` takes effect only in a new cluster, so that an upgrade exposes no Service that was pending.
-    The same goes for the other `DEFAULTS`, and for the `disabled` components.
+    The same goes for the other settings that open ports, and for the `disabled` components.
     """
     client = client.acting_as(ACTOR)
     # A cluster that already has a default class keeps it.
@@ -222,9 +222,9 @@ async def _create_initial(
     client: AsyncClient, desired: list[Document], *, balance_on_nodes: bool, disabled: Sequence[str] = ()
 ) -> None:
     """Create the missing objects of a list that starts with `objects`. Raises ApiError."""
-    settings = {default.annotation: default.value for default in DEFAULTS.values()}
-    if not balance_on_nodes:
-        del settings[nodebalancer.ENABLED]
+    settings = WRITTEN_DEFAULTS | dict.fromkeys((*RETIRED_SWITCHES, API_OVER_IPV6, proxyhealth.ENABLED), "true")
+    if balance_on_nodes:
+        settings[nodebalancer.ENABLED] = "true"
     settings |= {switches.CHOICES[component]: switches.DISABLED for component in disabled}
     desired[NAMESPACES.index("kube-system")]["metadata"]["annotations"] = settings | {CREATED_BY_VERSION: VERSION}
     # Namespaces are created first, because other objects are in them.

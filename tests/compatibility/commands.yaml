@@ -351,10 +351,6 @@ steer cluster create --control: {takes: choice, choices: ['1', '3', '5'], defaul
 steer cluster create --num-nodes: {takes: integer, default: 3}
 steer cluster create --provider: {takes: text, default: netns}
 steer cluster create <1>: {takes: text, required: true}
-steer cluster defaults: {does: command}
-steer cluster defaults --adopt: {takes: choice, choices: [k3s-compatibility, load-balancer-on-nodes, fast-scale-up, image-quota, source-address-check, apparmor-profile, open-files-limit, api-over-ipv6, wait-for-unsupported-features, proxy-health-check, strict-compose, strict-mesh-fails-closed, kubelet-rules, kube-scheduler-rules, health-check-roles, mountable-secrets, internal-networks, wait-for-lost-nodes, external-addresses, detect-add-ons, request-counts, volume-trash], repeatable: true}
-steer cluster defaults --output: {takes: choice, choices: [text, json, yaml], default: text}
-steer cluster defaults -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster delete: {does: command}
 steer cluster delete --quiet: {takes: nothing}
 steer cluster delete --yes: {takes: nothing}

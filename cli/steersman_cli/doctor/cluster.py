@@ -26,13 +26,12 @@ from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman.kubeconfig import server_of
 from steersman.transport import GrpcTransport
-from steersman.types import Namespace, Node
+from steersman.types import Node
 from steersman.types.storage import PersistentVolumeClaim
 from steersman.v1.cluster_pb2 import BackupScheduleRequest
 from steersman.version import VERSION
 from steersman_cli.doctor import addons, endpoints, proxies, receivers, replication, volumes
 from steersman_cli.doctor.endpoints import Endpoint
-from steersman_common import newdefaults
 from steersman_common.backups.results import live_copy_problem, schedule_problem
 from steersman_common.checks import certificates, elections, health
 from steersman_common.checks.certificates import Certificate
@@ -114,7 +113,6 @@ async def check(
             _attempt("backups", _live_copies(client)),
             _attempt(volumes.CHECK, volumes.check(client)),
             _attempt(replication.CHECK, replication.check(client)),
-            _attempt("defaults", _defaults(client)),
             _attempt(addons.CHECK, addons.check(client)),
             _attempt("elections", _elections(client, clock)),
             _attempt(receivers.CHECK, receivers.check(client)),
@@ -210,11 +208,6 @@ async def _live_copies(client: AsyncClient) -> list[Finding]:
         if problem := live_copy_problem(claim.namespace, claim.name, claim.metadata.annotations):
             findings.append(warning("backups", problem.message, problem.fix))
     return findings
-
-
-async def _defaults(client: AsyncClient) -> list[Finding]:
-    settings = (await client.get(Namespace, "kube-system", timeout=LIST_TIMEOUT_S)).metadata.annotations
-    return [warning("defaults", risk.message, risk.fix) for risk in newdefaults.risks(settings)]
 
 
 async def _nodes(client: AsyncClient, clock: Clock) -> list[Finding]:

@@ -151,10 +151,6 @@ async def test_the_api_services_are_listed(shell):
     assert "v1.apps" in await shell.steer(*filled("why: steer get apiservices"))
 
 
-async def test_the_newer_defaults_are_listed(shell):
-    assert "defaults to adopt" in await shell.steer(*filled("why: steer cluster defaults"))
-
-
 async def test_a_pull_secret_is_created(shell):
     arguments = filled("why: steer create secret docker-registry {} --docker-server SERVER", "pull")
     await shell.steer(*arguments, "--docker-username", "USER", "--docker-password", "PASSWORD")

@@ -19,7 +19,6 @@ from installer.upgradecheck import downgrade
 from steersman import AsyncClient
 from steersman.clock import ManualClock
 from steersman.types import Namespace, Service
-from steersman_cli.commands.admin.defaults import FORECASTS
 from steersman_cli.doctor import addons as doctor
 from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.components import evidence, services, switches
@@ -183,21 +182,6 @@ def test_service_mode_is_seen_in_the_template_before_a_pod_has_it():
         assert await cluster.served() == {"plain"}
         await cluster.client.patch("DaemonSet", "add-on", {"spec": addons.kube_vip()["spec"]}, "kube-system")
         await asyncio.sleep(1)
-        assert await cluster.served() == set()
-
-    simulate(test)
-
-
-def test_older_cluster_yields_only_after_it_adopts_the_detection():
-    async def test(cluster):
-        await cluster.annotate({switches.DETECT: None})
-        await cluster.create(addons.kube_vip(), addons.cluster_role(), addons.load_balancer("plain", 80))
-        await cluster.create(addons.ingress("site"))
-        assert await cluster.served() == {"plain"}
-        assert (await cluster.client.get("Ingress", "site", "default"))["spec"]["ingressClassName"] == "steersman"
-        forecast = "\n".join(await FORECASTS["detect-add-ons"](cluster.client))
-        assert "service/plain -n default would lose its address 198.51.100.1" in forecast
-        await cluster.annotate({switches.DETECT: "true"})
         assert await cluster.served() == set()
 
     simulate(test)

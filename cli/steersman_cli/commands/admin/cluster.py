@@ -16,7 +16,6 @@ from steersman.version import VERSION
 from steersman_cli.commands.admin import members, snapshots
 from steersman_cli.commands.admin.ca import ca
 from steersman_cli.commands.admin.components import components
-from steersman_cli.commands.admin.defaults import defaults
 from steersman_cli.commands.admin.encryption import encryption, rotate_encryption
 from steersman_cli.commands.admin.ipv6 import enable_ipv6
 from steersman_cli.commands.admin.podranges import pod_range
@@ -29,7 +28,7 @@ from steersman_cli.machine.jointokens import JoinToken
 # The commands of the first and last sections come from the installer and the lab, and are listed only where those are installed.
 SECTIONS = {
     "Installation commands": ("init", "join", "upgrade", "uninstall"),
-    "Control plane commands": ("status", "members", "add", "promote", "remove", "transfer-leader", "defaults"),
+    "Control plane commands": ("status", "members", "add", "promote", "remove", "transfer-leader"),
     "Network commands": (
         "components",
         "pod-range",
@@ -58,7 +57,6 @@ SECTIONS = {
         members.promote,
         members.remove,
         members.transfer_leader,
-        defaults,
         components,
         pod_range,
         enable_ipv6,

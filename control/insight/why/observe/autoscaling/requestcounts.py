@@ -10,7 +10,7 @@ from control.insight.health.autoscalers import of_autoscaler
 from control.insight.why.cause import quoted
 from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Grade, label, note, waiting, wrong
-from control.insight.why.fixes import Fix, advise
+from control.insight.why.fixes import Fix
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.meta import Condition
 
@@ -23,8 +23,8 @@ CHECK_NODE: Final = "if this lasts, check that node's events and its agent's log
 def explain(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, state: str) -> Explanation:
     """Explain one of `STEPS`. `state` says what the missing metric means for the autoscaler."""
     if failed.reason == Step.COUNTS_OFF:
-        text = "give the Ingress or route the annotation steersman.io/hold-requests, or adopt that default"
-        return wrong(state, quoted("request-counts-off", failed.message), advise(text, "steer cluster defaults"))
+        text = "give the Ingress or route the annotation steersman.io/hold-requests"
+        return wrong(state, quoted("request-counts-off", failed.message), text)
     if failed.reason == Step.NOT_SERVED:
         fix = Fix("correct the name of the Ingress or route, or check its events", label("hpa", autoscaler.name))
         return wrong(state, quoted("metric-route-not-served", failed.message), fix)
