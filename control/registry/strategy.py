@@ -187,19 +187,6 @@ def _existing_errors(resource: Resource, stored: Document) -> list[Cause]:
         return []
 
 
-def stricter_violations(resource: Resource, stored: Document) -> list[Cause]:
-    """Return why an object that a released version stored could not be created now.
-
-    Raises:
-        ApiError: 400, this release cannot decode the object.
-    """
-    normalized = _normalized(resource, stored)
-    errors = ErrorList()
-    _validate_metadata(resource, normalized["metadata"], errors)
-    resource.validate(normalized, errors)
-    return errors.newly_refused
-
-
 def _normalized(resource: Resource, stored: Document) -> Document:
     """Return a copy of a stored object as this release would decode it. Raises ApiError."""
     normalized = copy(stored)

@@ -267,8 +267,6 @@ def _upgrade_host(archive: Path | None, rollback: bool, checks: Checks, timeout:
         result = steps.switch(host, directory, timeout, rollback=rollback)
     runs = "now runs" if result["release"] != result["previousRelease"] else "already runs"
     print_result(host, result, output, f"{result['name']} {runs} release {result['version']} ({result['release']}).")
-    if not rollback and (member_checks := checks.on_control_host()):
-        member_checks.mention_defaults(version)
 
 
 @contextmanager
@@ -305,8 +303,6 @@ def _upgrade_all(
         return
     for result in results:
         click.echo(f"{result['name']} runs release {result['version']} ({result['release']}).")
-    if not rollback:
-        checks.mention_defaults(results[0]["version"])
 
 
 @click.command()

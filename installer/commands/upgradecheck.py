@@ -7,7 +7,6 @@ import json
 import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -17,16 +16,13 @@ import msgspec
 from installer import member, units
 from installer.host import DEFAULT_TIMEOUT_S, Host, Layout
 from installer.upgradecheck import downgrade, hosts
-from installer.upgradecheck.report import Report, examine
+from installer.upgradecheck.report import VERSION_CHECK, Report, examine
 from installer.upgradecheck.table import NAMES
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
-from steersman.errors import ApiError
-from steersman.types import Namespace
 from steersman.version import VERSION
 from steersman_cli.framework.output import DATA_FORMATS, print_data
 from steersman_common.cluster import versions
-from steersman_common.newdefaults import adoptable
 from steersman_common.text.terminal import printable
 
 
@@ -81,8 +77,6 @@ class Checks:
             click.echo(
                 "\n".join(map(printable, report.lines())) or "The checks found nothing that the upgrade affects."
             )
-            for risk in report.stays_open:
-                click.echo(f"stays open: {risk.default}: {risk.message}.\n  Fix: {risk.fix}")
         if report.errors:
             raise click.ClickException(f"the upgrade would break applications: {', '.join(report.errors)}")
         if report.not_checked:
@@ -92,10 +86,12 @@ class Checks:
         """Print the report and return its lines. Raises ClickException if the upgrade must not begin."""
         report = self._run(start=start)
         lines = list(map(printable, report.lines()))
-        if report.errors and report.in_progress:
+        if report.errors and not report.stops_upgrade:
             lines.append("The upgrade continues despite these errors, because it has already begun.")
         for line in lines:
             click.echo(line, err=True)
+        if VERSION_CHECK in report.errors:
+            raise click.ClickException(f"nothing was upgraded: first upgrade to version {versions.PREVIOUS_RELEASE}")
         if report.stops_upgrade:
             raise click.ClickException(
                 "nothing was upgraded, because applications would break. Fix the errors, or accept them with "
@@ -139,18 +135,6 @@ class Checks:
                 host.warnings.append("\n".join(lines))
         elif names := downgrade.lost_features(current, target):
             host.progress(f"version {target} lacks {', '.join(names)}: only a control host checks what that affects")
-
-    def mention_defaults(self, version: str) -> None:
-        """After an upgrade to `version`, name the defaults that the cluster can adopt."""
-
-        async def read() -> list[str]:
-            async with self.connect() as client:
-                return adoptable((await client.get(Namespace, "kube-system")).metadata.annotations)
-
-        with suppress(ApiError):
-            if not downgrade.lost_features(VERSION, version) and (names := asyncio.run(read())):
-                advice = "Once all hosts are upgraded, review them with `steer cluster defaults`."
-                click.echo(f"These newer defaults are off: {', '.join(names)}. {advice}", err=True)
 
     def before_playbook(self, *, start: bool) -> None:
         """Run the checks for Ansible, which passes each host's facts as a JSON object on standard input."""

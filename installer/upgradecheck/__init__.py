@@ -1,5 +1,5 @@
-"""Finds what an upgrade to this release would change for a cluster's applications.
+"""Finds what an upgrade to this release, or a rollback from it, would change for a cluster's applications.
 
-The checks run against older clusters, so they use only what version 0.2.0 serves. To add a check, write a function in
-`workloads`, `network` or `nodes`, and add a row to `table`.
+The checks use only what the previous release serves. To add one, write a function in a module for its subject, and
+add a row to `table` or, for a rollback, to `downgrade`.
 """

@@ -15,20 +15,21 @@ from typing import Final
 import msgspec
 
 from installer.host import DEFAULT_TIMEOUT_S
-from installer.upgradecheck import hosts, refusals, state
-from installer.upgradecheck.table import CHECKS, KINDS, OLDEST_CHECKED, Check
+from installer.upgradecheck import hosts, state
+from installer.upgradecheck.table import CHECKS, KINDS
 from steersman.client import AsyncClient
 from steersman.clock import parse_time, rfc3339
 from steersman.errors import ApiError
 from steersman.types import KubeObject
 from steersman.version import VERSION
-from steersman_common import newdefaults
 from steersman_common.checks.findings import Status
-from steersman_common.cluster.versions import Build
+from steersman_common.cluster import versions
+from steersman_common.cluster.versions import PREVIOUS_RELEASE, Build
 
 STARTED: Final = "steersman.io/upgrade-started"  # an annotation of kube-system: "VERSION TIME"
 STARTED_VALID_FOR: Final = dt.timedelta(days=1)  # after that, only mixed versions show that an upgrade is in progress
 OBJECTS_SHOWN: Final = 20
+VERSION_CHECK: Final = "version"  # nothing overrides its error
 
 
 class Finding(msgspec.Struct, frozen=True):
@@ -47,7 +48,6 @@ class Report(msgspec.Struct, rename="camel"):
     findings: list[Finding] = []
     not_checked: dict[str, list[str]] = {}
     in_progress: bool = False
-    stays_open: list[newdefaults.Risk] = []
 
     @property
     def errors(self) -> list[str]:
@@ -55,7 +55,7 @@ class Report(msgspec.Struct, rename="camel"):
 
     @property
     def stops_upgrade(self) -> bool:
-        return bool(self.errors) and not self.in_progress
+        return VERSION_CHECK in self.errors or (bool(self.errors) and not self.in_progress)
 
     def lines(self, limit: int = OBJECTS_SHOWN) -> Iterator[str]:
         for finding in sorted(self.findings, key=lambda finding: finding.status != Status.ERROR):
@@ -68,23 +68,39 @@ class Report(msgspec.Struct, rename="camel"):
             yield f"not checked: {', '.join(names)}: {reason}"
 
 
-def _applicable(cluster: state.Cluster) -> list[Check]:
-    """Return the checks of the changes that the cluster's oldest build may lack."""
-    checks: list[Check] = []
-    for release, changes in CHECKS.items():
-        if min(cluster.versions) < Build(release):
-            checks += changes
-    return checks
+def predates_release(build: Build) -> bool:
+    """Whether a build may lack changes of this release. A development build of it may have any part of them."""
+    return build < Build(versions.parse(VERSION))
+
+
+def _outdated(cluster: state.Cluster) -> Iterator[state.Affected]:
+    if versions.is_too_old(Build.parse(cluster.member_version)):
+        yield state.Affected(f"the control plane runs {cluster.member_version}", breaks=True)
+    for node in cluster.nodes:
+        version = versions.own_part(node.status.node_info.kubelet_version)
+        if version and versions.is_too_old(Build.parse(version)):
+            effect = "" if node.ready else ". It is not Ready, and will be refused if it returns"
+            yield state.Affected(f"{state.label('node', node)} runs {version}{effect}", breaks=node.ready)
+
+
+def _finding(name: str, change: str, fix: str, affected: set[state.Affected], *, is_ignored: bool) -> Finding:
+    is_error = not is_ignored and any(item.breaks for item in affected)
+    objects = [item.description for item in sorted(affected, key=lambda item: (not item.breaks, item))]
+    return Finding(name, Status.ERROR if is_error else Status.WARNING, change, objects, fix)
 
 
 def judge(cluster: state.Cluster, ignored: Collection[str] = ()) -> Report:
-    """Run the checks that apply to the cluster's oldest version. The errors of `ignored` checks become warnings."""
+    """Run the checks, unless the cluster has this release already. The errors of `ignored` checks become warnings."""
     report = Report()
-    if min(cluster.versions).version < OLDEST_CHECKED:
-        report.not_checked["the cluster is older than the checks: read the changelog"] = ["version"]
+    if outdated := set(_outdated(cluster)):
+        change = f"Version {VERSION} cannot run beside a version before {PREVIOUS_RELEASE}"
+        fix = f"first upgrade these hosts to {PREVIOUS_RELEASE}, with the archive and the steer of that release"
+        report.findings.append(_finding(VERSION_CHECK, change, fix, outdated, is_ignored=False))
+        if report.errors:
+            return report  # the other checks know only the previous release
     if max(cluster.versions) > Build.parse(VERSION):
-        report.not_checked["the cluster is newer than this steer: use the steer of the new release"] = ["version"]
-    for check in _applicable(cluster):
+        report.not_checked["the cluster is newer than this steer: use the steer of the new release"] = [VERSION_CHECK]
+    for check in CHECKS if predates_release(min(cluster.versions)) else ():
         cluster.gaps.clear()
         affected: set[state.Affected] = set()
         try:
@@ -94,13 +110,8 @@ def judge(cluster: state.Cluster, ignored: Collection[str] = ()) -> Report:
         for reason in sorted(cluster.gaps):
             report.not_checked.setdefault(reason, []).append(check.name)
         if affected:
-            is_error = check.name not in ignored and any(item.breaks for item in affected)
-            objects = [item.description for item in sorted(affected, key=lambda item: (not item.breaks, item))]
-            status = Status.ERROR if is_error else Status.WARNING
-            report.findings.append(Finding(check.name, status, check.change, objects, check.fix))
-    for namespace in cluster.views("namespaces", KubeObject):
-        if namespace.name == "kube-system":
-            report.stays_open = newdefaults.risks(namespace.metadata.annotations)
+            is_ignored = check.name in ignored
+            report.findings.append(_finding(check.name, check.change, check.fix, affected, is_ignored=is_ignored))
     return report
 
 
@@ -131,12 +142,8 @@ async def examine(
         return Report(not_checked={f"cannot read the cluster: {error}": ["all"]})
     addresses = cluster.members | {node.name: node.internal_ip for node in cluster.nodes}
     cluster.hosts = await asyncio.to_thread(hosts.read_over_ssh, addresses, ssh, timeout_s) if ssh else dict(facts)
-    in_progress = _is_in_progress(cluster, now)
-    # Once the upgrade has begun, reading every object again for each host would take long, and stop nothing.
-    if _applicable(cluster) and not (start and in_progress):
-        await refusals.scan(client, cluster)
     report = judge(cluster, ignored)
-    report.in_progress = in_progress
+    report.in_progress = _is_in_progress(cluster, now)
     if start and not report.stops_upgrade:
         try:
             annotations = {STARTED: f"{VERSION} {rfc3339(now)}"}

@@ -1,92 +1,30 @@
-"""The upgrade checks of volumes, disks and Compose services that hold data."""
+"""The checks of volumes before a rollback."""
 
 from __future__ import annotations
 
-import json
-from collections import Counter
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator
 from typing import Final
-from urllib.parse import urlencode
 
-import msgspec
-
-from installer.upgradecheck.state import Affected, Cluster, label
-from installer.upgradecheck.workloads import workloads
-from node.volumes.diskimages.btrfs import image_size
+from installer.upgradecheck.state import label
 from steersman import quantity
 from steersman.client import AsyncClient
-from steersman.types import KubeObject, Namespace
-from steersman.types.storage import PersistentVolume
-from steersman_cli.compose.convert import PROJECT
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_common.volumes import failover, local, margins
-from steersman_common.volumes.builder import mismatch, path_of
-from steersman_common.volumes.listing import Disks
-from steersman_common.volumes.room import mebibytes
+from steersman_common.volumes.builder import path_of
+from steersman_common.volumes.data import is_held_for_live_copy
 from steersman_storage import nodepages
 
-KINDS: Final = ("persistentvolumes", "storageclasses.storage.k8s.io")
 NODE_TIMEOUT_S: Final = 5.0
 
 
-def unshared_volumes(cluster: Cluster) -> Iterator[Affected]:
-    """Find the clones and restored volumes of a shared class that only one node can use."""
-    classes = {document["metadata"]["name"]: document for document in cluster.all("storageclasses")}
-    for volume in cluster.all("persistentvolumes"):
-        if not mismatch(volume, classes.get(volume["spec"].get("storageClassName"))):
-            continue
-        if claim := volume["spec"].get("claimRef"):
-            yield Affected(f"pvc/{claim['name']} -n {claim['namespace']}")
-        else:
-            yield Affected(label("pv", KubeObject.from_dict(volume)))
+async def restored_live_copies(client: AsyncClient) -> AsyncIterator[str]:
+    for claim in await client.list(PersistentVolumeClaim):
+        if is_held_for_live_copy(claim.to_dict()):
+            yield f"{label('pvc', claim)} has a live copy, and would lose its hold in a clone, a backup or a snapshot"
 
 
-def compose_volumes(cluster: Cluster) -> Iterator[Affected]:
-    """Find the workloads of `steer compose`. Only their nodes know whether an image has a VOLUME."""
-    for name, pod, _ in workloads(cluster):
-        if PROJECT in pod.metadata.labels:
-            yield Affected(name)
-
-
-async def copies_without_room(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
-    """Before a rollback, find the sparse failover copies that an agent of 0.8.0 could not reserve, and would not update."""
-    by_node: dict[str, list[PersistentVolume]] = {}
-    for volume in await client.list(PersistentVolume):
-        if node := failover.node_of(volume):
-            by_node.setdefault(node, []).append(volume)
-    for node, volumes in by_node.items():
-        try:
-            for effect in await _lack_of_room(client, node, volumes):
-                yield effect
-        except ConnectionError as error:
-            names = ", ".join(label("pv", volume) for volume in volumes)
-            yield f"{node} may have no room to reserve the failover copies of {names}: {error}"
-
-
-async def _lack_of_room(client: AsyncClient, node: str, volumes: list[PersistentVolume]) -> list[str]:
-    """Name all copies on a disk that cannot hold them together, because any of them may come last."""
-    copies = msgspec.json.decode(await _page(client, node, "volumes"), type=Disks).failover_copies
-    allocated = {copy.volume: copy.allocated for copy in copies}
-    needed: Counter[int] = Counter()  # by device
-    demands = []
-    for volume in volumes:
-        size = image_size(quantity.units(volume.spec.capacity["storage"])) - allocated.get(volume.name, 0)
-        if size > 0:
-            query = urlencode({"directory": str(path_of(volume.to_dict()).parent)})
-            disk = json.loads(await _page(client, node, "spare", query))
-            needed[disk["device"]] += size
-            demands.append((volume, size, disk))
-    effects = []
-    for volume, size, disk in demands:
-        if (lacking := needed[disk["device"]] - disk["bytes"]) > 0:
-            effects.append(
-                f"the failover copy of {label('pv', volume)} would reserve {mebibytes(size)} MiB more on {node}, whose "
-                f"disk lacks {mebibytes(lacking)} MiB for its copies"
-            )
-    return effects
-
-
-async def shrunk_volumes(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
-    """Before a rollback, find the replicated volumes that an agent of 0.9.0 would leave resized down.
+async def shrunk_volumes(client: AsyncClient) -> AsyncIterator[str]:
+    """Find the replicated volumes that an agent of 0.9.0 would leave resized down.
 
     It resizes the others up, as for an expansion. It refuses that for a claim that is larger than its disk.
     Raises ConnectionError at the end if a node has not answered, or has left out one of its volumes.
@@ -109,8 +47,8 @@ async def shrunk_volumes(client: AsyncClient, _settings: Namespace) -> AsyncIter
         raise ConnectionError("; ".join(unanswered))
 
 
-async def _page(client: AsyncClient, node: str, path: str, query: str = "") -> str:
-    status, body = await nodepages.read(client, node, path, query, NODE_TIMEOUT_S)
+async def _page(client: AsyncClient, node: str, path: str) -> str:
+    status, body = await nodepages.read(client, node, path, "", NODE_TIMEOUT_S)
     if status != 200:
         raise ConnectionError(body)
     return body

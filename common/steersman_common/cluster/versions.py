@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from steersman.types import Node
 
 Version = tuple[int, ...]
+# The oldest release that may run beside this one, and so the only one to upgrade from or roll back to. Stored data opens
+# from every release. Code for mixed versions has a comment that starts with "Serves" and the release, and expires with it.
+PREVIOUS_RELEASE: Final = "0.9.0"
 
 
 def parse(text: str) -> Version:
@@ -29,6 +32,11 @@ class Build(NamedTuple):
     @classmethod
     def parse(cls, text: str) -> Build:
         return cls(parse(text), is_release=".dev" not in text)
+
+
+def is_too_old(build: Build) -> bool:
+    """Whether a build is older than the previous release, and so may not run beside this one."""
+    return build < Build.parse(PREVIOUS_RELEASE)
 
 
 def own_part(kubernetes_version: str) -> str:

@@ -13,10 +13,8 @@ from pathlib import Path
 import pytest
 
 from control.member.backupjobs import settings
-from installer.upgradecheck import downgrade
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
-from steersman.version import VERSION
 from steersman_cli.doctor.cluster import _backup_schedule as doctor
 from steersman_common.backups.retention import KEEP_ALL
 from steersman_storage.backup.contents import catalog
@@ -78,18 +76,10 @@ async def test_a_recovered_cluster_keeps_pruning_and_a_restored_copy_spares_the_
 
 
 @pytest.mark.slow
-async def test_a_retention_is_applied_hidden_from_older_members_and_named_by_a_rollback(scheduled: Scheduled) -> None:
-    async def rollback_findings() -> list[str]:
-        async with scheduled.client() as client:
-            report = await downgrade.examine(client, downgrade.lost_features(VERSION, "0.7.0"), [])
-        assert not report.not_checked
-        return [finding.check for finding in report.findings]
-
-    assert {"backup-retention", "incremental-backups"}.isdisjoint(await rollback_findings())
+async def test_a_retention_is_applied(scheduled: Scheduled) -> None:
     await scheduled.set(retention={"monthly": 12}, time_zone="Asia/Kolkata")
     first = await scheduled.until(lambda status: status.runs == 1)
     assert first.schedule.keep == KEEP_ALL
-    assert {"backup-retention", "incremental-backups"} <= set(await rollback_findings())
     await scheduled.call("Run")
     second = await scheduled.until(lambda status: status.runs == 2)
     snapshots = Restic(str(scheduled.repository), flags=["--no-cache"]).snapshots(catalog.TAG)

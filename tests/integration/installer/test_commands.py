@@ -19,9 +19,10 @@ from installer.commands.upgradecheck import Checks
 from installer.host import Host
 from installer.units import AGENT, MEMBER
 from steersman_common.annotations import AGENT_RESTARTED_AT
+from steersman_common.cluster.versions import PREVIOUS_RELEASE
 from tests.integration.installer.machine import ADDRESS, ISOLATED, NAME, OTHERS, SECOND_ADDRESS, Machine
 from tests.interruptions import Result, Scenario, interrupt_each_step, run
-from tests.unit.installer.checks import checks
+from tests.unit.installer.checks import LOST, checks, with_shrunk_volume
 
 INIT = f"init --name {NAME} --address {ADDRESS}"
 JOIN = f"join {OTHERS['second']} --name {NAME} --address {ADDRESS} --token-file token"
@@ -200,8 +201,8 @@ def test_init_after_an_interrupted_join_founds_nothing(machine: Machine) -> None
     assert (machine.read().foundings, machine.read().cluster.members().voters) == (0, 3)
 
 
-def with_k3s_objects(command: Callable[[], int]) -> int:
-    with patch.object(Checks, "on_control_host", lambda self: checks(*self.ignored)):
+def with_a_lost_feature(command: Callable[[], int]) -> int:
+    with patch.object(Checks, "on_control_host", lambda self: checks(*self.ignored)), with_shrunk_volume():
         return command()
 
 
@@ -210,12 +211,12 @@ def with_k3s_objects(command: Callable[[], int]) -> int:
 def test_the_checks_stop_a_return_to_an_older_release(machine: Machine, command: str, monkeypatch) -> None:
     upgraded(machine)
     version = machine.layout.previous / "VERSION"
-    version.write_text(version.read_text().replace("1.0", "0.3.0", 1))
+    version.write_text(version.read_text().replace("1.0", PREVIOUS_RELEASE, 1))
     plain = Machine.command
-    monkeypatch.setattr(Machine, "command", lambda *arguments: partial(with_k3s_objects, plain(*arguments)))
-    assert "would be OPEN" in machine.steer(command, status=1).output
+    monkeypatch.setattr(Machine, "command", lambda *arguments: partial(with_a_lost_feature, plain(*arguments)))
+    assert LOST in machine.steer(command, status=1).output
     assert releases(machine) == ("v2", "v1")
-    machine.steer(f"{command} --ignore-check k3s-compatibility")
+    machine.steer(f"{command} --ignore-check shrunk-volumes")
     assert releases(machine)[0] == "v1"
 
 

@@ -15,7 +15,6 @@ from control.controllers.network.addresspool import parse_pool
 from control.member import bootstrap
 from control.simulation.cluster import SimulatedCluster
 from control.simulation.loop import SimulatedLoop
-from installer.upgradecheck import downgrade
 from steersman import AsyncClient
 from steersman.clock import ManualClock
 from steersman.types import Namespace, Service
@@ -67,10 +66,6 @@ class Cluster:
 
     async def doctor(self) -> str:
         return "\n".join(f"{finding.message} {finding.fix}" for finding in await doctor.check(self.client))
-
-    async def rollback(self) -> list[str]:
-        report = await downgrade.examine(self.client, ["components"], [])
-        return [line for finding in report.findings for line in finding.objects]
 
 
 def simulate(test, pool="", disabled=()) -> None:
@@ -149,7 +144,6 @@ def test_node_addresses_are_withdrawn_before_kube_vip_has_a_pod_on_a_node(choice
         await cluster.client.create(addons.kube_vip())
         await asyncio.sleep(0.05)
         assert await cluster.served() == {"ignored", "own"}
-        assert "kube-vip would claim those" in "".join(await cluster.rollback())
         await cluster.delete(addons.kube_vip())
         assert ("plain" in await cluster.served()) == (choice == "enabled")
 
@@ -185,18 +179,6 @@ def test_service_mode_is_seen_in_the_template_before_a_pod_has_it():
         assert await cluster.served() == set()
 
     simulate(test)
-
-
-def test_rollback_check_names_what_would_open():
-    async def test(cluster):
-        await cluster.create(addons.ingress("site", "traefik"), addons.ingress("own", "steersman"))
-        await cluster.create(addons.load_balancer("plain", 80), own_class())
-        ingress, service = await cluster.rollback()
-        assert ingress.startswith("ingress/site -n default would be OPEN")
-        assert service.startswith("service/plain -n default would get the nodes' addresses")
-
-    assert "components" in downgrade.lost_features("0.8.0", "0.7.0")
-    simulate(test, disabled=["traefik", "servicelb"])
 
 
 @BALANCERS

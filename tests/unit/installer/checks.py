@@ -1,25 +1,29 @@
-"""Cases and stand-ins for the checks before an upgrade or a rollback."""
+"""Stand-ins for the checks before a rollback."""
 
 from __future__ import annotations
 
 from contextlib import asynccontextmanager
-from pathlib import Path
-
-import yaml
+from unittest.mock import patch
 
 from installer.commands.upgradecheck import Checks
-from tests.support.clusters import add_k3s_objects, bootstrapped
+from installer.upgradecheck import downgrade
+from tests.support.clusters import bootstrapped
 
-CASES = yaml.safe_load(Path(__file__).with_name("upgrade_cases.yaml").read_text())
-UNAFFECTED = CASES.pop("unaffected")
-FINDINGS = {name: [name] for name in CASES} | {"compose": ["compose", "compose-volumes"]}  # the checks of each case
+LOST = "pv/data would stay resized down"
 
 
-def checks(*ignored, old_settings=None):
+def checks(*ignored):
     @asynccontextmanager
     async def connect():
-        client = await bootstrapped(old_settings)
-        await add_k3s_objects(client)
-        yield client
+        yield await bootstrapped()
 
     return Checks(connect, ignored, [])
+
+
+def with_shrunk_volume():
+    """Let a check of the rollback find an error."""
+
+    async def find(_client):
+        yield LOST
+
+    return patch.dict(downgrade.CHECKS, {"shrunk-volumes": downgrade.CHECKS["shrunk-volumes"]._replace(find=find)})
