@@ -11,7 +11,6 @@ from steersman_common.kubelet.admission import SYSCTL_FORBIDDEN, NodeLabels, Nod
 from steersman_common.kubelet.obstacles import Obstacle, Step, find_obstacle
 from steersman_common.kubelet.security import security_contexts
 from steersman_common.kubelet.sources import Sources
-from steersman_common.newdefaults import KUBELET_RULES
 from steersman_common.pods import podfeatures
 
 
@@ -36,7 +35,7 @@ def obstacle(
         runtime_classes=objects["RuntimeClass"],
         waits_for_features=host.has_default(podfeatures.WAIT) or not knows_defaults,
     )
-    return find_obstacle(pod, spec or {}, node, Sources(kubelet_rules=host.has_default(KUBELET_RULES)), (step,))
+    return find_obstacle(pod, spec or {}, node, Sources(), (step,))
 
 
 async def rejection(host: PodHost, pod: Pod, *, adopted: bool, started: bool) -> tuple[str, str] | None:

@@ -24,7 +24,6 @@ from steersman.types.core import Container
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.phase import default_waiting_state, outcome
 from steersman_common.kubelet.state import ContainerLocal, Running, Terminated, Waiting
-from steersman_common.newdefaults import KUBELET_RULES
 
 UNSUPERVISED_CHECK_S = 2.0  # how long a dead container can stay Ready while its pod cannot be set up
 
@@ -80,8 +79,7 @@ class ContainerGroup:
     async def _run_in_order(self) -> None:
         pod, local = self._pod, self._pod.local
         regular = {spec.name for spec in pod.pod.spec.containers}
-        # In an older cluster, a postStart hook may be waiting for a later container.
-        pod.turns.untried = set(regular) if pod.host.has_default(KUBELET_RULES) else set()
+        pod.turns.untried = set(regular)
         if self._is_adopted:
             with suppress(rt.RuntimeFailure):  # the workers try again when they are due
                 await self._adopt_running()

@@ -35,7 +35,7 @@ from steersman_common.kubelet.events import EventRecorder
 from steersman_common.kubelet.hostports import HostPorts
 from steersman_common.kubelet.rejections import Rejections
 from steersman_common.kubelet.state import Waiting
-from steersman_common.newdefaults import KUBELET_RULES, is_on
+from steersman_common.newdefaults import is_on
 
 
 class Network(Protocol):
@@ -156,5 +156,4 @@ class PodHost:
             csi_drivers=self.assignments.objects["CSIDriver"],
             attachments=self.assignments.objects["VolumeAttachment"],
             node=self.node.name,
-            kubelet_rules=self.has_default(KUBELET_RULES),
         )

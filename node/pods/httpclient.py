@@ -57,12 +57,12 @@ class Response:
         self.is_complete = True
 
 
-async def get(request: Request, timeout_s: float | None, *, is_status_enough: bool = False) -> Response:
-    """Return the last response. With `is_status_enough`, read no more than a final status line. Raises RequestError."""
+async def get(request: Request, timeout_s: float | None) -> Response:
+    """Return the last response. Raises RequestError."""
     deadline = None if timeout_s is None else asyncio.get_running_loop().time() + timeout_s
     for _ in range(MAX_REQUESTS):
         try:
-            response = await _exchange(request, deadline, is_status_enough=is_status_enough)
+            response = await _exchange(request, deadline)
             if (
                 not response.location
                 or (redirected := request.redirected(response.location)).hostname != request.hostname
@@ -113,21 +113,20 @@ async def _connect(request: Request, reader: _Reader) -> asyncio.Transport:
     return transport
 
 
-async def _exchange(request: Request, deadline: float | None, *, is_status_enough: bool) -> Response:
+async def _exchange(request: Request, deadline: float | None) -> Response:
     message, reader = request.encode(), _Reader(limit=MAX_HEAD)
     async with asyncio.timeout_at(deadline):
         transport = await _connect(request, reader)
     try:
         transport.write(message)
         async with asyncio.timeout_at(deadline):
-            head = await _read_head(reader, is_status_enough=is_status_enough)
+            head = await _read_head(reader)
         response = Response(head.status)
         if head.status in REDIRECTS:
             response.location = head.headers.get(b"location", b"").decode(errors="replace")
         if response.location and request.redirected(response.location).hostname == request.hostname:
             return response
-        if head.is_read:
-            await _read_body(reader, head, response, deadline)
+        await _read_body(reader, head, response, deadline)
         return response
     finally:
         transport.close()
@@ -140,7 +139,6 @@ class _Head:
     version: bytes
     status: int
     headers: dict[bytes, bytes] = field(default_factory=dict)
-    is_read: bool = False
 
     def framing(self) -> bytes:
         """Return the header that says where the body ends, or nothing if it ends with the connection."""
@@ -150,7 +148,7 @@ class _Head:
         return b"Content-Length: %s\r\n" % length if length else b""
 
 
-async def _read_head(reader: _Reader, *, is_status_enough: bool) -> _Head:
+async def _read_head(reader: _Reader) -> _Head:
     """Read up to the body of the final response, past informational ones such as 103 Early Hints."""
     head, size = None, 0
     while line := await reader.readline():
@@ -158,15 +156,12 @@ async def _read_head(reader: _Reader, *, is_status_enough: bool) -> _Head:
             raise ValueError(f"server response headers exceeded {MAX_HEAD} bytes")
         if head is None:
             head = _status_line(line)
-            if is_status_enough and head.status // 100 not in (1, 3):
-                return head
         elif line.strip(b"\r\n"):
             name, _, value = line.partition(b":")
             head.headers.setdefault(name.lower(), value.strip())
         elif 100 <= head.status < 200 and head.status != 101:
             head = None
         else:
-            head.is_read = True
             return head
     raise EOFError("unexpected EOF" if size else "EOF")
 

@@ -16,13 +16,12 @@ from node.pods.context import ContainerContext
 from node.pods.killing import ContainerKiller
 from node.pods.loopback import LoopbackFallback
 from node.pods.prober import Prober
-from node.pods.spec import resolved_probes
 from node.runtime import interface as rt
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.phase import is_sidecar
+from steersman_common.kubelet.probecommands import with_expanded_probes
 from steersman_common.kubelet.probeports import unknown_result
 from steersman_common.kubelet.state import GracePeriod, Running, StopProgress
-from steersman_common.newdefaults import KUBELET_RULES
 from steersman_common.process.cancellation import cancel_and_wait
 
 log = logging.getLogger(__name__)
@@ -38,13 +37,7 @@ class RunningInstance:
         self._host = worker.pod.host
         self._local = worker.local
         self._container = container
-        self._target = probes.Target(
-            self._host.runtime,
-            worker.spec,
-            container.id,
-            self._pod.local.ip,
-            is_status_enough=not self._host.has_default(KUBELET_RULES),
-        )
+        self._target = probes.Target(self._host.runtime, worker.spec, container.id, self._pod.local.ip)
         if self._pod.pod.spec.host_network:
             fallback = LoopbackFallback(
                 self._host.clock, self._warn, after_any_failure=not self._local.probed_at_pod_ip
@@ -98,7 +91,7 @@ class RunningInstance:
             local.ready = False  # until it has succeeded
             self.changed()
             return
-        resolved = resolved_probes(self._host, spec)
+        resolved = with_expanded_probes(spec)
         self._prober = Prober(self._pod.pod.uid, resolved, local, self._target, self._host, self, self._age())
         self._prober.start(is_stopping=self._is_stopping())
         self.changed()

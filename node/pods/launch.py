@@ -16,7 +16,6 @@ from steersman_common.kubelet.environment import FileValues
 from steersman_common.kubelet.phase import default_waiting_state
 from steersman_common.kubelet.resolution import options_for
 from steersman_common.kubelet.state import Terminated
-from steersman_common.newdefaults import KUBELET_RULES
 from steersman_common.pods.containeroptions import NamespaceKind
 from steersman_common.process.cancellation import is_cancelled
 
@@ -27,7 +26,7 @@ async def wait_for_turn(pod: PodContext, name: str) -> None:
     def is_due() -> bool:
         return not plan.is_held_back(pod.pod, pod.local, name, pod.turns.untried)
 
-    if name in pod.local.containers and not is_due() and pod.host.has_default(KUBELET_RULES):
+    if name in pod.local.containers and not is_due():
         await pod.unless_stopping(pod.turns.wait_for(is_due))
 
 

@@ -77,7 +77,6 @@ class Target:
     container_id: str
     address: str  # the pod's IP
     fallback: Fallback | None = None
-    is_status_enough: bool = False  # in older clusters, an HTTP response need not be complete
 
 
 async def check(probe: Probe, target: Target) -> ProbeResult:
@@ -207,8 +206,8 @@ async def _http_probe(action: HTTPGetAction, target: Target, timeout_s: float) -
     As under the kubelet, a response whose body hangs or breaks off neither passes nor counts as a failure.
     """
     request = httprequest.build(action, _server(action, target), is_hook=False)
-    response = await httpclient.get(request, timeout_s, is_status_enough=target.is_status_enough)
-    if response.body_error and not target.is_status_enough:
+    response = await httpclient.get(request, timeout_s)
+    if response.body_error:
         return ProbeResult(False, response.body_error, unknown=True)
     if 300 <= response.status < 400:
         body = response.body.decode(errors="replace")
@@ -220,9 +219,9 @@ async def _http_hook(action: HTTPGetAction, target: Target, warn: Warn) -> Probe
     """Run an HTTP hook. It is a notification and not a check, so every response is a success."""
     request = httprequest.build(action, _server(action, target), is_hook=True)
     try:
-        await httpclient.get(request, None, is_status_enough=target.is_status_enough)
+        await httpclient.get(request, None)
     except httpclient.NotTLSError:
-        await httpclient.get(request.without_tls(), None, is_status_enough=target.is_status_enough)
+        await httpclient.get(request.without_tls(), None)
         message = f"request to HTTPS lifecycle hook {request.server} got HTTP response, retry with HTTP succeeded"
         warn("LifecycleHTTPFallback", message)
     return ProbeResult(True)

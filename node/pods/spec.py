@@ -19,11 +19,10 @@ from steersman.types.core import (
 )
 from steersman_common.kubelet.environment import NO_FILE_VALUES, FileValues
 from steersman_common.kubelet.hostnames import kernel_name
-from steersman_common.kubelet.probecommands import with_expanded_probes
 from steersman_common.kubelet.resolution import NodeInputs, Notice, ResolvedContainer, resolve
 from steersman_common.kubelet.sources import CreateError
 from steersman_common.kubelet.state import PodLocal
-from steersman_common.newdefaults import DEFAULT_APPARMOR, FIXED_OPEN_FILES, KUBELET_RULES, OPEN_FILES, STRICT_COMPOSE
+from steersman_common.newdefaults import DEFAULT_APPARMOR, FIXED_OPEN_FILES, OPEN_FILES, STRICT_COMPOSE
 from steersman_common.pods.containeroptions import NO_OPTIONS, TUN_DEVICE
 
 _TUN: Final = rt.Device(TUN_DEVICE, TUN_DEVICE)
@@ -42,11 +41,6 @@ def log_file(host: PodHost, key: rt.ContainerKey) -> Path:
 def message_file(host: PodHost, key: rt.ContainerKey) -> Path:
     """Return the file behind an instance's terminationMessagePath."""
     return host.checkpoint.directory(key.pod_uid) / "containers" / key.container / f"{key.attempt}-termination-log"
-
-
-def resolved_probes(host: PodHost, container: Container) -> Container:
-    """Return a container with the commands that its probes run."""
-    return with_expanded_probes(container, kubelet_rules=host.has_default(KUBELET_RULES))
 
 
 def container_spec(

@@ -62,7 +62,7 @@ class Rejection(NamedTuple):
     message: str
 
 
-def rejection(pod: Pod, node: NodeState, *, kubelet_rules: bool) -> Rejection | None:
+def rejection(pod: Pod, node: NodeState) -> Rejection | None:
     """Return why a node rejects a new pod, or None."""
     if message := sysctls.forbidden(pod, node.allowed_unsafe_sysctls):
         return Rejection(SYSCTL_FORBIDDEN, message)
@@ -74,7 +74,7 @@ def rejection(pod: Pod, node: NodeState, *, kubelet_rules: bool) -> Rejection | 
         return Rejection("NodeShutdown", SHUTTING_DOWN)
     if not _admitted_under(set(node.pressure), pod):
         return Rejection("Evicted", f"The node had condition: [{' '.join(sorted(node.pressure))}]. ")
-    if kubelet_rules and needs_node_labels(pod) and not matches_selectors(pod, node):
+    if needs_node_labels(pod) and not matches_selectors(pod, node):
         message = "Predicate NodeAffinity failed: node(s) didn't match Pod's node affinity/selector"
         return Rejection(NODE_AFFINITY, message)
     if any(_conflict(port, other) for port in ports_of(pod) for other in node.used_ports):

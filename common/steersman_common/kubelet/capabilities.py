@@ -44,12 +44,12 @@ ALL_CAPABILITIES = (
 _ALL: Final = "CAP_ALL"
 
 
-def granted(capabilities: Capabilities, *, kubelet_rules: bool = True) -> frozenset[str]:
-    """Return the capabilities of an unprivileged container. Without `kubelet_rules`, adding ALL outweighs dropping ALL."""
+def granted(capabilities: Capabilities) -> frozenset[str]:
+    """Return the capabilities of an unprivileged container."""
     add = _canonical(capabilities.add)
     drop = _canonical(capabilities.drop)
     base = set(ALL_CAPABILITIES if _ALL in add else DEFAULT_CAPABILITIES)
-    if _ALL in drop and (kubelet_rules or _ALL not in add):
+    if _ALL in drop:
         base.clear()
     return frozenset((base | add) - drop).intersection(ALL_CAPABILITIES)
 

@@ -52,24 +52,24 @@ class Budget:
         return text
 
 
-def expand(text: str, variables: Mapping[str, str], budget: Budget | None = None, *, escapes: bool = True) -> str:
-    """Replace `$(NAME)` references and, with `escapes`, `$$`. Raises ConfigError if the result is too large."""
+def expand(text: str, variables: Mapping[str, str], budget: Budget | None = None) -> str:
+    """Replace `$(NAME)` references and `$$`. Raises ConfigError if the result is too large."""
     spend = (budget or Budget()).spend
 
     def replacement(match: re.Match[str]) -> str:
         if not match[2]:  # an escape, or the rest of the text after an unclosed "$("
-            return match.group().replace("$$", "$") if escapes else match.group()
+            return match.group().replace("$$", "$")
         return spend(variables.get(match.group(1), match.group()))
 
     return _REFERENCE.sub(replacement, text)
 
 
-def empty_references(text: str, variables: Mapping[str, str]) -> list[str]:
+def _empty_references(text: str, variables: Mapping[str, str]) -> list[str]:
     """Return the names of the variables that a text refers to, and that are empty or undefined."""
     return sorted({match[1] for match in _REFERENCE.finditer(text) if match[2] and not variables.get(match[1])})
 
 
-def sub_path(mount: VolumeMount, variables: Mapping[str, str], *, allow_empty: bool = False) -> str:
+def sub_path(mount: VolumeMount, variables: Mapping[str, str]) -> str:
     """Return a mount's subPath, with the references in subPathExpr expanded.
 
     Raises:
@@ -77,10 +77,7 @@ def sub_path(mount: VolumeMount, variables: Mapping[str, str], *, allow_empty: b
     """
     if not mount.sub_path_expr:
         return mount.sub_path
-    missing = empty_references(mount.sub_path_expr, variables)
-    if allow_empty:
-        missing = [name for name in missing if name not in variables]
-    if missing:
+    if missing := _empty_references(mount.sub_path_expr, variables):
         raise ConfigError(f"missing value for {', '.join(missing)}")
     path = expand(mount.sub_path_expr, variables)
     if path.startswith("/"):

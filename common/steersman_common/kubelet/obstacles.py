@@ -75,7 +75,7 @@ def find_obstacle(
     `spec` is the pod's spec as a document, with the fields that the view drops. Only `Step.FEATURES` reads it.
     Without `storage`, claims and CSI drivers are not checked.
     """
-    if Step.ADMISSION in steps and (rejected := rejection(pod, node, kubelet_rules=sources.kubelet_rules)):
+    if Step.ADMISSION in steps and (rejected := rejection(pod, node)):
         return Obstacle(Step.ADMISSION, rejected.reason, rejected.message)
     if Step.FEATURES in steps:
         features = podfeatures.missing(dict(spec))

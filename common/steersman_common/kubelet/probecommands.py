@@ -15,11 +15,8 @@ from steersman_common.kubelet.environment import Budget, expand
 from steersman_common.kubelet.sources import ConfigError
 
 
-def with_expanded_probes(container: Container, *, kubelet_rules: bool) -> Container:
-    """Return the container with the references in its probes' commands replaced.
-
-    Without `kubelet_rules`, `$$` stays as it is, because a shell in a probe that passes today may need it.
-    """
+def with_expanded_probes(container: Container) -> Container:
+    """Return the container with the references in its probes' commands replaced."""
     values = {variable.name: variable.value for variable in container.env}
 
     def expanded(probe: Probe | None) -> Probe | None:
@@ -27,7 +24,7 @@ def with_expanded_probes(container: Container, *, kubelet_rules: bool) -> Contai
             return probe
         budget = Budget()
         try:
-            command = tuple(expand(word, values, budget, escapes=kubelet_rules) for word in probe.exec.command)
+            command = tuple(expand(word, values, budget) for word in probe.exec.command)
         except ConfigError:  # Linux could not run a command of this size
             return probe
         return replace(probe, exec=replace(probe.exec, command=command))

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple, Protocol
 
 from steersman.types.core import Container, Pod, SecurityContext
 from steersman_common.kubelet import capabilities
-from steersman_common.kubelet.environment import NO_FILE_VALUES, FileValues, command_line, empty_references, environment
+from steersman_common.kubelet.environment import NO_FILE_VALUES, FileValues, command_line, environment
 from steersman_common.kubelet.mounts import absolute
 from steersman_common.kubelet.security import Security, check_user, security, with_image_user
 from steersman_common.kubelet.sources import ConfigError, CreateError, Sources
@@ -88,10 +88,9 @@ def resolve(
     Raises:
         ConfigError: the container cannot start. The error's `reason` is its waiting reason.
     """
-    kubelet_rules = sources.kubelet_rules
     options = options_for(pod, container)
     variables = {**inputs.device_variables, **environment(pod, container, sources, inputs.file_values)}
-    mounts = resolve_mounts(pod, container, variables, kubelet_rules=kubelet_rules)
+    mounts = resolve_mounts(pod, container, variables)
     replaced = set(map(absolute, options.tmpfs))
     mounts = tuple(mount for mount in mounts if mount.destination not in replaced)
 
@@ -100,12 +99,11 @@ def resolve(
         container,
         confine_by_default=inputs.confine_by_default,
         apparmor_by_default=inputs.apparmor_by_default,
-        kubelet_rules=kubelet_rules,
     )
     merged = replace(merged, supplemental_groups=merged.supplemental_groups + inputs.volume_groups)
     if options.user or image is not None:
         merged = with_image_user(merged, options.user or (image.user if image is not None else ""))
-    check_user(pod, container, merged, kubelet_rules=kubelet_rules)
+    check_user(pod, container, merged)
     if problem := memory_problem("container", int(effective_limit(container, "memory") or 0)):
         raise CreateError(problem)
 
@@ -114,7 +112,7 @@ def resolve(
     working_dir = container.working_dir
     if image is not None:
         argv = arguments(image, argv, args, clear_entrypoint=options.clear_entrypoint)
-        env = image_variables(image, kubelet_rules=kubelet_rules) | variables
+        env = image_variables(image) | variables
         working_dir = working_dir or image.working_dir
     is_docker = options is not NO_OPTIONS and inputs.strict_compose
     return ResolvedContainer(
@@ -123,10 +121,10 @@ def resolve(
         working_dir=absolute(working_dir),
         security=merged,
         mounts=mounts,
-        etc_files=tuple(_etc_files(mounts, merged, kubelet_rules=kubelet_rules, is_docker=is_docker)),
+        etc_files=tuple(_etc_files(mounts, merged, is_docker=is_docker)),
         fill=_fillable(pod, mounts, merged, options),
         options=options,
-        warnings=tuple(_warnings(container, variables)),
+        warnings=tuple(_warnings(container)),
     )
 
 
@@ -163,32 +161,24 @@ def arguments(
     return argv
 
 
-def image_variables(image: ImageConfig, *, kubelet_rules: bool = True) -> dict[str, str]:
-    """Return an image's variables.
-
-    Without `kubelet_rules`, the pod's name stays in HOSTNAME: a server that is reachable today would otherwise listen
-    only on the image's `HOSTNAME=localhost`.
-    """
+def image_variables(image: ImageConfig) -> dict[str, str]:
+    """Return an image's variables."""
     variables: dict[str, str] = {}
     for entry in image.env:
         name, equals, value = entry.partition("=")
         if name and equals:
             variables[name] = value
-    if not kubelet_rules:
-        variables.pop("HOSTNAME", None)
     return variables
 
 
-def _etc_files(
-    mounts: tuple[ResolvedMount, ...], merged: Security, *, kubelet_rules: bool, is_docker: bool
-) -> Iterator[EtcFile]:
+def _etc_files(mounts: tuple[ResolvedMount, ...], merged: Security, *, is_docker: bool) -> Iterator[EtcFile]:
     """Yield the files that no volume replaces.
 
     A read-only root file system includes all of them with Docker, and all but /etc/hosts with Kubernetes.
     """
     mounted = {mount.destination for mount in mounts}
     for path in ETC_FILES:
-        follows_root = is_docker or (kubelet_rules and path != "/etc/hosts")
+        follows_root = is_docker or path != "/etc/hosts"
         if path not in mounted:
             yield EtcFile(path, read_only=merged.read_only_root and follows_root)
 
@@ -214,16 +204,9 @@ def _fillable(
     return tuple(paths)
 
 
-def _warnings(container: Container, variables: Mapping[str, str]) -> Iterator[Notice]:
+def _warnings(container: Container) -> Iterator[Notice]:
     requested = (container.security_context or SecurityContext()).capabilities
     if requested is not None and (names := capabilities.unknown(requested)):
         yield Notice(
             "UnknownCapability", f"Ignoring {', '.join(names)} in securityContext.capabilities: no such capability"
         )
-    for mount in container.volume_mounts:
-        if names := empty_references(mount.sub_path_expr, variables):
-            yield Notice(
-                "EmptySubPathVariable",
-                f"{mount.mount_path} may show files of other pods, because {', '.join(names)} in its subPathExpr is "
-                "empty: give the variable a value",
-            )

@@ -22,7 +22,6 @@ from steersman_common.kubelet.capabilities import DEFAULT_CAPABILITIES, granted
 from steersman_common.kubelet.sources import ConfigError, CreateError
 
 MAX_ID: Final = 2**31 - 1  # the largest user or group ID that Kubernetes and containerd accept
-MAX_KERNEL_ID: Final = 2**32 - 2  # for setresuid(2), the next one means "stay root"
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +52,6 @@ def security(
     *,
     confine_by_default: bool = False,
     apparmor_by_default: bool = False,
-    kubelet_rules: bool = True,
 ) -> Security:
     """Merge the pod's and the container's security contexts. The container's settings take precedence.
 
@@ -84,7 +82,7 @@ def security(
         privileged=context.privileged,
         allow_privilege_escalation=context.allow_privilege_escalation is not False,
         read_only_root=context.read_only_root_filesystem,
-        capabilities=granted(context.capabilities or Capabilities(), kubelet_rules=kubelet_rules),
+        capabilities=granted(context.capabilities or Capabilities()),
         seccomp=seccomp.type,
         seccomp_file=seccomp.localhost_profile,
         unmasked_proc=context.proc_mount == "Unmasked",
@@ -108,9 +106,8 @@ def numeric_id(name: str) -> int | None:
     return int(name) if name.isascii() and name.isdecimal() and len(name) < 100 else None
 
 
-def check_user(pod: Pod, container: Container, merged: Security, *, kubelet_rules: bool) -> None:
+def check_user(pod: Pod, container: Container, merged: Security) -> None:
     """Check runAsNonRoot and the range of the IDs. An empty user is not known yet, and passes. Raises ConfigError."""
-    limit = MAX_ID if kubelet_rules else MAX_KERNEL_ID
     uid = numeric_id(merged.user)
     if merged.run_as_non_root and merged.user:
         place = f'(pod: "{pod.name}_{pod.namespace}({pod.uid})", container: {container.name})'
@@ -121,10 +118,10 @@ def check_user(pod: Pod, container: Container, merged: Security, *, kubelet_rule
             raise ConfigError(f"{problem} has non-numeric user ({merged.user}), cannot verify user is non-root {place}")
         if uid == 0:
             raise ConfigError(f"{problem} will run as root {place}")
-        if uid > limit:
+        if uid > MAX_ID:
             raise ConfigError(f"{problem} has an invalid user id ({uid}): it must be between 1 and {MAX_ID} {place}")
     for kind, name in (("uid", merged.user), ("gid", merged.group)):
-        if (numeric_id(name) or 0) > limit:
+        if (numeric_id(name) or 0) > MAX_ID:
             raise CreateError(f'invalid USER value "{name}": {kind} out of range: it must be at most {MAX_ID}')
 
 

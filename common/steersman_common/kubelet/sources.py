@@ -34,4 +34,3 @@ class Sources:
     second_host_ip: str = ""
     # The pod's tokens, by audience and lifetime in seconds. None leaves tokens out of its volumes.
     tokens: Mapping[tuple[str, int], str] | None = field(default_factory=dict)
-    kubelet_rules: bool = True  # whether the cluster has the default `kubelet-rules`

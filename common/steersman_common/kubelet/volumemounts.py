@@ -27,9 +27,7 @@ class ResolvedMount:
     propagation: str
 
 
-def resolve_mounts(
-    pod: Pod, container: Container, variables: Mapping[str, str], *, kubelet_rules: bool = True
-) -> tuple[ResolvedMount, ...]:
+def resolve_mounts(pod: Pod, container: Container, variables: Mapping[str, str]) -> tuple[ResolvedMount, ...]:
     """Return a container's mounts, each before those that are nested in it. Raises ConfigError."""
     volumes = {volume.name: volume for volume in pod.spec.volumes}
     mounts = []
@@ -43,7 +41,7 @@ def resolve_mounts(
                 id=f"{container.name}-{number}",
                 volume=volumes[mount.name],
                 destination=absolute(mount.mount_path),
-                sub_path=sub_path(mount, variables, allow_empty=not kubelet_rules),
+                sub_path=sub_path(mount, variables),
                 read_only=mount.read_only,
                 recursive_read_only=mount.read_only and mount.recursive_read_only != "Disabled",
                 propagation=mount.mount_propagation,

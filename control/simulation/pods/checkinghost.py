@@ -22,7 +22,7 @@ from steersman_common.kubelet.admission import NODE_OS, NodeState, Port
 from steersman_common.kubelet.claims import Storage
 from steersman_common.kubelet.obstacles import Obstacle, Step, container_obstacle, find_obstacle, running_obstacles
 from steersman_common.kubelet.sources import Sources
-from steersman_common.newdefaults import KUBELET_RULES, is_on
+from steersman_common.newdefaults import is_on
 from steersman_common.pods import podfeatures, sysctls
 from steersman_common.pods.references import claim_names
 from steersman_common.wellknown import OS_LABEL
@@ -60,10 +60,10 @@ class CheckingHost(Host):
             os=node.metadata.labels.get(OS_LABEL, NODE_OS),
         )
         storage = self._storage(pod) if Step.VOLUMES in steps else None
-        return find_obstacle(pod, document["spec"], state, self._sources(pod, node, system), steps, storage)
+        return find_obstacle(pod, document["spec"], state, self._sources(pod, node), steps, storage)
 
     def container_obstacle(self, pod: Pod, container: Container, pod_ip: str) -> Obstacle | None:
-        return container_obstacle(pod, container, self._sources(pod, self._node(pod), self._system_namespace(), pod_ip))
+        return container_obstacle(pod, container, self._sources(pod, self._node(pod), pod_ip))
 
     def running_obstacle(self, container: Container) -> Obstacle | None:
         return next(iter(running_obstacles(container)), None)
@@ -77,7 +77,7 @@ class CheckingHost(Host):
     def _system_namespace(self) -> Namespace:
         return Namespace.from_dict(self._context.find("Namespace", "", "kube-system") or {})
 
-    def _sources(self, pod: Pod, node: Node, system: Namespace, pod_ip: str = "") -> Sources:
+    def _sources(self, pod: Pod, node: Node, pod_ip: str = "") -> Sources:
         containers = (*pod.spec.init_containers, *pod.spec.containers)
         # The variables of Services can stop a container only in a subPathExpr.
         needs_services = any(mount.sub_path_expr for container in containers for mount in container.volume_mounts)
@@ -88,7 +88,6 @@ class CheckingHost(Host):
             allocatable=_allocatable(node),
             pod_ip=pod_ip,
             host_ip=node.internal_ip or pod_ip,  # the nodes of `simulated_cluster` have no address
-            kubelet_rules=is_on(system, KUBELET_RULES),
         )
 
     def _storage(self, pod: Pod) -> Storage:

@@ -9,9 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import Final
 
 from node.runtime.interface import CREATE_CONTAINER_ERROR, RuntimeFailure, Security
-from steersman_common.kubelet.security import MAX_KERNEL_ID, numeric_id
+from steersman_common.kubelet.security import numeric_id
+
+MAX_KERNEL_ID: Final = 2**32 - 2  # for setresuid(2), the next one means "stay root"
 
 
 @dataclass(frozen=True, slots=True)

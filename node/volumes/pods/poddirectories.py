@@ -20,31 +20,31 @@ from steersman_common.pods.resources import enforced_limits
 
 def prepare(path: Path, pod: Pod, volume: Volume, sources: Sources) -> None:
     """Give a volume's directory its file system, mode and group. Idempotent. Raises OSError."""
-    if volume.empty_dir is None and _in_memory(volume, kubelet_rules=False) and not path.is_mount():
+    if _holds_secrets(volume) and not path.is_mount():
         # After a reboot, agents up to version 0.6.0 could write a Secret before they mounted its tmpfs.
         remove_payload(path)
     if (path / DATA).is_symlink() and volume.empty_dir is None:
         return  # containers may use it, and would not see a new file system
-    in_memory = _in_memory(volume, kubelet_rules=sources.kubelet_rules)
+    in_memory = _in_memory(volume)
     if in_memory and not path.is_mount():
         size = tmpfs_size(pod, volume, sources)
         options = [f"size={size}"] if size else []
-        kernel.mount_tmpfs(path, *options, flags=0, may_swap=not sources.kubelet_rules)
-    # Some programs require that /tmp is sticky. Others, such as sshd, refuse files in a directory that all can write.
-    is_open = volume.empty_dir is not None or sources.kubelet_rules
-    mode = (0o777 | (stat.S_ISVTX if in_memory else 0)) if is_open else 0o755
+        kernel.mount_tmpfs(path, *options, flags=0, may_swap=False)
+    mode = 0o777 | (stat.S_ISVTX if in_memory else 0)  # some programs require that /tmp is sticky
     if (group := group_of(pod)) is not None:
         os.chown(path, -1, group)
         mode |= stat.S_ISGID
     path.chmod(mode)
 
 
-def _in_memory(volume: Volume, *, kubelet_rules: bool) -> bool:
-    """Without `kubelet_rules`, only secrets need a tmpfs: before Linux 6.3, a pod with a user namespace cannot have one."""
+def _in_memory(volume: Volume) -> bool:
     if volume.empty_dir is not None:
         return volume.empty_dir.medium == "Memory"
-    if kubelet_rules:
-        return volume.secret is not None or volume.projected is not None or volume.downward_api is not None
+    return volume.secret is not None or volume.projected is not None or volume.downward_api is not None
+
+
+def _holds_secrets(volume: Volume) -> bool:
+    """Only these volumes were always in memory. A running container can have any other one on disk."""
     parts = (volume.projected or {}).get("sources") or ()
     return volume.secret is not None or any("secret" in part or "serviceAccountToken" in part for part in parts)
 
@@ -52,10 +52,8 @@ def _in_memory(volume: Volume, *, kubelet_rules: bool) -> bool:
 def tmpfs_size(pod: Pod, volume: Volume, sources: Sources) -> int:
     """Return the least of a volume's sizeLimit, its pod's memory limit and the node's allocatable memory.
 
-    Without `kubelet_rules`, only sizeLimit counts. 0 means the kernel's default, which is half of the memory.
+    0 means the kernel's default, which is half of the memory.
     """
     size_limit = quantity.units(volume.empty_dir.size_limit or 0) if volume.empty_dir is not None else 0
-    if not sources.kubelet_rules:
-        return size_limit
     sizes = (size_limit, enforced_limits(pod).get("memory", 0), quantity.units(sources.allocatable.get("memory", 0)))
     return min(filter(None, sizes), default=0)

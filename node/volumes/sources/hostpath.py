@@ -32,7 +32,7 @@ def check(source: HostPathVolumeSource, path: Path, surroundings: Surroundings) 
         elif not path.exists():
             make_directory(path, Path(path.anchor))
         # A pod that runs with the wrong type must be able to restart.
-        if not kind or surroundings.resumed or not surroundings.kubelet_rules:
+        if not kind or surroundings.resumed:
             return
     has_type, name = checks[kind]
     if not has_type():

@@ -118,18 +118,6 @@ async def test_a_server_that_hangs_after_its_headers_does_not_pass(monkeypatch: 
     assert "context deadline exceeded" in result.message
 
 
-@pytest.mark.parametrize("response", [OK, OK + b"Content-Length: 5\r\n\r\n"])
-async def test_in_an_older_cluster_the_status_line_is_enough(response: bytes) -> None:
-    async with server(response, closes=False) as (port, _):
-        assert (await check(port, replace(TARGET, is_status_enough=True))).ok
-
-
-async def test_in_an_older_cluster_a_hook_does_not_wait_for_the_body_of_an_error() -> None:
-    async with asyncio.timeout(10), server(b"HTTP/1.1 404 Not Found\r\n\r\n", closes=False) as (port, _):
-        hook = LifecycleHandler.from_dict({"httpGet": {"port": port}})
-        assert (await probes.notify(hook, replace(TARGET, is_status_enough=True), print)).ok
-
-
 @pytest.mark.parametrize("path", TARGETS)
 async def test_the_path_is_escaped(path: str) -> None:
     async with server(EMPTY) as (port, requests):

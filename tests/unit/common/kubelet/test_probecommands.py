@@ -12,22 +12,20 @@ ENV = [
 
 @pytest.mark.parametrize("probe", ["startup", "readiness", "liveness"])
 @pytest.mark.parametrize(
-    ("word", "kubelet_rules", "expected"),
+    ("word", "expected"),
     [
-        ("-p=$(PORT)", True, "-p=5432"),
-        ("-p=$(PORT)", False, "-p=5432"),
-        ("$(URL)", True, "db:$(PORT)"),
-        ("$(IP)", True, ""),
-        ("$(hostname)", True, "$(hostname)"),
-        ("$$(PORT)", True, "$(PORT)"),
-        ("kill -0 $$", False, "kill -0 $$"),
+        ("-p=$(PORT)", "-p=5432"),
+        ("$(URL)", "db:$(PORT)"),
+        ("$(IP)", ""),
+        ("$(hostname)", "$(hostname)"),
+        ("$$(PORT)", "$(PORT)"),
     ],
 )
-def test_probes_get_the_values_that_the_spec_states(probe: str, word: str, kubelet_rules: bool, expected: str) -> None:
+def test_probes_get_the_values_that_the_spec_states(probe: str, word: str, expected: str) -> None:
     action = {"exec": {"command": [word]}}
     container = Container.from_dict(
         {"name": "main", "env": ENV, f"{probe}Probe": action, "lifecycle": {"preStop": action}}
     )
-    resolved = with_expanded_probes(container, kubelet_rules=kubelet_rules)
+    resolved = with_expanded_probes(container)
     assert getattr(resolved, f"{probe}_probe").exec.command == (expected,)
     assert resolved.lifecycle == container.lifecycle

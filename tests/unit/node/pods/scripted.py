@@ -18,7 +18,6 @@ from node.pods.worker import PodWorker
 from node.runtime.interface import Container, ContainerSpec, Exit
 from steersman.types import Pod
 from steersman_common.kubelet.state import PodLocal
-from steersman_common.newdefaults import KUBELET_RULES
 from tests.support.fake_runtime import FakeProcess, FakeRuntime
 from tests.unit.node.conftest import ManualTime, Node, make_pod, settle
 
@@ -242,7 +241,6 @@ class ScriptedNode(Node):
     async def boot(self) -> None:
         self.runtime.is_agent_dead = False
         await super().boot()
-        self.set_default(KUBELET_RULES, adopted=True)
 
     async def begin(self, raw: bytes, local: PodLocal | None = None) -> PodWorker:
         worker = self.workers["uid-web"] = PodWorker(self.host, Pod.decode(raw), raw, local)

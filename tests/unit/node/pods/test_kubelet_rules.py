@@ -1,4 +1,4 @@
-"""The rules for what a container gets, as the runtime receives them, with and without the default `kubelet-rules`."""
+"""The rules for what a container gets, as the runtime receives them."""
 
 from __future__ import annotations
 
@@ -11,7 +11,6 @@ import pytest
 from node.runtime.oci import spec as oci
 from node.runtime.oci.users import User
 from steersman.types import Secret
-from steersman_common.newdefaults import KUBELET_RULES
 
 pytestmark = pytest.mark.usefixtures("fake_mounts")
 
@@ -19,9 +18,8 @@ MAIN = {"name": "main", "image": "busybox", "imagePullPolicy": "IfNotPresent"}
 MIB = 1 << 20
 
 
-async def start(node: Any, document: Any, *, rules: bool = True, **image: Any) -> Any:
+async def start(node: Any, document: Any, **image: Any) -> Any:
     """Start a pod, and return its container's OCI spec, or None if it did not start."""
-    node.set_default(KUBELET_RULES, adopted=rules)
     name = "docker.io/library/busybox:latest"
     node.runtime.registry[name] = replace(node.runtime.registry[name], **image)
     await node.start(document)
@@ -33,14 +31,11 @@ def mounts_of(spec: Any) -> dict[str, Any]:
     return {mount["destination"]: mount for mount in spec["mounts"]}
 
 
-@pytest.mark.parametrize(
-    ("rules", "env", "expected"),
-    [(True, [], "0.0.0.0"), (False, [], "web"), (True, [{"name": "HOSTNAME", "value": "own"}], "own")],
-)
+@pytest.mark.parametrize(("env", "expected"), [([], "0.0.0.0"), ([{"name": "HOSTNAME", "value": "own"}], "own")])
 async def test_an_images_hostname_variable_wins_over_the_pods_name(
-    node: Any, pod: Any, rules: bool, env: Any, expected: str
+    node: Any, pod: Any, env: Any, expected: str
 ) -> None:
-    spec = await start(node, pod(containers=[MAIN | {"env": env}]), rules=rules, env=("HOSTNAME=0.0.0.0",))
+    spec = await start(node, pod(containers=[MAIN | {"env": env}]), env=("HOSTNAME=0.0.0.0",))
     assert f"HOSTNAME={expected}" in spec["process"]["env"]
 
 
@@ -67,6 +62,7 @@ async def test_command_and_args_join_the_images(node: Any, pod: Any, entrypoint:
         ({"user": "00:1"}, {"runAsNonRoot": True}, "CreateContainerConfigError", "image will run as root"),
         ({"user": "www"}, {"runAsNonRoot": True}, "CreateContainerConfigError", "non-numeric user (www)"),
         ({"user": "4294967295"}, {"runAsNonRoot": True}, "CreateContainerConfigError", "invalid user id"),
+        ({"user": "4294967295"}, {}, "CreateContainerError", "uid out of range"),
         ({"user": "2147483648"}, {}, "CreateContainerError", "uid out of range"),
         ({"user": "1:4294967296"}, {}, "CreateContainerError", "gid out of range"),
     ],
@@ -81,26 +77,21 @@ async def test_a_container_waits_if_its_image_does_not_suit_it(
     assert message in waiting["message"]
 
 
-async def test_no_cluster_runs_the_user_id_that_means_root(node: Any, pod: Any) -> None:
-    assert await start(node, pod(), rules=False, user="4294967295") is None
-
-
 @pytest.mark.parametrize(
-    ("add", "drop", "rules", "count"),
+    ("add", "drop", "count"),
     [
-        (["ALL"], ["ALL"], True, 0),
-        (["ALL"], ["ALL"], False, 41),
-        (["ALL", "KILL"], ["all"], True, 1),
-        (["ALL"], ["KILL"], True, 40),
-        (["KILL"], ["ALL", "KILL"], True, 0),
-        (["CAP_NET_ADMIN", "sys_time"], ["ALL"], True, 2),
+        (["ALL"], ["ALL"], 0),
+        (["ALL", "KILL"], ["all"], 1),
+        (["ALL"], ["KILL"], 40),
+        (["KILL"], ["ALL", "KILL"], 0),
+        (["CAP_NET_ADMIN", "sys_time"], ["ALL"], 2),
     ],
 )
 async def test_capabilities_are_added_and_dropped_in_containerds_order(
-    node: Any, pod: Any, add: Any, drop: Any, rules: bool, count: int
+    node: Any, pod: Any, add: Any, drop: Any, count: int
 ) -> None:
     container = MAIN | {"securityContext": {"capabilities": {"add": add, "drop": drop}}}
-    spec = await start(node, pod(containers=[container]), rules=rules)
+    spec = await start(node, pod(containers=[container]))
     assert len(spec["process"]["capabilities"]["bounding"]) == count
 
 
@@ -109,22 +100,22 @@ async def test_an_unknown_capability_gives_only_a_warning(node: Any, pod: Any) -
     assert "Ignoring FLY" in node.messages("UnknownCapability")[0]
 
 
-@pytest.mark.parametrize("rules", [True, False])
-async def test_an_empty_variable_in_a_sub_path_is_refused_or_reported(node: Any, pod: Any, rules: bool) -> None:
+async def test_an_empty_variable_in_a_sub_path_is_refused(node: Any, pod: Any) -> None:
     mount = {"name": "v", "mountPath": "/data", "subPathExpr": "$(TENANT)"}
     container = MAIN | {"env": [{"name": "TENANT"}], "volumeMounts": [mount]}
-    spec = await start(node, pod(containers=[container], volumes=[{"name": "v", "emptyDir": {}}]), rules=rules)
-    assert (spec is None) == rules
-    assert "TENANT" in node.messages("Failed" if rules else "EmptySubPathVariable")[0]
+    spec = await start(node, pod(containers=[container], volumes=[{"name": "v", "emptyDir": {}}]))
+    assert spec is None
+    assert "TENANT" in node.messages("Failed")[0]
 
 
-@pytest.mark.parametrize(("rules", "expected"), [(True, ["rw", "ro", "ro"]), (False, ["rw", "rw", "rw"])])
-async def test_a_read_only_root_includes_the_etc_files_but_hosts(
-    node: Any, pod: Any, rules: bool, expected: Any
-) -> None:
+async def test_a_read_only_root_includes_the_etc_files_but_hosts(node: Any, pod: Any) -> None:
     container = MAIN | {"securityContext": {"readOnlyRootFilesystem": True}}
-    mounts = mounts_of(await start(node, pod(containers=[container]), rules=rules))
-    assert [mounts[f"/etc/{name}"]["options"][-1] for name in ("hosts", "resolv.conf", "hostname")] == expected
+    mounts = mounts_of(await start(node, pod(containers=[container])))
+    assert [mounts[f"/etc/{name}"]["options"][-1] for name in ("hosts", "resolv.conf", "hostname")] == [
+        "rw",
+        "ro",
+        "ro",
+    ]
 
 
 async def test_a_cpu_request_of_zero_gets_the_fewest_shares(node: Any, pod: Any) -> None:
@@ -149,44 +140,37 @@ def with_volume(pod: Any, source: Any, *, container: Any = None, **spec: Any) ->
     return pod(containers=[main], volumes=[{"name": "v", **source}], **spec)
 
 
-@pytest.mark.parametrize(("rules", "starts"), [(True, False), (False, True)])
-async def test_directory_or_create_refuses_a_file(
-    node: Any, pod: Any, tmp_path: Path, rules: bool, starts: bool
-) -> None:
+async def test_directory_or_create_refuses_a_file(node: Any, pod: Any, tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     source = {"hostPath": {"path": str(tmp_path / "file"), "type": "DirectoryOrCreate"}}
-    assert bool(await start(node, with_volume(pod, source), rules=rules)) == starts
+    assert await start(node, with_volume(pod, source)) is None
 
 
 @pytest.mark.parametrize(
-    ("size_limit", "memory", "rules", "options"),
+    ("size_limit", "memory", "options"),
     [
-        (None, None, True, f"size={8192 * MIB},noswap"),
-        ("64Mi", "32Mi", True, f"size={32 * MIB},noswap"),
-        ("16Mi", "32Mi", True, f"size={16 * MIB},noswap"),
-        ("64Mi", "32Mi", False, f"size={64 * MIB}"),
+        (None, None, f"size={8192 * MIB},noswap"),
+        ("64Mi", "32Mi", f"size={32 * MIB},noswap"),
+        ("16Mi", "32Mi", f"size={16 * MIB},noswap"),
     ],
 )
 async def test_a_memory_volume_is_no_larger_than_its_pod(
-    node: Any, pod: Any, fake_mounts: Any, size_limit: Any, memory: Any, rules: bool, options: str
+    node: Any, pod: Any, fake_mounts: Any, size_limit: Any, memory: Any, options: str
 ) -> None:
     calls = []
     fake_mounts.mount = lambda _source, _target, _kind, flags, data: calls.append((flags, data)) or 0
     source = {"emptyDir": {"medium": "Memory", "sizeLimit": size_limit} if size_limit else {"medium": "Memory"}}
     limits = {"resources": {"limits": {"memory": memory}}} if memory else {}
-    await start(node, with_volume(pod, source, container=limits), rules=rules)
+    await start(node, with_volume(pod, source, container=limits))
     assert calls == [(0, options.encode())]
 
 
-@pytest.mark.parametrize(("rules", "mode"), [(True, 0o1777), (False, 0o755)])
-async def test_downward_api_files_are_in_memory_and_quoted_as_in_go(
-    node: Any, pod: Any, fake_mounts: Any, rules: bool, mode: int
-) -> None:
+async def test_downward_api_files_are_in_memory_and_quoted_as_in_go(node: Any, pod: Any, fake_mounts: Any) -> None:
     source = {"downwardAPI": {"items": [{"path": "./a//b", "fieldRef": {"fieldPath": "metadata.annotations"}}]}}
     document = with_volume(pod, source, metadata={"annotations": {"key": 'é\t\x1b\u00a0"'}})
-    directory = Path(mounts_of(await start(node, document, rules=rules))["/data"]["source"])
-    assert (directory in fake_mounts.points) == rules
-    assert directory.stat().st_mode & 0o7777 == mode
+    directory = Path(mounts_of(await start(node, document))["/data"]["source"])
+    assert directory in fake_mounts.points
+    assert directory.stat().st_mode & 0o7777 == 0o1777
     assert (directory / "a/b").read_text() == r'key="é\t\x1b\u00a0\""'
 
 

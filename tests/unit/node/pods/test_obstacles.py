@@ -10,7 +10,6 @@ from steersman.types import ConfigMap, Pod
 from steersman_common.kubelet.admission import NodeLabels, NodeState
 from steersman_common.kubelet.obstacles import Step, find_obstacle
 from steersman_common.kubelet.sources import Sources
-from steersman_common.newdefaults import KUBELET_RULES
 
 MOUNT = {"volumeMounts": [{"name": "v", "mountPath": "/v"}]}
 SETTINGS = ConfigMap.from_dict({"metadata": {"name": "settings", "namespace": "default"}, "data": {"a": "1"}})
@@ -65,7 +64,6 @@ async def test_the_agent_reports_the_obstacle(node: Any, pod: Any, container: An
     assert obstacle is not None
     assert obstacle.reason == reason
 
-    node.set_default(KUBELET_RULES, adopted=True)
     node.add(SETTINGS)
     node.add(NodeLabels.from_dict({"metadata": {"name": "node-1"}}))
     status = (await node.start(document)).status()
@@ -95,13 +93,8 @@ def test_only_the_objects_decide(pod: Any, container: Any, spec: Any, reason: st
     assert (obstacle and obstacle.reason) == reason
 
 
-@pytest.mark.parametrize(
-    ("rules", "status"), [(False, {}), (True, {"conditions": [{"type": "PodScheduled", "status": "True"}]})]
-)
-async def test_selectors_stop_no_scheduled_pod_and_none_in_an_older_cluster(
-    node: Any, pod: Any, rules: bool, status: Any
-) -> None:
-    node.set_default(KUBELET_RULES, adopted=rules)
+async def test_selectors_stop_no_scheduled_pod(node: Any, pod: Any) -> None:
     node.add(NodeLabels.from_dict({"metadata": {"name": "node-1"}}))
+    status = {"conditions": [{"type": "PodScheduled", "status": "True"}]}
     worker = await node.start(pod(nodeSelector={"disk": "hdd"}) | {"status": status})
     assert worker.status()["phase"] == "Running"

@@ -10,7 +10,6 @@ import pytest
 from node.pods import httpclient
 from steersman.types import Service
 from steersman.types.proxy import Backend, ProxyHost, Route
-from steersman_common.newdefaults import KUBELET_RULES
 from tests.support.fake_runtime import FakeProcess
 from tests.unit.node.conftest import make_pod
 from tests.unit.node.pods.containers import container, reboot, running, statuses
@@ -36,11 +35,6 @@ def fail_probes(node: Any) -> None:
     node.runtime.on_exec = lambda *_: (1, b"", b"")
 
 
-@pytest.fixture(autouse=True)
-def new_cluster(node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(type(node.host), "has_default", lambda _, annotation: annotation == KUBELET_RULES)
-
-
 async def test_a_pod_is_pending_during_its_post_start_hook(node: Any) -> None:
     worker = await node.start(make_pod(containers=[container("main", **sleep("postStart", 10))]))
     status = worker.status()
@@ -50,12 +44,6 @@ async def test_a_pod_is_pending_during_its_post_start_hook(node: Any) -> None:
     )
     await node.time.advance(10)
     assert worker.status()["phase"] == "Running"
-
-
-async def test_in_an_older_cluster_a_hook_holds_back_no_container(node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.undo()
-    await node.start(mesh_pod())
-    assert await running(node) == {"proxy", "main"}
 
 
 async def test_a_restarted_agent_continues_a_sleep_and_a_reboot_repeats_the_order(node: Any) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -52,10 +51,21 @@ def test_a_secret_that_an_earlier_agent_left_on_the_disk_moves_to_memory(tmp_pat
     assert (directory / "key").read_text() == "x"
 
 
-@pytest.mark.parametrize("rules", [True, False])
-def test_the_copy_of_a_secret_for_a_sub_path_is_not_swapped(tmp_path: Path, fake_mounts: Any, rules: bool) -> None:
+def test_files_that_a_running_container_has_on_the_disk_are_not_covered(tmp_path: Path, fake_mounts: Any) -> None:
+    """Releases up to 0.9.0 could keep a downwardAPI volume on the disk."""
+    source = {"downwardAPI": {"items": [{"path": "name", "fieldRef": {"fieldPath": "metadata.name"}}]}}
+    pod = Pod.from_dict(make_pod(containers=[MAIN], volumes=[{"name": "v", **source}]))
+    volumes = Volumes(tmp_path)
+    volumes.set_up(pod, SOURCES)
+    fake_mounts.points.clear()
+    Volumes(tmp_path).set_up(pod, SOURCES)
+    assert not fake_mounts.points
+    assert (volumes.path(pod, pod.spec.volumes[0]) / "name").read_text() == "web"
+
+
+def test_the_copy_of_a_secret_for_a_sub_path_is_not_swapped(tmp_path: Path, fake_mounts: Any) -> None:
     volumes, options = Volumes(tmp_path), []
-    volumes.set_up(POD, replace(SOURCES, kubelet_rules=rules))
+    volumes.set_up(POD, SOURCES)
     fake_mounts.mount = lambda *arguments: options.append(arguments[-1].split(b",")) or 0
     volumes.mounts(POD, resolve_mounts(POD, POD.spec.containers[0], {}))
     assert options == [[b"mode=0755", b"noswap"]]

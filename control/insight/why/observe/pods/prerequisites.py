@@ -65,13 +65,25 @@ def _obstacles(view: View, pod: Pod, holder: graph.Key, workload: str, started: 
     for container in (*pod.spec.init_containers, *pod.spec.containers):
         if container.name in started:
             continue
-        # `_of_images` explains the image, whose invalid name would hide the container's other obstacles.
-        obstacle = container_obstacle(pod, structs.replace(container, image="any"), sources)
+        obstacle = container_obstacle(pod, _with_placeholders(container), sources)
         if obstacle is None:
             continue
         group = "containers" if container in pod.spec.containers else "initContainers"
         known = [*_of_places(absent, group, [container.name]), *millibytes(view, pod, workload, [container])]
         yield from known or [wrong("cannot start", quoted("start-error", obstacle.message))]
+
+
+def _with_placeholders(container: Container) -> Container:
+    """Replace the values that must not count as a container's obstacle.
+
+    `_of_images` explains the image, whose invalid name would hide the other obstacles. A field of the pod, such as its
+    node or its address, may be empty only because the pod has not started.
+    """
+    env = []
+    for variable in container.env:
+        is_field = variable.value_from is not None and variable.value_from.field_ref is not None
+        env.append(structs.replace(variable, value="unknown", value_from=None) if is_field else variable)
+    return structs.replace(container, image="any", env=tuple(env))
 
 
 def _of_places(absent: Iterable[Explanation], group: str, names: Iterable[str]) -> list[Explanation]:
@@ -93,7 +105,6 @@ def _sources(view: View, pod: Pod) -> Sources:
     return Sources(
         config_maps={key: ConfigMap.from_dict(document) for key, document in documents["ConfigMap"].items()},
         secrets={key: Secret.from_dict(document) for key, document in documents["Secret"].items()},
-        kubelet_rules=False,  # claim only what stops a pod in every cluster
     )
 
 

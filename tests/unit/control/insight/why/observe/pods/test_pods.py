@@ -282,6 +282,18 @@ def test_a_missing_volume_source_is_an_obstacle_only_if_the_agent_would_mount_it
     assert any("ConfigMap absent" in detail.text for detail in world.why("Pod", "web").details) == is_named
 
 
+@pytest.mark.parametrize(
+    ("source", "is_named"),
+    [({"value": ""}, True), ({"valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}, False)],
+)
+def test_a_sub_paths_variable_is_an_obstacle_only_if_it_stays_empty_on_a_node(source, is_named) -> None:
+    mount = {"name": "v", "mountPath": "/data", "subPathExpr": "$(PART)"}
+    container = {"env": [{"name": "PART", **source}], "volumeMounts": [mount]}
+    world = Scene()
+    world.put(pod(on="", container=container, volumes=[{"name": "v", "emptyDir": {}}]))
+    assert ("missing value for PART" in str(world.why("Pod", "web"))) == is_named
+
+
 def test_an_obstacle_that_only_the_agents_rules_know_is_named_before_a_node_meets_it() -> None:
     world = Scene()
     world.put(pod(on="", container={"securityContext": {"runAsNonRoot": True, "runAsUser": 0}}))
