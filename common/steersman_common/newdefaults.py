@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from steersman.types import Namespace
 
-DEFAULT_APPARMOR: Final = "steersman.io/default-apparmor-profile"
 FIXED_OPEN_FILES: Final = "steersman.io/fixed-open-files-limit"
 HEALTH_CHECK_ROLES: Final = "steersman.io/health-check-roles"
 INTERNAL_NETWORKS: Final = "steersman.io/internal-networks"

@@ -22,7 +22,7 @@ from steersman_common.kubelet.hostnames import kernel_name
 from steersman_common.kubelet.resolution import NodeInputs, Notice, ResolvedContainer, resolve
 from steersman_common.kubelet.sources import CreateError
 from steersman_common.kubelet.state import PodLocal
-from steersman_common.newdefaults import DEFAULT_APPARMOR, FIXED_OPEN_FILES, OPEN_FILES, STRICT_COMPOSE
+from steersman_common.newdefaults import FIXED_OPEN_FILES, OPEN_FILES, STRICT_COMPOSE
 from steersman_common.pods.containeroptions import NO_OPTIONS, TUN_DEVICE
 
 _TUN: Final = rt.Device(TUN_DEVICE, TUN_DEVICE)
@@ -69,7 +69,6 @@ def container_spec(
         device_variables=device_environment(devices),
         volume_groups=host.volumes.groups(pod),
         confine_by_default=host.cluster.confine_by_default,
-        apparmor_by_default=host.has_default(DEFAULT_APPARMOR),
         strict_compose=host.has_default(STRICT_COMPOSE),
     )
     try:

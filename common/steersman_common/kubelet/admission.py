@@ -129,7 +129,8 @@ def _admitted_under(pressure: set[str], pod: Pod) -> bool:
 
 
 def needs_apparmor(pod: Pod) -> bool:
-    return any(context.apparmor != "Unconfined" for context in security_contexts(pod))
+    """Whether a pod names a profile. Any other pod also runs on a node without AppArmor."""
+    return any(context.apparmor != "Unconfined" and not context.apparmor_optional for context in security_contexts(pod))
 
 
 def os_rejection(pod: Pod, node_os: str = NODE_OS) -> Rejection | None:

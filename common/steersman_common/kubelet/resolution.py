@@ -47,7 +47,6 @@ class NodeInputs:
     device_variables: Mapping[str, str] = field(default_factory=dict)  # the container's own variables override them
     volume_groups: tuple[int, ...] = ()  # the groups that the pod's PersistentVolumes give it
     confine_by_default: bool = False
-    apparmor_by_default: bool = False
     strict_compose: bool = False
 
 
@@ -94,12 +93,7 @@ def resolve(
     replaced = set(map(absolute, options.tmpfs))
     mounts = tuple(mount for mount in mounts if mount.destination not in replaced)
 
-    merged = security(
-        pod,
-        container,
-        confine_by_default=inputs.confine_by_default,
-        apparmor_by_default=inputs.apparmor_by_default,
-    )
+    merged = security(pod, container, confine_by_default=inputs.confine_by_default)
     merged = replace(merged, supplemental_groups=merged.supplemental_groups + inputs.volume_groups)
     if options.user or image is not None:
         merged = with_image_user(merged, options.user or (image.user if image is not None else ""))

@@ -46,17 +46,10 @@ class Security:
     selinux: tuple[str, str, str, str] | None = None  # user, role, type and level; empty ones are the host's defaults
 
 
-def security(
-    pod: Pod,
-    container: Container,
-    *,
-    confine_by_default: bool = False,
-    apparmor_by_default: bool = False,
-) -> Security:
+def security(pod: Pod, container: Container, *, confine_by_default: bool = False) -> Security:
     """Merge the pod's and the container's security contexts. The container's settings take precedence.
 
-    With `confine_by_default`, unset seccomp and AppArmor profiles are RuntimeDefault. `apparmor_by_default` does that
-    for AppArmor only.
+    An unset AppArmor profile is RuntimeDefault. With `confine_by_default`, so is an unset seccomp profile.
     """
     pod_context, context = (
         pod.spec.security_context or PodSecurityContext(),
@@ -66,8 +59,8 @@ def security(
     group = context.run_as_group if context.run_as_group is not None else pod_context.run_as_group
     default = "RuntimeDefault" if confine_by_default else "Unconfined"
     seccomp = context.seccomp_profile or pod_context.seccomp_profile or SeccompProfile(default)
-    default_apparmor = AppArmorProfile("RuntimeDefault" if apparmor_by_default else default)
-    apparmor = context.app_armor_profile or pod_context.app_armor_profile or default_apparmor
+    named_apparmor = context.app_armor_profile or pod_context.app_armor_profile
+    apparmor = named_apparmor or AppArmorProfile("RuntimeDefault")
     options = context.se_linux_options or pod_context.se_linux_options or SELinuxOptions()
     label = (options.user, options.role, options.type, options.level)
     return Security(
@@ -88,7 +81,7 @@ def security(
         unmasked_proc=context.proc_mount == "Unmasked",
         apparmor=apparmor.type,
         apparmor_profile=apparmor.localhost_profile,
-        apparmor_optional=apparmor is default_apparmor and apparmor.type != default,
+        apparmor_optional=named_apparmor is None and not confine_by_default,
         selinux=label if any(label) else None,
     )
 

@@ -10,12 +10,10 @@ import pytest
 
 from node.runtime.interface import RuntimeFailure
 from node.runtime.oci import apparmor, selinux
-from steersman.types import Namespace, ObjectMeta
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2
 from steersman_common.kubelet.security import security
 from steersman_common.kubelet.volumemounts import resolve_mounts
-from steersman_common.newdefaults import DEFAULT_APPARMOR, FIXED_OPEN_FILES
 from tests.unit.node import sabotage
 
 LOCALHOST = {"type": "Localhost", "localhostProfile": "own"}
@@ -23,42 +21,30 @@ UNCONFINED = {"type": "Unconfined"}
 
 
 @pytest.mark.parametrize(
-    ("of_pod", "of_container", "by_default", "expected"),
+    ("of_pod", "of_container", "expected"),
     [
-        (None, None, False, "Unconfined"),
-        (None, None, True, "RuntimeDefault"),
-        (UNCONFINED, None, True, "Unconfined"),
-        (LOCALHOST, None, True, "Localhost"),
-        (LOCALHOST, UNCONFINED, True, "Unconfined"),
+        (None, None, "RuntimeDefault"),
+        (UNCONFINED, None, "Unconfined"),
+        (LOCALHOST, None, "Localhost"),
+        (LOCALHOST, UNCONFINED, "Unconfined"),
     ],
 )
 def test_the_default_profiles_apply_only_where_none_is_named(
-    pod: Any, of_pod: Any, of_container: Any, by_default: bool, expected: str
+    pod: Any, of_pod: Any, of_container: Any, expected: str
 ) -> None:
     def context(profile: Any) -> dict[str, Any]:
         return {"seccompProfile": profile, "appArmorProfile": profile} if profile else {}
 
     container = {"name": "main", "securityContext": context(of_container)}
     decoded = Pod.from_dict(pod(securityContext=context(of_pod), containers=[container]))
-    merged = security(decoded, decoded.spec.containers[0], confine_by_default=by_default)
+    merged = security(decoded, decoded.spec.containers[0], confine_by_default=True)
     assert (merged.seccomp, merged.apparmor) == (expected, expected)
 
 
-@pytest.mark.parametrize(
-    ("settings", "expected"),
-    [
-        ({}, ("Unconfined", 0)),
-        ({DEFAULT_APPARMOR: "true", FIXED_OPEN_FILES: "false"}, ("RuntimeDefault", 0)),
-        ({DEFAULT_APPARMOR: "false", FIXED_OPEN_FILES: "true"}, ("Unconfined", 1048576)),
-    ],
-)
-async def test_an_older_cluster_gets_only_the_defaults_that_it_adopts(
-    node: Any, pod: Any, settings: Any, expected: Any
-) -> None:
-    node.host.assignments.objects["Namespace"]["kube-system"] = Namespace(metadata=ObjectMeta(annotations=settings))
+async def test_a_container_gets_the_default_apparmor_profile_but_no_seccomp_profile(node: Any, pod: Any) -> None:
     await node.start(pod())
     (spec,) = node.host.runtime.specs.values()
-    assert (spec.security.apparmor, spec.open_files, spec.security.seccomp) == (*expected, "Unconfined")
+    assert (spec.security.apparmor, spec.security.seccomp) == ("RuntimeDefault", "Unconfined")
 
 
 async def test_a_refused_default_profile_stops_only_the_containers_that_must_have_it(
@@ -70,7 +56,7 @@ async def test_a_refused_default_profile_stops_only_the_containers_that_must_hav
 
     async def profile(*, hardened: bool = False, **context: Any) -> str:
         decoded = Pod.from_dict(pod(securityContext=context))
-        merged = security(decoded, decoded.spec.containers[0], confine_by_default=hardened, apparmor_by_default=True)
+        merged = security(decoded, decoded.spec.containers[0], confine_by_default=hardened)
         return await apparmor.profile_for(merged)
 
     assert await profile() == ""
