@@ -7,13 +7,11 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from steersman.types import Namespace
 
-FIXED_OPEN_FILES: Final = "steersman.io/fixed-open-files-limit"
 HEALTH_CHECK_ROLES: Final = "steersman.io/health-check-roles"
 INTERNAL_NETWORKS: Final = "steersman.io/internal-networks"
 KUBE_SCHEDULER_RULES: Final = "steersman.io/kube-scheduler-rules"
 MOUNTABLE_SECRETS: Final = "steersman.io/mountable-secrets"
 STRICT_COMPOSE: Final = "steersman.io/strict-compose"
-OPEN_FILES: Final = 1 << 20  # enough for any server, and few enough for programs that allocate memory for each
 
 
 def is_on(system: Namespace | None, annotation: str) -> bool:

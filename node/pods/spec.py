@@ -22,9 +22,10 @@ from steersman_common.kubelet.hostnames import kernel_name
 from steersman_common.kubelet.resolution import NodeInputs, Notice, ResolvedContainer, resolve
 from steersman_common.kubelet.sources import CreateError
 from steersman_common.kubelet.state import PodLocal
-from steersman_common.newdefaults import FIXED_OPEN_FILES, OPEN_FILES, STRICT_COMPOSE
+from steersman_common.newdefaults import STRICT_COMPOSE
 from steersman_common.pods.containeroptions import NO_OPTIONS, TUN_DEVICE
 
+OPEN_FILES: Final = 1 << 20  # enough for any server, and few enough for programs that allocate memory for each
 _TUN: Final = rt.Device(TUN_DEVICE, TUN_DEVICE)
 
 
@@ -89,7 +90,7 @@ def container_spec(
         mounts=(*host.volumes.mounts(pod, resolved.mounts), *_own_files(host, container, key, resolved)),
         resources=resources(pod, container, host.node.memory_bytes),
         security=resolved.security,
-        open_files=OPEN_FILES if host.has_default(FIXED_OPEN_FILES) else 0,
+        open_files=OPEN_FILES,
         stdin=container.stdin,
         stdin_once=container.stdin_once,
         tty=container.tty,

@@ -118,6 +118,11 @@ async def test_a_read_only_root_includes_the_etc_files_but_hosts(node: Any, pod:
     ]
 
 
+async def test_a_container_does_not_inherit_containerds_limit_on_open_files(node: Any, pod: Any) -> None:
+    spec = await start(node, pod())
+    assert spec["process"]["rlimits"] == [{"type": "RLIMIT_NOFILE", "soft": 1048576, "hard": 1048576}]
+
+
 async def test_a_cpu_request_of_zero_gets_the_fewest_shares(node: Any, pod: Any) -> None:
     container = MAIN | {"resources": {"requests": {"cpu": "0"}, "limits": {"cpu": "1"}}}
     assert (await start(node, pod(containers=[container])))["linux"]["resources"]["cpu"]["shares"] == 2
