@@ -59,7 +59,7 @@ def _finder(spec_path: str) -> FeatureFinder:
     return FeatureFinder([replace(feature, path=f"{spec_path}.{feature.path}") for feature in FEATURES])
 
 
-_PERSISTENT_VOLUME: Final = FeatureFinder([Feature(f"spec.{source}", Effect.BLOCKS) for source in VOLUME_SOURCES])
+_PERSISTENT_VOLUME: Final = FeatureFinder([Feature(f"spec.{source}") for source in VOLUME_SOURCES])
 
 
 def warnings(resource: Resource, document: Document) -> list[str]:
@@ -97,13 +97,7 @@ def _field_warnings(resource: Resource, document: Document) -> list[str]:
     return [_warning(feature) for feature in finder.find(document)]
 
 
-_CONSEQUENCES: Final = {
-    Effect.NONE: "",
-    Effect.WAITS: ". Pods that need it will not start, unless the cluster has kept an older default",
-    Effect.BLOCKS: ". Pods that need it will not start",
-}
-
-
 def _warning(feature: Feature) -> str:
     advice = f"use {feature.replacement} instead" if feature.replacement else "Steersman does not implement it yet"
-    return f"{feature.name} is stored but has no effect: {advice}{_CONSEQUENCES[feature.effect]}"
+    consequence = ". Pods that need it will not start" if feature.effect is Effect.WAITS else ""
+    return f"{feature.name} is stored but has no effect: {advice}{consequence}"

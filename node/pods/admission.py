@@ -11,7 +11,6 @@ from steersman_common.kubelet.admission import SYSCTL_FORBIDDEN, NodeLabels, Nod
 from steersman_common.kubelet.obstacles import Obstacle, Step, find_obstacle
 from steersman_common.kubelet.security import security_contexts
 from steersman_common.kubelet.sources import Sources
-from steersman_common.pods import podfeatures
 
 
 def obstacle(
@@ -19,8 +18,6 @@ def obstacle(
 ) -> Obstacle | None:
     """Return a pod's obstacle in a step before its volumes. `Step.FEATURES` needs the document of its `spec`."""
     objects = host.assignments.objects
-    # An agent that starts without the control plane may not know the cluster's defaults yet.
-    knows_defaults = "kube-system" in objects["Namespace"]
     labelled = objects[NodeLabels.KIND].get(host.node.name)  # members of earlier versions send none
     node = NodeState(
         name=host.node.name,
@@ -33,7 +30,6 @@ def obstacle(
         used_ports=host.ports.of_others(pod),
         cluster_domain=host.cluster.cluster_domain,
         runtime_classes=objects["RuntimeClass"],
-        waits_for_features=host.has_default(podfeatures.WAIT) or not knows_defaults,
     )
     return find_obstacle(pod, spec or {}, node, Sources(), (step,))
 

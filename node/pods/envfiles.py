@@ -22,7 +22,6 @@ from node.volumes.pods.volumes import Volumes
 from steersman.types.core import FileKeySelector, Pod
 from steersman_common.kubelet.environment import FileValues
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.pods import podfeatures
 from steersman_common.pods.envfiles import env_file
 
 MAX_BYTES: Final = 1 << 20  # the size limit of a ConfigMap
@@ -30,25 +29,15 @@ MAX_STEPS: Final = 256  # names in a path and in the targets of its symbolic lin
 
 
 async def values(container: ContainerContext) -> FileValues:
-    """Return the values of a container's references. Raises ConfigError or Stopping.
-
-    Releases up to 0.5.0 set these variables to "". Until their clusters adopt the default, an unreadable value stays ""
-    and gets an event, so that a container that ran before an upgrade can still restart.
-    """
+    """Return the values of a container's references. Raises ConfigError or Stopping."""
     pod, host = container.pod, container.pod.host
     result: dict[FileKeySelector, str] = {}
     for variable in container.spec.env:
         reference = variable.value_from.file_key_ref if variable.value_from is not None else None
         if reference is None:
             continue
-        try:
-            if value := await pod.unless_stopping(host.in_thread(_value, host.volumes, pod.pod, reference)):
-                result[reference] = value
-        except ConfigError as error:
-            if host.has_default(podfeatures.WAIT):
-                raise
-            result[reference] = ""
-            container.event("EnvFileNotRead", f"The variable {variable.name} is empty: {error}", warning=True)
+        if value := await pod.unless_stopping(host.in_thread(_value, host.volumes, pod.pod, reference)):
+            result[reference] = value
     return result
 
 

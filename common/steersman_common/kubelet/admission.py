@@ -42,7 +42,6 @@ class NodeState:
     used_ports: Collection[Port] = ()  # the host ports of its other pods
     cluster_domain: str = "cluster.local"
     runtime_classes: Collection[str] = ()
-    waits_for_features: bool = True  # whether the cluster has the default `wait-for-unsupported-features`
     os: str = NODE_OS
 
 

@@ -77,10 +77,8 @@ def find_obstacle(
     """
     if Step.ADMISSION in steps and (rejected := rejection(pod, node)):
         return Obstacle(Step.ADMISSION, rejected.reason, rejected.message)
-    if Step.FEATURES in steps:
-        features = podfeatures.missing(dict(spec))
-        if message := podfeatures.why_waiting(features, has_default=node.waits_for_features):
-            return Obstacle(Step.FEATURES, podfeatures.UNSUPPORTED, message)
+    if Step.FEATURES in steps and (features := podfeatures.missing(dict(spec))):
+        return Obstacle(Step.FEATURES, podfeatures.UNSUPPORTED, podfeatures.why_waiting(features))
     if Step.SANDBOX in steps and (message := _sandbox_problem(pod, node)):
         return Obstacle(Step.SANDBOX, "FailedCreatePodSandBox", message)
     if Step.VOLUMES in steps and (message := _volume_problem(pod, node, sources, storage)):

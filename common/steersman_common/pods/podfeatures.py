@@ -1,7 +1,7 @@
 """The fields of a pod that the API stores but that Steersman does not implement, and what each means for the pod. Pure.
 
 The API warns about them when they are written. Controllers create most pods, and nobody reads those warnings, so a node
-also holds back a pod that needs one of them. A cluster that has not adopted that default starts the pod, with an event.
+also holds back a pod that needs one of them.
 
 In the paths, `[]` stands for every item of a list. Remove an entry in the commit that implements its field.
 """
@@ -17,17 +17,14 @@ from steersman import quantity
 from steersman.document import Document
 from steersman_common.pods.intree import DRIVERS
 
-WAIT: Final = "steersman.io/wait-for-unsupported-features"  # the new default's annotation on kube-system
 UNSUPPORTED: Final = "UnsupportedFeature"  # the reason in a waiting pod's status and event
-IGNORED: Final = "UnsupportedFeatureIgnored"  # the reason of the event of a pod that starts without a feature
 
 
 class Effect(Enum):
     """What a field does to the start of its pod."""
 
     NONE = auto()  # the pod runs as it would on a Linux node of Kubernetes
-    WAITS = auto()  # the pod waits if the cluster has the default `WAIT`
-    BLOCKS = auto()  # the pod waits in every cluster, because its volume cannot be mounted
+    WAITS = auto()
 
 
 def is_set(value: Any) -> bool:
@@ -110,9 +107,9 @@ FEATURES: Final = (
     Feature("schedulingGroup"),
     Feature("evictionResponders", Effect.NONE),
     Feature("securityContext.windowsOptions", Effect.NONE),
-    *(Feature(f"volumes[].{source}", Effect.BLOCKS) for source in (*VOLUME_SOURCES, "gitRepo")),
-    Feature("volumes[].projected.sources[].clusterTrustBundle", Effect.BLOCKS),
-    Feature("volumes[].projected.sources[].podCertificate", Effect.BLOCKS),
+    *(Feature(f"volumes[].{source}") for source in (*VOLUME_SOURCES, "gitRepo")),
+    Feature("volumes[].projected.sources[].clusterTrustBundle"),
+    Feature("volumes[].projected.sources[].podCertificate"),
     Feature("volumes[].emptyDir.mode"),
     Feature("volumes[].emptyDir.medium", is_requested=lambda medium: "HugePages" in str(medium), detail="huge pages"),
     *_file_owner_features(),
@@ -172,31 +169,22 @@ def missing(spec: Document) -> list[Feature]:
     return _NEEDED.find(spec | {"volumes": [volume for volume in spec.get("volumes", ()) if volume["name"] in mounted]})
 
 
-def names(features: Sequence[Feature]) -> str:
-    return " and ".join(f"spec.{feature.name}" for feature in features)
-
-
-def why_waiting(features: Sequence[Feature], *, has_default: bool) -> str:
-    """Return the status message of a pod that misses these features, or "" if it may start."""
-    return ": ".join(_problem_and_fix(features, has_default=has_default) or ())
+def why_waiting(features: Sequence[Feature]) -> str:
+    """Return the status message of a pod that misses these features."""
+    return ": ".join(_problem_and_fix(features))
 
 
 def explain(spec: Document, message: str) -> tuple[str, str]:
     """Return the problem and the fix of which a pod's status message consists. For another version's, the fix is ""."""
     features = missing(spec)
-    for has_default in (True, False):
-        if (parts := _problem_and_fix(features, has_default=has_default)) and ": ".join(parts) == message:
-            return parts
-    return message, ""
+    return _problem_and_fix(features) if why_waiting(features) == message else (message, "")
 
 
-def _problem_and_fix(features: Sequence[Feature], *, has_default: bool) -> tuple[str, str] | None:
-    blocking = [feature for feature in features if has_default or feature.effect is Effect.BLOCKS]
-    if not blocking:
-        return None
-    fix = f"remove {'it' if len(blocking) == 1 else 'them'} from the pod or its template"
-    if references := [feature.references for feature in blocking if feature.references]:
+def _problem_and_fix(features: Sequence[Feature]) -> tuple[str, str]:
+    fix = f"remove {'it' if len(features) == 1 else 'them'} from the pod or its template"
+    if references := [feature.references for feature in features if feature.references]:
         fix += f", together with {' and '.join(references)}"
-    if replacements := [feature.replacement for feature in blocking if feature.replacement]:
+    if replacements := [feature.replacement for feature in features if feature.replacement]:
         fix += f", and use {' and '.join(replacements)}"
-    return f"the pod needs {names(blocking)}, which Steersman does not implement", fix
+    names = " and ".join(f"spec.{feature.name}" for feature in features)
+    return f"the pod needs {names}, which Steersman does not implement", fix

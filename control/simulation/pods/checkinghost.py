@@ -15,15 +15,14 @@ from control.simulation.pods.host import Host
 from steersman._testing.protocol import UNSAFE_SYSCTLS
 from steersman.document import Document
 from steersman.types import Node
-from steersman.types.core import ConfigMap, Container, Namespace, Pod, Secret, Service
+from steersman.types.core import ConfigMap, Container, Pod, Secret, Service
 from steersman.types.meta import ObjectMeta
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim
 from steersman_common.kubelet.admission import NODE_OS, NodeState, Port
 from steersman_common.kubelet.claims import Storage
 from steersman_common.kubelet.obstacles import Obstacle, Step, container_obstacle, find_obstacle, running_obstacles
 from steersman_common.kubelet.sources import Sources
-from steersman_common.newdefaults import is_on
-from steersman_common.pods import podfeatures, sysctls
+from steersman_common.pods import sysctls
 from steersman_common.pods.references import claim_names
 from steersman_common.wellknown import OS_LABEL
 
@@ -48,7 +47,6 @@ class CheckingHost(Host):
     def obstacle(self, pod: Pod, steps: Collection[Step], used_ports: Collection[Port] = ()) -> Obstacle | None:
         document = self._context.find("Pod", pod.namespace, pod.name) or {"spec": {}}
         node = self._node(pod)
-        system = self._system_namespace()
         state = NodeState(
             name=pod.spec.node_name,
             allocatable=_allocatable(node),
@@ -56,7 +54,6 @@ class CheckingHost(Host):
             allowed_unsafe_sysctls=sysctls.split_patterns([node.metadata.annotations.get(UNSAFE_SYSCTLS, "")]),
             used_ports=used_ports,
             runtime_classes=_Stored(self._context, "RuntimeClass", dict),
-            waits_for_features=is_on(system, podfeatures.WAIT),
             os=node.metadata.labels.get(OS_LABEL, NODE_OS),
         )
         storage = self._storage(pod) if Step.VOLUMES in steps else None
@@ -73,9 +70,6 @@ class CheckingHost(Host):
 
     def _node(self, pod: Pod) -> Node:
         return Node.from_dict(self._context.find("Node", "", pod.spec.node_name) or {})
-
-    def _system_namespace(self) -> Namespace:
-        return Namespace.from_dict(self._context.find("Namespace", "", "kube-system") or {})
 
     def _sources(self, pod: Pod, node: Node, pod_ip: str = "") -> Sources:
         containers = (*pod.spec.init_containers, *pod.spec.containers)

@@ -28,7 +28,7 @@ from node.state.assignments import Assignments
 from node.volumes.copying.pauses import Pauses
 from node.volumes.pods.volumes import Volumes
 from steersman.clock import ManualClock
-from steersman.types import ConfigMap, Namespace, ObjectMeta, Pod, Secret
+from steersman.types import ConfigMap, Pod, Secret
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.kubelet.state import PodLocal
 from tests.support.fake_runtime import FakeRuntime
@@ -223,11 +223,6 @@ class Node:
 
     def add(self, obj: ConfigMap | Secret) -> None:
         self.assignments.objects[obj.KIND][obj.key] = obj
-
-    def set_default(self, annotation: str, *, adopted: bool) -> None:
-        """Make this the cluster's only new default, or leave it without any."""
-        metadata = ObjectMeta(annotations={annotation: "true"} if adopted else {})
-        self.assignments.objects["Namespace"]["kube-system"] = Namespace(metadata=metadata)
 
     async def running(self, name: str = "main") -> Container:
         (found,) = [c for c in await self.runtime.containers() if c.key.container == name and c.running]

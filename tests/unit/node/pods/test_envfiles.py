@@ -12,7 +12,6 @@ import pytest
 from node.pods.envfiles import MAX_BYTES
 from node.pods.worker import PodWorker
 from node.podspec.envfile import value_of
-from steersman_common.pods import podfeatures
 from tests.unit.node.conftest import Node, make_pod
 
 
@@ -41,9 +40,8 @@ def test_a_syntax_error_names_its_line_but_not_its_text(line: str) -> None:
     assert "secret" not in str(error.value)
 
 
-async def start(node: Node, write: Callable[[Path], object], *, adopted: bool = True, **reference: Any) -> PodWorker:
+async def start(node: Node, write: Callable[[Path], object], **reference: Any) -> PodWorker:
     """Run a pod whose init container does `write` with the env file's path."""
-    node.set_default(podfeatures.WAIT, adopted=adopted)
     source = {"fileKeyRef": {"volumeName": "config", "path": "app.env", "key": "KEY", **reference}}
     main = {"name": "main", "image": "busybox", "args": ["$(A)"], "env": [{"name": "A", "valueFrom": source}]}
     init = {"name": "init", "image": "busybox", "volumeMounts": [{"name": "config", "mountPath": "/config"}]}
@@ -111,9 +109,3 @@ async def test_a_link_within_the_volume_is_followed(node: Node) -> None:
 
     await start(node, write)
     assert await variable(node) == "value"
-
-
-async def test_an_upgraded_cluster_starts_a_container_without_its_value_and_records_an_event(node: Node) -> None:
-    await start(node, lambda _: None, adopted=False)
-    assert await variable(node) == ""
-    assert "The variable A is empty: cannot read file app.env" in node.messages("EnvFileNotRead")[0]

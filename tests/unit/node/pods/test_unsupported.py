@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-from node.pods.unsupported import RECHECK_S
 from steersman_common.pods import podfeatures
 from tests.unit.node.conftest import Node, make_pod, settle
 
@@ -16,7 +15,6 @@ MOUNTING = {"name": "main", "image": "busybox", "volumeMounts": [{"name": "v", "
 
 
 async def test_a_pod_waits_and_its_status_and_event_say_why(node: Node) -> None:
-    node.set_default(podfeatures.WAIT, adopted=True)
     worker = await node.start(make_pod(resourceClaims=CLAIMS, initContainers=[{"name": "init", "image": "busybox"}]))
     await node.time.advance(60)
     status, (message,) = worker.status(), node.messages("UnsupportedFeature")
@@ -26,17 +24,7 @@ async def test_a_pod_waits_and_its_status_and_event_say_why(node: Node) -> None:
         assert container["state"] == {"waiting": {"reason": "UnsupportedFeature", "message": message}}
 
 
-async def test_an_upgraded_cluster_starts_the_pod_with_an_event(node: Node) -> None:
-    node.set_default(podfeatures.WAIT, adopted=False)
-    worker = await node.start(make_pod(resourceClaims=CLAIMS))
-    assert worker.status()["phase"] == "Running"
-    assert node.messages("UnsupportedFeatureIgnored") == [
-        "The pod starts without spec.resourceClaims, which Steersman does not implement"
-    ]
-
-
-async def test_a_volume_that_cannot_be_mounted_holds_a_pod_in_an_upgraded_cluster_too(node: Node) -> None:
-    node.set_default(podfeatures.WAIT, adopted=False)
+async def test_a_volume_that_cannot_be_mounted_holds_a_pod(node: Node) -> None:
     worker = await node.start(make_pod(containers=[MOUNTING], volumes=[CERTIFICATE]))
     assert "podCertificate" in worker.status()["containerStatuses"][0]["state"]["waiting"]["message"]
 
@@ -49,40 +37,31 @@ async def test_a_pod_starts_with_the_empty_source_that_remains_after_the_fix(nod
 
 def test_the_fix_names_the_fields_that_must_go_too() -> None:
     features = podfeatures.missing({"resourceClaims": CLAIMS})
-    assert "resources.claims" in podfeatures.why_waiting(features, has_default=True)
+    assert "resources.claims" in podfeatures.why_waiting(features)
 
 
-async def test_a_pod_that_has_started_keeps_restarting_after_the_default_is_adopted(node: Node) -> None:
-    node.set_default(podfeatures.WAIT, adopted=False)
-    await node.start(make_pod(resourceClaims=CLAIMS))
+async def test_a_pod_that_an_earlier_release_started_keeps_restarting(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr(podfeatures, "missing", lambda _: [])
+        await node.start(make_pod(resourceClaims=CLAIMS))
     before = await node.running()
     (worker,) = (await node.restart()).values()
-    node.set_default(podfeatures.WAIT, adopted=True)
     assert await node.running() == before
     await node.exit("main", 1)
     await node.time.advance(30)
     assert "running" in worker.status()["containerStatuses"][0]["state"]
 
 
-async def test_a_pod_keeps_waiting_while_a_restarted_agent_does_not_know_the_defaults(node: Node) -> None:
-    node.set_default(podfeatures.WAIT, adopted=True)
+async def test_a_pod_keeps_waiting_after_its_agent_restarts(node: Node) -> None:
     await node.start(make_pod(resourceClaims=CLAIMS))
     await node.restart()
     await node.time.advance(60)
     assert node.runtime.specs == {}
 
 
-async def test_a_waiting_pod_starts_when_the_default_is_turned_off(node: Node) -> None:
-    node.set_default(podfeatures.WAIT, adopted=True)
-    worker = await node.start(make_pod(resourceClaims=CLAIMS))
-    node.set_default(podfeatures.WAIT, adopted=False)
-    await node.time.advance(RECHECK_S)
-    assert worker.status()["phase"] == "Running"
-    assert "UnsupportedFeature" not in str(worker.status())
-
-
 async def test_a_waiting_pod_can_be_stopped(node: Node) -> None:
-    node.set_default(podfeatures.WAIT, adopted=True)
     worker = await node.start(make_pod(resourceClaims=CLAIMS))
     worker.stop(30)
     await settle()

@@ -93,7 +93,7 @@ def test_a_forbidden_sysctl_is_explained_before_and_after_the_rejection():
 def test_an_unsupported_field_is_stated_apart_from_its_fix():
     world = running()
     claims = [{"name": "gpu", "resourceClaimName": "gpu"}]
-    message = podfeatures.why_waiting(podfeatures.missing({"resourceClaims": claims}), has_default=True)
+    message = podfeatures.why_waiting(podfeatures.missing({"resourceClaims": claims}))
     world.put(pod(state=waiting(podfeatures.UNSUPPORTED, message), resourceClaims=claims))
     answer = world.why("Pod", "web")
     assert answer.cause == "the pod needs spec.resourceClaims, which Steersman does not implement"
