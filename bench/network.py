@@ -19,10 +19,9 @@ from pathlib import Path
 from bench.harness import Figure
 from net.network import PodNetwork
 from net.plan import Underlay, pod_mtu
-from net.view import HostNetwork, NetworkView, PolicyView
+from net.view import HostNetwork, NetworkView
 from steersman.clock import SystemClock, SystemEntropy
-from steersman.types import EndpointSlice, Namespace, Node, ObjectMeta, Service
-from steersman_common.network.podsources import CHECKED
+from steersman.types import EndpointSlice, Node, Service
 
 NETNS = Path("/run/netns")
 BARE_MTU = pod_mtu(Underlay("eth0", 1500))
@@ -31,7 +30,6 @@ BARE_MTU = pod_mtu(Underlay("eth0", 1500))
 SECONDS, ROUNDS = 5.0, 3  # the duration of one iperf3 run, and the number of runs for each variant
 PODS, SERVICES, ENDPOINTS = 50, 1000, 10
 THROUGHPUT_GOAL = 0.95
-NEW_CLUSTER = PolicyView(namespaces={"kube-system": Namespace(metadata=ObjectMeta(annotations={CHECKED: "true"}))})
 
 
 def ip(*args: str, netns: str = "") -> None:
@@ -162,7 +160,7 @@ async def services(
 ) -> None:
     all_services = {f"default/s{number}": service(number) for number in range(count)}
     slices = {f"default/s{number}-a": endpoints(number, endpoints_per_service) for number in range(count)}
-    view = NetworkView(nodes, all_services, slices, policies=NEW_CLUSTER)
+    view = NetworkView(nodes, all_services, slices)
 
     async def timed() -> float:
         began = bench.clock.monotonic()
@@ -204,7 +202,7 @@ async def measure() -> list[Figure]:
             host_network = HostNetwork(f"n{number}", f"172.29.78.{number}", netns=netns, state_dir=folder.name)
             network = PodNetwork(host_network, bench.clock)
             networks.append(network)
-            await network.sync(NetworkView(nodes, policies=NEW_CLUSTER))
+            await network.sync(NetworkView(nodes))
             await network.start(f"10.244.{number}.0/24")
         await across_hosts(bench, networks, hosts)
         await attach_and_detach(bench, networks[0], PODS)

@@ -109,8 +109,8 @@ class RuleKeeper:
             await self._commit(commands)
 
     def problem(self) -> Problem | None:
-        """Return a problem if this kernel cannot check source addresses although the cluster asks for that."""
-        if guards.BRIDGE_TABLE in self._resources().syncer.unsupported and self.source_check.is_enabled:
+        """Return a problem if this kernel cannot check source addresses."""
+        if guards.BRIDGE_TABLE in self._resources().syncer.unsupported:
             cause = f"pods can forge their source addresses, because the kernel refuses the table {guards.BRIDGE_TABLE}"
             return Problem("SourcesNotChecked", cause, "boot a kernel with CONFIG_NF_TABLES_BRIDGE")
         return None

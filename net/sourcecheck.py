@@ -14,8 +14,7 @@ from net.kernel.ruleset import NO_RULES, Rules, RuleTable, nft_commands
 from net.plan import POD_ROLE, mac_of, pod_link
 from net.view import PolicyView
 from steersman_common.network.ipfamilies import family_of
-from steersman_common.network.podsources import ALLOWED_SOURCES, CHECKED, allowed_sources
-from steersman_common.newdefaults import is_on
+from steersman_common.network.podsources import ALLOWED_SOURCES, allowed_sources
 
 
 class SourceCheck:
@@ -26,11 +25,6 @@ class SourceCheck:
         self._view = PolicyView()
         self._senders: dict[str, tuple[Sequence[str], Sequence[str]]] = {}  # by UID: addresses and allowed ranges
 
-    @property
-    def is_enabled(self) -> bool:
-        system = self._view.namespaces.get("kube-system")
-        return is_on(system, CHECKED)
-
     def follow(self, view: PolicyView) -> None:
         """Use a view's pods and namespaces from now on, unless a newer view is known."""
         if view.number >= self._view.number:
@@ -39,7 +33,7 @@ class SourceCheck:
     def update(self, pod_addresses: Mapping[str, Sequence[str]]) -> tuple[str, ...]:
         """Update the table for these pods, by UID, and return the commands that do the same in the kernel."""
         before, self._senders = self._senders, {}
-        if self.is_enabled and pod_addresses:
+        if pod_addresses:
             ranges = {
                 pod.uid: tuple(map(str, allowed_sources(namespace.metadata.annotations)))
                 for pod in self._view.pods.values()

@@ -9,7 +9,6 @@ from typing import Final
 
 from steersman_common.network.ipfamilies import Network
 
-CHECKED: Final = "steersman.io/check-source-addresses"  # an annotation of the namespace kube-system: "true"
 ALLOWED_SOURCES: Final = "steersman.io/allowed-source-cidrs"  # an annotation of a namespace whose pods route for others
 
 

@@ -11,7 +11,7 @@ from net.kernel import guards
 from net.kernel.ruleset import Table
 from net.plan import POD_ROLE, mac_of
 from steersman.types import Namespace
-from steersman_common.network.podsources import ALLOWED_SOURCES, CHECKED
+from steersman_common.network.podsources import ALLOWED_SOURCES
 from tests.integration.net.packets import answering, datagram_socket, drain, tcp
 from tests.integration.net.policies import PolicedPods
 
@@ -58,8 +58,6 @@ async def test_other_source_addresses_need_an_administrators_permission(world):
                 await world.in_netns(router.netns, send, source, server.address)
             return senders(receiver)
 
-    assert await accepted() == sources, "a cluster without the default"
-    await annotate(cluster, "kube-system", CHECKED, "true")
     ranges = "10.244.200.1/24, nonsense fe80::%a/64 fd00:10:244:c8::/64"
     await annotate(cluster, "c", ALLOWED_SOURCES, ranges)
     assert await accepted() == [router.address]
@@ -74,14 +72,12 @@ async def test_other_source_addresses_need_an_administrators_permission(world):
     await host.network.start(host.pod_cidr)
     await cluster.sync()
     assert await accepted() == [client, router.address], "after a restart, before the pods are attached again"
-    await annotate(cluster, "kube-system", CHECKED, "false")
-    assert await accepted() == sources
 
 
 @pytest.mark.slow
 async def test_a_new_pod_cannot_take_a_neighbours_mac_address_and_leaves_no_rules(world):
     host, cluster = world.hosts[0], PolicedPods(world)
-    await annotate(cluster, "kube-system", CHECKED, "true")
+    await cluster.sync()
     pod, server = await world.pod(host), await world.pod(host)
     mac = mac_of(server.addresses[0], POD_ROLE)
     world.ip("link", "set", "eth0", "address", mac, netns=pod.netns)
@@ -113,7 +109,7 @@ async def test_in_a_lab_pods_reach_load_balancers_but_exchange_no_loopback_packe
         assert senders(receiver) == [pod.address]
 
     world.service("web", "10.96.0.7", 80, [server], 8080, type="LoadBalancer", balancer="127.77.0.9")
-    await annotate(cluster, "kube-system", CHECKED, "true")
+    await cluster.sync()
     async with answering(world, server.netns, 8080, "server"):
         for client in (pod, server):
             assert (await world.in_netns(client.netns, tcp, "127.77.0.9", 80))[0] == "server"
@@ -126,6 +122,6 @@ async def test_a_kernel_that_refuses_the_table_runs_pods_and_is_reported(unowned
     monkeypatch.setattr(guards, "bridge_table", lambda _rules: refused)
     host = world.hosts[0]
     world.ip("netns", "exec", host.netns, "nft", f"delete table {refused.name}")
-    await annotate(PolicedPods(world), "kube-system", CHECKED, "true")
+    await PolicedPods(world).sync()
     await world.pod(host)
     assert (await host.network.self_test()).reason == "SourcesNotChecked"
