@@ -31,7 +31,6 @@ from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
 from steersman_common.network import mesh
 from steersman_common.network.ipfamilies import pod_cidrs
-from steersman_common.newdefaults import is_on
 from steersman_common.wellknown import ZONE_LABEL
 
 if TYPE_CHECKING:
@@ -111,13 +110,11 @@ class Mesh:
     def view(self) -> MeshView:
         """Return what the packet rules must do for the mesh.
 
-        While the proxy is down, a strict Service that fails closed keeps its rules. Its clients are still redirected, and
+        While the proxy is down, a strict Service keeps its rules. Its clients are still redirected, and
         so refused, because the relays of some proxy modes would connect them from the node's own address.
         """
         if self._listens():
             return MeshView(self.modes())
-        if not is_on(self._assignments.objects["Namespace"].get("kube-system"), mesh.FAIL_CLOSED):
-            return MeshView(listens=False)
         return MeshView({key: mode for key, mode in self.modes().items() if mode == mesh.STRICT}, listens=False)
 
     # --- for the proxy ---

@@ -22,8 +22,6 @@ LABEL: Final = "steersman.io/mesh"
 ENABLED, STRICT = "enabled", "strict"
 MODES: Final = {mode: mode for mode in (ENABLED, STRICT)}
 READY: Final = "MeshReady"  # the Node condition that means that the node's proxy serves the mesh
-# The annotation of kube-system with which strict Services stay closed while a node's proxy does not serve the mesh.
-FAIL_CLOSED: Final = "steersman.io/strict-mesh-fails-closed"
 API: Final = "default/kubernetes"  # never in the mesh: pods must reach it even if the proxies fail
 
 # Annotations of a Service: the limit of concurrent requests from each node, and the number of consecutive errors after

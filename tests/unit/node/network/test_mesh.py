@@ -9,7 +9,7 @@ import pytest
 from node.network.mesh import NODE, Certificate, Mesh, StoredCertificates
 from node.state.assignments import Assignments
 from steersman.clock import ManualClock
-from steersman.types import Namespace, ObjectMeta, Service
+from steersman.types import Service
 from steersman_common.network import mesh
 from steersman_common.process.cancellation import cancel_and_wait
 from tests.unit.node.conftest import settle
@@ -38,16 +38,9 @@ def test_a_node_outside_the_mesh_does_not_load_envoys_modules(tmp_path, monkeypa
     assert Mesh(tmp_path, ("n", ""), assignments, *[Mock()] * 4, ManualClock(), Mock()).member() is None
 
 
-@pytest.mark.parametrize(
-    ("listens", "fails_closed", "enforced"),
-    [(True, "false", {"a/strict", "a/enabled"}), (False, "true", {"a/strict"}), (False, "false", set())],
-)
-def test_strict_services_stay_closed_without_envoy_if_the_cluster_asks_for_it(
-    tmp_path, listens, fails_closed, enforced
-):
+@pytest.mark.parametrize(("listens", "enforced"), [(True, {"a/strict", "a/enabled"}), (False, {"a/strict"})])
+def test_strict_services_stay_closed_without_envoy(tmp_path, listens, enforced):
     assignments = Assignments()
-    system = Namespace(metadata=ObjectMeta(name="kube-system", annotations={mesh.FAIL_CLOSED: fails_closed}))
-    assignments.objects["Namespace"][system.name] = system
     for mode in mesh.MODES:
         metadata = {"name": mode, "namespace": "a", "labels": {mesh.LABEL: mode}}
         assignments.services[f"a/{mode}"] = Service.from_dict(
