@@ -48,7 +48,6 @@ from steersman_common.network.networkpolicies import (
     evaluate,
     read,
 )
-from steersman_common.newdefaults import INTERNAL_NETWORKS, is_on
 
 log = logging.getLogger(__name__)
 
@@ -98,7 +97,7 @@ class NetworkPolicies:
         }
         old_parties = {key: self._parties[key] for key in pods if key in self._parties}
         changes = self._update_policies(policies)
-        affects_all = policies or relabelled_namespaces or _confines_internal(before) != _confines_internal(view)
+        affects_all = policies or relabelled_namespaces
         changes |= self._rules_for({*self._parties, *view.pods, *view.peers} if affects_all else pods)
         relabelled = (
             any(party.namespace in relabelled_namespaces for party in self._parties.values())
@@ -217,7 +216,7 @@ class NetworkPolicies:
                 for policy in self._policies.values()
                 if policy.subjects.holds(party.namespace, party.labels, self._labels_of)
             ]
-            if _confines_internal(self._view) and any(policy.is_internal for policy in selecting):
+            if any(policy.is_internal for policy in selecting):
                 self.internal[party.pod] = party.address
                 elements["internal", party.address] = ""
             for direction in DIRECTIONS:
@@ -366,10 +365,6 @@ def _by_name(ports: Iterable[ContainerPort]) -> dict[NamedPort, set[int]]:
         if port.name:
             numbers.setdefault((port.protocol, port.name), set()).add(port.container_port)
     return numbers
-
-
-def _confines_internal(view: PolicyView) -> bool:
-    return is_on(view.namespaces.get("kube-system"), INTERNAL_NETWORKS)
 
 
 def _labels(namespaces: Mapping[str, Namespace], name: str) -> Mapping[str, str]:

@@ -8,7 +8,6 @@ if TYPE_CHECKING:
     from steersman.types import Namespace
 
 HEALTH_CHECK_ROLES: Final = "steersman.io/health-check-roles"
-INTERNAL_NETWORKS: Final = "steersman.io/internal-networks"
 KUBE_SCHEDULER_RULES: Final = "steersman.io/kube-scheduler-rules"
 MOUNTABLE_SECRETS: Final = "steersman.io/mountable-secrets"
 STRICT_COMPOSE: Final = "steersman.io/strict-compose"

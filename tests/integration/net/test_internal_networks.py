@@ -6,20 +6,13 @@ import pytest
 from dnslib import RCODE, DNSRecord
 
 from net.kernel.mesh import DSCP, INBOUND, OUTBOUND
-from steersman.types import Namespace
 from steersman.types.networking import NetworkPolicy
 from steersman_common.network.networkpolicies import INTERNAL_NETWORK
-from steersman_common.newdefaults import INTERNAL_NETWORKS
 from tests.integration.net.packets import answering
 from tests.integration.net.policies import PolicedPods
 from tests.support.patience import PATIENCE_S, until
 
 DNS_IP = "10.96.0.10"
-
-
-def set_default(cluster, value):
-    metadata = {"name": "kube-system", "annotations": {INTERNAL_NETWORKS: value}}
-    cluster.namespaces = cluster.namespaces | {"kube-system": Namespace.from_dict({"metadata": metadata})}
 
 
 @pytest.fixture
@@ -28,7 +21,6 @@ def cluster(world):
     metadata = {"name": "internal", "namespace": "default", "annotations": {INTERNAL_NETWORK: "true"}}
     spec = {"podSelector": {"matchLabels": {"app": "db"}}, "policyTypes": ["Egress"]}
     cluster.policies["default/internal"] = NetworkPolicy.from_dict({"metadata": metadata, "spec": spec})
-    set_default(cluster, "true")
     return cluster
 
 
@@ -42,7 +34,7 @@ async def test_an_internal_pod_cannot_connect_to_its_node(cluster, world, ip_fam
         assert await cluster.reaches(web, host.addresses[-1])
         assert not await cluster.reaches(db, host.addresses[-1])
         assert await cluster.reaches(host, db.address), "its node probes it"
-        set_default(cluster, "false")
+        del cluster.policies["default/internal"]
         await cluster.sync()
         assert await cluster.reaches(db, host.addresses[-1])
 

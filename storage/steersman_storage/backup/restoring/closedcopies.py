@@ -17,11 +17,10 @@ from typing import Final
 
 from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
-from steersman.types import Namespace, Pod
+from steersman.types import Pod
 from steersman_common.backups import savedobjects as objects
 from steersman_common.network.networkpolicies import INTERNAL_NETWORK
 from steersman_common.network.podsources import ALLOWED_SOURCES
-from steersman_common.newdefaults import INTERNAL_NETWORKS, is_on
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
 from steersman_storage.backup.repository.restic import BackupError
@@ -115,11 +114,6 @@ def refusal(original: str, namespace: Document, policies: Sequence[Document], wo
 
 async def check_target(client: AsyncClient, original: str, existing: Document | None) -> None:
     """Refuse a copy that could not be closed. `existing` is its namespace. Raises ApiError, BackupError."""
-    if not is_on(await client.get(Namespace, "kube-system"), INTERNAL_NETWORKS):
-        raise BackupError(
-            "this cluster cannot keep the pods of a copy from the programs on their node: run `steer cluster defaults "
-            "--adopt internal-networks` first, or restore single claims with --claim"
-        )
     if existing is None:
         return
     name = existing["metadata"]["name"]

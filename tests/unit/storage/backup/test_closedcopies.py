@@ -14,7 +14,6 @@ from steersman_common.network import networkpolicies
 from steersman_common.network.networkpolicies import Party
 from steersman_common.network.podsources import ALLOWED_SOURCES
 from steersman_common.wellknown import NAMESPACE_NAME_LABEL
-from steersman_storage.backup.repository.restic import BackupError
 from steersman_storage.backup.restoring import closedcopies
 from steersman_storage.backup.restoring.namespacecopy import NamespaceCopy
 from tests.support.clusters import bootstrapped
@@ -111,9 +110,3 @@ def test_a_namespace_whose_pods_may_use_other_addresses_is_refused() -> None:
     assert ALLOWED_SOURCES in closedcopies.refusal(
         "shop", namespace("copy", **{ALLOWED_SOURCES: "10.8.0.0/24"}), [], []
     )
-
-
-async def test_a_cluster_that_cannot_keep_pods_from_their_node_is_refused() -> None:
-    await closedcopies.check_target(await bootstrapped(), "shop", None)
-    with pytest.raises(BackupError, match="--adopt internal-networks"):
-        await closedcopies.check_target(await bootstrapped({}), "shop", None)

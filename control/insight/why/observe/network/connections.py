@@ -23,7 +23,6 @@ from steersman.types.core import ServicePort
 from steersman.types.networking import NetworkPolicy
 from steersman_common.network import networkpolicies as rules
 from steersman_common.network.ipfamilies import family_of
-from steersman_common.newdefaults import INTERNAL_NETWORKS, is_on
 from steersman_common.wellknown import SERVICE_NAME_LABEL
 
 UNREACHABLE = "is unreachable"
@@ -173,8 +172,7 @@ def internal_network(view: View, pod: Pod) -> Ref | None:
     if pod.spec.host_network:
         return None
     for policy in in_namespace(pod.namespace, cluster_of(view)):
-        is_confined = policy.is_internal and policy.subjects.pods.matches(pod.metadata.labels)
-        if is_confined and is_on(view.get(Namespace, "", "kube-system"), INTERNAL_NETWORKS):
+        if policy.is_internal and policy.subjects.pods.matches(pod.metadata.labels):
             return Ref("NetworkPolicy", pod.namespace, policy.key.partition("/")[2])
     return None
 

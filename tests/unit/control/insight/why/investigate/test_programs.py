@@ -6,7 +6,6 @@ import re
 import pytest
 
 from steersman_common.network.networkpolicies import INTERNAL_NETWORK
-from steersman_common.newdefaults import INTERNAL_NETWORKS
 from steersman_common.nodes.inspections import ListSockets, MeasurePod, Socket, Sockets
 from tests.unit.control.insight.why.situations import RUNNING, VOLUMES, env, failing
 from tests.unit.control.insight.why.world import crashed, pod
@@ -228,18 +227,15 @@ def test_the_output_of_a_killed_run_tells_a_slow_start_from_a_wrong_address(log,
 
 
 @pytest.mark.parametrize(
-    ("is_adopted", "selector", "code"),
+    ("selector", "code"),
     [
-        ("true", "{}", "internal-network"),
-        ("false", "{}", "host-not-found"),
-        ("true", "{matchLabels: {app: db}}", "host-not-found"),
+        ("{}", "internal-network"),
+        ("{matchLabels: {app: db}}", "host-not-found"),
     ],
 )
-def test_an_internal_network_explains_why_an_outside_name_does_not_resolve(is_adopted, selector, code):
+def test_an_internal_network_explains_why_an_outside_name_does_not_resolve(selector, code):
     world = failing("getaddrinfo ENOTFOUND api.example.test")
     world.agents.replies[MeasurePod] = {"failed_lookups": {"api.example.test": 9}}
-    metadata = {"name": "kube-system", "annotations": {INTERNAL_NETWORKS: is_adopted}}
-    world.put({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
     policy = EGRESS.replace("podSelector: {}", f"podSelector: {selector}")
     world.put(policy.replace("name: closed", f"name: closed, annotations: {{{INTERNAL_NETWORK}: 'true'}}"))
     assert world.why("Pod", "web").code == code

@@ -8,7 +8,6 @@ import pytest
 
 from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED
 from steersman_common.network.networkpolicies import INTERNAL_NETWORK
-from steersman_common.newdefaults import INTERNAL_NETWORKS
 from steersman_common.nodes.inspections import Connect, ListSockets, Lookup, Outcome, Resolve, Socket, Sockets
 from tests.unit.control.insight.why.situations import LOST, OK, WEB, client_and_service, resolution
 from tests.unit.control.insight.why.world import Scene, crashed, node, pod, texts
@@ -63,16 +62,13 @@ def test_a_policy_is_named_only_to_those_who_may_read_it_and_the_network_is_not_
     assert "shut" not in texts(answer)
 
 
-@pytest.mark.parametrize("is_adopted", ["true", "false"])
-def test_an_internal_network_explains_why_a_pods_own_node_refuses_it(is_adopted: str) -> None:
+def test_an_internal_network_explains_why_a_pods_own_node_refuses_it() -> None:
     world = client_and_service()
     world.put(pod("web-1", on="node-2", ready=True, labels=WEB, hostNetwork=True, status={"podIP": "10.0.0.1"}))
-    metadata = {"name": "kube-system", "annotations": {INTERNAL_NETWORKS: is_adopted}}
-    world.put({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
     world.put(DENY_ALL.replace("name: shut", f"name: shut, annotations: {{{INTERNAL_NETWORK}: 'true'}}"))
     world.agents.replies[Connect] = [Outcome.REFUSED] * 2
     answer = world.why("Service", "web", client="shell")
-    assert ("NetworkPolicy shut" in answer.cause) == (is_adopted == "true"), answer.answer
+    assert "NetworkPolicy shut" in answer.cause, answer.answer
 
 
 def test_agents_of_the_previous_release_give_no_verdict() -> None:
