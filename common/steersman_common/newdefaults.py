@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from steersman.types import Namespace
 
-HEALTH_CHECK_ROLES: Final = "steersman.io/health-check-roles"
 KUBE_SCHEDULER_RULES: Final = "steersman.io/kube-scheduler-rules"
 MOUNTABLE_SECRETS: Final = "steersman.io/mountable-secrets"
 STRICT_COMPOSE: Final = "steersman.io/strict-compose"

@@ -24,7 +24,6 @@ from control.api.rest.route import NotAllowedError
 from control.api.rest.slis import HealthMetrics
 from control.ca.identity import Caller
 from control.transport import metrics
-from steersman_common.newdefaults import HEALTH_CHECK_ROLES
 
 if TYPE_CHECKING:
     from control.api.metrics.custom import CustomMetrics
@@ -33,7 +32,6 @@ if TYPE_CHECKING:
 TypedBody = tuple[str, bytes]  # content type and body
 Page = Callable[[], TypedBody | Awaitable[TypedBody]]  # serves a non-resource path
 PUBLIC_PATHS: Final = frozenset(("/healthz", "/livez", "/readyz", "/version"))
-SINGLE_CHECKS: Final = tuple(f"/{name}/" for name in health.PATHS)
 
 
 class Pages:
@@ -53,7 +51,6 @@ class Pages:
         dashboard: ui.PageRoutes,
     ) -> None:
         kinds = handlers.context.registry
-        self._context = handlers.context
         self._checks = checks
         self._health_metrics = HealthMetrics(checks)
         self._registry = registry
@@ -67,14 +64,8 @@ class Pages:
         self._openapi = OpenApi(kinds, str(version["gitVersion"]))
 
     def is_public(self, path: str) -> bool:
-        """Whether a path is served without credentials. Single health checks are public only in older clusters."""
-        if path.removesuffix("/") in PUBLIC_PATHS or ui.is_file_path(path):
-            return True
-        if not path.startswith(SINGLE_CHECKS):
-            return False
-        system = self._context.namespace("kube-system")
-        annotations = (system[1]["metadata"].get("annotations") or {}) if system is not None else {}
-        return annotations.get(HEALTH_CHECK_ROLES) != "true"
+        """Whether a path is served without credentials. As in Kubernetes, single health checks are not."""
+        return path.removesuffix("/") in PUBLIC_PATHS or ui.is_file_path(path)
 
     def needs_role(self, path: str) -> bool:
         """Whether a role must allow a path. The dashboard's calls check the permissions for the objects that they show."""

@@ -326,13 +326,9 @@ async def test_the_audit_log_has_a_generated_name_also_for_a_protobuf_response(r
     assert name.encode() in answer.body
 
 
-async def test_an_older_cluster_keeps_its_single_health_checks_public(cluster, rest):
-    statuses = []
-    for value in (None, "true"):
-        patch = {"metadata": {"annotations": {"steersman.io/health-check-roles": value}}}
-        await rest.ask("PATCH", "/api/v1/namespaces/kube-system", patch, Content_Type="application/merge-patch+json")
-        statuses.append((await cluster.rest(user="").get("/livez/ping")).status)
-    assert statuses == [200, 401]
+async def test_single_health_checks_need_credentials(cluster):
+    anonymous = cluster.rest(user="")
+    assert [(await anonymous.get(path)).status for path in ("/livez", "/livez/ping")] == [200, 401]
 
 
 async def test_a_manifest_that_never_arrives_does_not_keep_its_seat(rest, monkeypatch):
