@@ -8,7 +8,6 @@ if TYPE_CHECKING:
     from steersman.types import Namespace
 
 KUBE_SCHEDULER_RULES: Final = "steersman.io/kube-scheduler-rules"
-MOUNTABLE_SECRETS: Final = "steersman.io/mountable-secrets"
 STRICT_COMPOSE: Final = "steersman.io/strict-compose"
 
 

@@ -16,7 +16,6 @@ from typing import Any, Final
 from control.admission.chain import CREATE, UPDATE, Request, View
 from steersman.errors import ApiError
 from steersman_common.cluster.namespacedefaults import DEFAULT_ACCOUNT, ROOT_CA
-from steersman_common.newdefaults import MOUNTABLE_SECRETS
 from steersman_common.pods import mountablesecrets
 from steersman_common.pods.references import pod_references
 from steersman_common.wellknown import MIRROR_POD
@@ -55,7 +54,7 @@ def validate(request: Request, view: View) -> ApiError | None:
         spec = request.subject["spec"]
         account = _find_account(request, view, account_of(spec))
         added = {"ephemeralContainers": spec.get("ephemeralContainers")}
-        return None if account is None else _secrets_refusal(request, view, added, account)
+        return None if account is None else _secrets_refusal(request, added, account)
     if request.operation != CREATE or request.subresource:
         return None
     metadata, spec = request.subject["metadata"], request.subject["spec"]
@@ -67,22 +66,12 @@ def validate(request: Request, view: View) -> ApiError | None:
     account = _find_account(request, view, name)
     if account is None:
         return _missing_account_error(request, name)
-    return _secrets_refusal(request, view, spec, account)
+    return _secrets_refusal(request, spec, account)
 
 
-def _secrets_refusal(
-    request: Request, view: View, spec: Mapping[str, Any], account: Mapping[str, Any]
-) -> ApiError | None:
+def _secrets_refusal(request: Request, spec: Mapping[str, Any], account: Mapping[str, Any]) -> ApiError | None:
     violation = mountablesecrets.violation(spec, account)
-    if not violation:
-        return None
-    system = view.find("Namespace", "", "kube-system") or {}
-    if system.get("metadata", {}).get("annotations", {}).get(MOUNTABLE_SECRETS) == "true":
-        return request.forbidden(violation)
-    request.warnings.append(
-        f"{violation}. This is not enforced until you run `steer cluster defaults --adopt mountable-secrets`"
-    )
-    return None
+    return request.forbidden(violation) if violation else None
 
 
 def _mirror_pod_refusal(request: Request) -> ApiError | None:

@@ -6,15 +6,13 @@ from control.admission import Config
 from tests.unit.control.admission.conftest import cluster, document, verdict
 
 ENFORCE = "kubernetes.io/enforce-mountable-secrets"
-NEW_CLUSTER = document("Namespace", "kube-system", {"annotations": {"steersman.io/mountable-secrets": "true"}})
-OLD_CLUSTER = document("Namespace", "kube-system")
 REASON = "is not allowed because service account default does not reference that"
 
 
-def view(system=NEW_CLUSTER, value="true"):
+def view(value="true"):
     lists = {"secrets": [{"name": "own"}], "imagePullSecrets": [{"name": "login"}]}
     account = document("ServiceAccount", "default", {"annotations": {ENFORCE: value}}, **lists)
-    return cluster(system, account, config=Config(service_accounts=True))
+    return cluster(account, config=Config(service_accounts=True))
 
 
 def pod(metadata=None, **spec):
@@ -69,12 +67,6 @@ def test_an_ephemeral_container_is_checked_without_the_rest_of_its_pod(use):
 @pytest.mark.parametrize(("value", "is_enforced"), [("1", True), ("True", True), ("false", False), ("yes", False)])
 def test_the_annotation_is_read_as_a_go_boolean(value, is_enforced):
     assert bool(verdict(pod(volumes=volume("other")), view(value=value)).refusal) == is_enforced
-
-
-def test_an_older_cluster_only_warns():
-    result = verdict(pod(volumes=volume("other")), view(OLD_CLUSTER))
-    assert result.refusal == ""
-    assert "--adopt mountable-secrets" in result.warnings[0]
 
 
 @pytest.mark.parametrize(
