@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from steersman.types import Namespace
 
-KUBE_SCHEDULER_RULES: Final = "steersman.io/kube-scheduler-rules"
 STRICT_COMPOSE: Final = "steersman.io/strict-compose"
 
 

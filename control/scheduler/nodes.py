@@ -28,9 +28,7 @@ from control.scheduler.volumes import VolumeLookup
 from steersman import quantity
 from steersman.types import Namespace, Node
 from steersman.types.core import Taint
-from steersman_common.newdefaults import KUBE_SCHEDULER_RULES, is_on
 from steersman_common.volumes import failover
-from steersman_common.volumes.trash import SETTINGS_NAMESPACE
 from steersman_common.wellknown import HOSTNAME, UNREACHABLE_TAINT
 
 Mask = npt.NDArray[np.bool_]
@@ -68,7 +66,6 @@ class NodeTable:
         self.images = NodeImages()
         self.volumes = VolumeLookup()
         self.siblings = SiblingLookup()
-        self.has_kubernetes_rules = False  # whether the cluster has the default kube-scheduler-rules
         self.generation = 0  # incremented when labels, taints or the set of nodes change, to invalidate caches
         self._counts = PodCounts(FIRST_ROWS)
         self._pod_counts: list[int] = []
@@ -188,10 +185,8 @@ class NodeTable:
     # --- namespaces ---
 
     def set_namespace(self, namespace: Namespace) -> None:
-        """Record a namespace's labels, and for kube-system, the cluster's settings."""
+        """Record a namespace's labels."""
         self._counts.label_namespace(namespace.name, namespace.metadata.labels)
-        if namespace.name == SETTINGS_NAMESPACE:
-            self.has_kubernetes_rules = is_on(namespace, KUBE_SCHEDULER_RULES)
 
     def remove_namespace(self, name: str) -> None:
         self._counts.label_namespace(name, {})

@@ -26,7 +26,6 @@ class ClusterEvent(Flag):
     NODE_TAINTS = auto()  # also cordon and uncordon
     NODE_ALLOCATABLE = auto()
     NAMESPACE_LABELS = auto()
-    SETTINGS = auto()  # the default kube-scheduler-rules was turned on or off
     POD_PLACED = auto()
     POD_REMOVED = auto()
     VOLUMES = auto()  # a claim, a volume, a StorageClass or a CSI object changed

@@ -181,12 +181,9 @@ class Scheduler:
             assert old is not None
             self.nodes.remove_namespace(old.name)
             return
-        had_rules = self.nodes.has_kubernetes_rules
         self.nodes.set_namespace(new)
         if old is None or old.metadata.labels != new.metadata.labels:
             self._requeue(ClusterEvent.NAMESPACE_LABELS)
-        if self.nodes.has_kubernetes_rules != had_rules:
-            self._requeue(ClusterEvent.SETTINGS)
 
     def _pod_changed(self, old: Pod | None, new: Pod | None) -> None:
         if old is not None and new is not None and old.uid != new.uid:  # a new list shows a replacement as one change

@@ -1,8 +1,7 @@
 """InterPodAffinity: required affinity and anti-affinity to pods, by topology domain.
 
-Affinity looks for pods that match all of its terms, and the node must share each term's domain with such a pod. In a
-cluster without the default kube-scheduler-rules, a pod need only match the term in question. If there is no such pod yet
-and the pod matches its own terms, it may use any node that has the topology keys.
+Affinity looks for pods that match all of its terms, and the node must share each term's domain with such a pod. If there
+is no such pod yet and the pod matches its own terms, it may use any node that has the topology keys.
 
 Anti-affinity applies in both directions: a pod avoids the domains of pods that one of its terms matches, and of pods with
 a term that matches it.
@@ -49,8 +48,7 @@ def satisfies_affinity(pod: PodInfo, nodes: NodeTable) -> Mask:
     labelled = np.ones(nodes.size, np.bool_)
     any_match = False
     for term in pod.affinity:
-        selections = all_terms if nodes.has_kubernetes_rules else (term.pods,)
-        has_match = _domains_with(nodes.present(*selections), term.topology_key, nodes)
+        has_match = _domains_with(nodes.present(*all_terms), term.topology_key, nodes)
         any_match = any_match or bool(has_match.any())
         mask &= has_match
         labelled &= nodes.codes(term.topology_key)[0] >= 0
@@ -78,6 +76,5 @@ FILTER = Filter(
     | ClusterEvent.NODE_TAINTS
     | ClusterEvent.POD_PLACED
     | ClusterEvent.POD_REMOVED
-    | ClusterEvent.NAMESPACE_LABELS
-    | ClusterEvent.SETTINGS,
+    | ClusterEvent.NAMESPACE_LABELS,
 )

@@ -28,8 +28,6 @@ class VolumeLabel(NamedTuple):
 
 
 def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
-    if not pod.claims or not nodes.has_kubernetes_rules:
-        return ()
     return [Refusal(REASON, outside(label, nodes)) for label in labels_of(pod, nodes)]
 
 
@@ -60,5 +58,5 @@ def outside(label: VolumeLabel, nodes: NodeTable) -> Mask:
 FILTER = Filter(
     "VolumeZone",
     refuse,
-    ClusterEvent.NODE_ADDED | ClusterEvent.NODE_LABELS | ClusterEvent.VOLUMES | ClusterEvent.SETTINGS,
+    ClusterEvent.NODE_ADDED | ClusterEvent.NODE_LABELS | ClusterEvent.VOLUMES,
 )

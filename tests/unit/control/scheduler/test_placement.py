@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from control.views.kinds import ReplicaSet, ReplicationController, StatefulSet
-from steersman.types import Namespace, Node, Service
+from steersman.types import Node, Service
 from steersman.types.storage import CSINode, PersistentVolume, StorageClass
 from tests.unit.control.scheduler.cluster import CLAIM, Cluster
 from tests.unit.control.scheduler.conftest import make_node as node
@@ -25,17 +25,12 @@ WEB = {"app": "web"}
 IMPORTANT = {"priorityClassName": "system-node-critical"}
 
 
-def system_namespace(annotations: dict[str, str]) -> Namespace:
-    return Namespace.from_dict({"metadata": {"name": "kube-system", "annotations": annotations}})
-
-
 @pytest.fixture
 async def cluster() -> Cluster:
-    """A new cluster with the nodes a and b. If nothing else matters, a pod goes to b, which is larger."""
+    """A cluster with the nodes a and b. If nothing else matters, a pod goes to b, which is larger."""
     cluster = Cluster()
     await cluster.namespace()
     cluster.caches.put(node("a", cpu="4"), node("b", cpu="8", memory="80Gi"))
-    cluster.caches.put(system_namespace({"steersman.io/kube-scheduler-rules": "true"}))
     return cluster
 
 
@@ -125,15 +120,6 @@ async def test_one_pod_must_match_all_affinity_terms(cluster):
     await cluster.add("fast", "0", node="b", labels={"speed": "fast"})
     assert await node_for(cluster, affinity={"podAffinity": {REQUIRED: [term(DB), term({"speed": "fast"})]}}) == ""
     await cluster.add("both", "0", node="a", labels=DB | {"speed": "fast"})
-    await cluster.round(60)
-    assert cluster.get("new").spec.node_name == "a"
-
-
-async def test_different_pods_may_match_the_terms_in_an_older_cluster(cluster):
-    await cluster.add("db", "0", node="a", labels=DB)
-    await cluster.add("web", "0", node="a", labels=WEB)
-    assert await node_for(cluster, affinity={"podAffinity": {REQUIRED: [term(DB), term(WEB)]}}) == ""
-    cluster.caches.put(system_namespace({}))
     await cluster.round(60)
     assert cluster.get("new").spec.node_name == "a"
 
@@ -262,15 +248,6 @@ async def test_a_node_that_several_labels_rule_out_is_counted_once(cluster):
     await node_for(cluster, volumes=[data])
     message = cluster.get("new").condition("PodScheduled").message
     assert message == "0/2 nodes are available: 2 node(s) had no available volume zone."
-
-
-async def test_an_older_cluster_ignores_the_zone_of_a_volume(cluster):
-    cluster.caches.put(
-        system_namespace({}), node("a", labels={ZONE: "x"}), node("b", cpu="8", memory="80Gi", labels={ZONE: "x"})
-    )
-    data = await add_claim(cluster, "data")
-    await bind(cluster, "data", {ZONE: "gone"})
-    assert await node_for(cluster, volumes=[data]) == "b"
 
 
 @pytest.mark.parametrize(

@@ -167,7 +167,7 @@ def related(kind, *apps, name="p", labels=None, **fields):
     ("new", "expected"),
     [
         (related("podAffinity", "db", labels={"db": ""}), "ab"),
-        (related("podAffinity", "db", "cache", labels={"db": "", "cache": ""}), ""),
+        (related("podAffinity", "db", "cache", labels={"db": "", "cache": ""}), "abc"),
         (related("podAffinity", "cache", "queue", labels={"cache": ""}), ""),
         (related("podAffinity", "db", namespaces=["other"]), "c"),
         (related("podAffinity", "db", namespaceSelector={}), "abc"),

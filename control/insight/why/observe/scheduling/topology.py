@@ -42,7 +42,7 @@ def unmet_rule(nodes: NodeTable, pod: PodInfo, refused: RefusalCount, noun: str,
 
 def _only_different_pods_match(nodes: NodeTable, pod: PodInfo) -> bool:
     selections = [term.pods for term in pod.affinity]
-    if not nodes.has_kubernetes_rules or nodes.present(*selections).any():
+    if nodes.present(*selections).any():
         return False
     return all(nodes.present(selection).any() for selection in selections)
 

@@ -178,13 +178,6 @@ def test_a_recreated_pod_is_not_explained_by_its_predecessor() -> None:
     assert "bob" not in answer
 
 
-def _new_cluster() -> Scene:
-    world = Scene()
-    metadata = {"name": "kube-system", "annotations": {"steersman.io/kube-scheduler-rules": "true"}}
-    world.put({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
-    return world
-
-
 def _required(kind: str, *apps: str) -> dict[str, Any]:
     terms = [{"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": app}}} for app in apps]
     return {kind: {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
@@ -202,7 +195,7 @@ def test_anti_affinity_names_the_terminating_pod_that_it_waits_for() -> None:
 
 
 def test_affinity_terms_that_different_pods_match_are_explained() -> None:
-    world = _new_cluster()
+    world = Scene()
     world.put(node())
     for name in ("db", "cache"):
         world.put(pod(name, ready=True, labels={"app": name}))
@@ -211,7 +204,7 @@ def test_affinity_terms_that_different_pods_match_are_explained() -> None:
 
 
 def test_the_zone_label_of_a_volume_is_named() -> None:
-    world = _new_cluster()
+    world = Scene()
     world.put(node(labels={"topology.kubernetes.io/zone": "east"}))
     world.put("""
         apiVersion: v1
