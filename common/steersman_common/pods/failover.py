@@ -11,10 +11,7 @@ from typing import Final
 from steersman.types import Deployment, KubeObject, Pod
 from steersman_common.pods.compose import COMPOSE_PROJECT
 
-# On the namespace kube-system, "true": pods that may not run twice are evicted after WAIT_S, and not at once.
-# So are the pods with attached volumes, which otherwise stay.
-WAIT: Final = "steersman.io/wait-for-lost-nodes"
-WAIT_S: Final = 300  # Kubernetes' default toleration
+WAIT_S: Final = 300  # for pods that may not run twice, or have attached volumes: Kubernetes' default toleration
 REPLACE_AFTER_S: Final = 5  # the default toleration of an unreachable node
 # On a pod, "true": its toleration of an unreachable node is the default, which neither its author nor a flag chose.
 DEFAULT_TOLERATION: Final = "steersman.io/default-toleration"

@@ -36,11 +36,10 @@ from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from steersman._wallclock import elapsed_s, is_future
 from steersman.clock import rfc3339
-from steersman.types import Namespace, Node
+from steersman.types import Node
 from steersman.types.core import Taint
 from steersman.types.meta import Condition
 from steersman_common.annotations import AGENT_RESTARTED_AT, fenced_by_lease
-from steersman_common.newdefaults import is_on
 from steersman_common.notfound import or_none
 from steersman_common.pods import failover
 from steersman_common.wellknown import (
@@ -392,7 +391,6 @@ class NodeLifecycle(Controller[str, View]):
         self._started_at = self._clock.monotonic() if options.must_reconnect else -math.inf
         self._missing: dict[str, float] = {}
         self._owners = PodOwners(context)
-        self._namespaces = context.cache(Namespace)
         self._zones = Zones()
 
     def watch(self, enqueue: Enqueue) -> None:
@@ -413,13 +411,6 @@ class NodeLifecycle(Controller[str, View]):
             if node is None or (bound and any(t.effect == NO_EXECUTE for t in node.spec.taints)):
                 enqueue(new.spec.node_name, new.metadata.revision)
 
-        def settings_changed(_old: Namespace | None, new: Namespace | None) -> None:
-            if new is not None and new.name == "kube-system":
-                for node in self._nodes.list():
-                    if not node.ready:
-                        enqueue(node.name, self._namespaces.change_revision)
-
-        self._namespaces.subscribe(settings_changed)
         self._nodes.subscribe(node_changed)
         self._pods.subscribe(pod_changed)
 
@@ -455,7 +446,6 @@ class NodeLifecycle(Controller[str, View]):
 
     async def _classify_pods(self, view: View) -> View:
         """Add which of a silent node's pods may run twice."""
-        cluster_waits = is_on(self._namespaces.get("", "kube-system"), failover.WAIT)
         exclusive = set()
         attached = set()
         replaceable = set()
@@ -463,16 +453,15 @@ class NodeLifecycle(Controller[str, View]):
         for pod in view.pods:
             is_exclusive = self._owners.has_exclusive_volume(pod)
             stays = tainteviction.stays_on_a_lost_node(pod, exclusive=is_exclusive) and not fenced_by_lease(pod)
-            if stays and cluster_waits and self._owners.is_held_by_attachments(pod):
+            if stays and self._owners.is_held_by_attachments(pod):
                 attached.add(pod.uid)
             elif is_exclusive:
                 exclusive.add(pod.uid)
             elif tainteviction.has_default_toleration(pod) and not fenced_by_lease(pod) and not pod.deleting:
-                reason = await self._owners.reason_to_wait(pod)
-                if not reason:
-                    replaceable.add(pod.uid)
-                elif cluster_waits:
+                if reason := await self._owners.reason_to_wait(pod):
                     waiting[pod.uid] = reason
+                else:
+                    replaceable.add(pod.uid)
         return replace(
             view,
             exclusive=frozenset(exclusive),

@@ -1,11 +1,10 @@
-"""A cluster that waits for lost nodes, and a workload for it."""
+"""A cluster of three nodes, and a workload for it."""
 
 from steersman.types import Node
 from tests.sim.controllers.conftest import deployment
 
 UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute"}
 SELECTOR = {"matchLabels": {"app": "web"}}
-SETTINGS = {"name": "kube-system", "annotations": {"steersman.io/wait-for-lost-nodes": "true"}}
 
 
 def web(strategy="RollingUpdate", labels=None, annotations=None, read_only=False, replicas=1, **pod_spec):
@@ -20,7 +19,6 @@ def web(strategy="RollingUpdate", labels=None, annotations=None, read_only=False
 
 
 async def start(world, *documents):
-    await world.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": SETTINGS})
     for name in ("node-1", "node-2", "node-3"):
         await world.nodes.add(name)
         await world.client.patch(Node, name, {"metadata": {"labels": {"rack": "a"}}})

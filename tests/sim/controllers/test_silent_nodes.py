@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from steersman.types import EndpointSlice, Namespace, Node
+from steersman.types import EndpointSlice, Node
 from tests.sim.controllers.conftest import bring_back, service
 from tests.sim.controllers.silences import SELECTOR, UNREACHABLE, start, undeleted, web
 
@@ -109,13 +109,6 @@ async def test_the_replica_set_of_an_unknown_controller_waits(world):
     original = await silence(world, replica_set)
     await world.advance(60, step=5)
     assert undeleted(world) == {original.uid}
-
-
-async def test_an_older_cluster_does_not_wait(world):
-    original = await silence(world, web("Recreate"))
-    await world.client.patch(Namespace, "kube-system", {"metadata": {"annotations": None}})
-    await world.advance(17)
-    assert original.uid not in undeleted(world)
 
 
 @pytest.mark.parametrize("strategy", ["RollingUpdate", "Recreate"])

@@ -10,7 +10,7 @@ import random
 
 import pytest
 
-from steersman.types import Namespace, Node
+from steersman.types import Node
 from tests.sim.controllers.conftest import bring_back
 from tests.sim.controllers.silences import SELECTOR, UNREACHABLE, start, undeleted, web
 from tests.support.seeds import seeds
@@ -141,17 +141,6 @@ async def test_other_pods_stay(world, name):
     original = await silence(world, *STAYING[name])
     await world.advance(400, step=20)
     assert undeleted(world) == {original.uid}
-
-
-async def test_an_older_cluster_keeps_the_pod_until_it_adopts_the_default(world):
-    original = await silence(world, *disk(), database())
-    settings = (await world.client.get(Namespace, "kube-system")).metadata.annotations
-    await world.client.patch(Namespace, "kube-system", {"metadata": {"annotations": None}})
-    await world.advance(400, step=20)
-    assert undeleted(world) == {original.uid}
-    await world.client.patch(Namespace, "kube-system", {"metadata": {"annotations": settings}})
-    await world.fixpoint()
-    assert not undeleted(world)
 
 
 async def test_a_node_gets_its_attachment_back_only_when_it_returns(world):
