@@ -34,9 +34,6 @@ NO_ROUTES_YET: Final = Gap(Step.NO_COUNTS_YET, "the leader has not loaded the In
 NOT_ASKED_YET: Final = Gap(Step.NO_COUNTS_YET, "the nodes have not been asked for their open requests yet")
 NO_SUCH_ROUTE: Final = Gap(Step.NOT_SERVED, "the proxies serve no Ingress or route with that name or those labels")
 NO_PROXY: Final = Gap(Step.NOT_SERVED, "no node runs a proxy")
-COUNTS_OFF: Final = Gap(
-    Step.COUNTS_OFF, "this cluster lacks the default request-counts, and the route does not hold requests"
-)
 
 
 class Watched(NamedTuple):
@@ -111,18 +108,11 @@ def activity_in(counts: Counts, watched: Watched) -> Gap | None:
 
 
 class RequestCounts:
-    """Answers autoscalers from the agents' counts.
+    """Answers autoscalers from the agents' counts."""
 
-    Args:
-        is_default_on: returns whether the cluster has the default `request-counts`.
-    """
-
-    def __init__(
-        self, proxies: Proxies, nodes: Callable[[], Iterable[Node]], is_default_on: Callable[[], bool], clock: Clock
-    ) -> None:
+    def __init__(self, proxies: Proxies, nodes: Callable[[], Iterable[Node]], clock: Clock) -> None:
         self._proxies = proxies
         self._nodes = nodes
-        self._is_default_on = is_default_on
         self._clock = clock
 
     def measure(self, metric: MetricSpec, namespace: str, pods: tuple[PodMetricsInfo, ...]) -> Measurement:
@@ -137,8 +127,6 @@ class RequestCounts:
         routes = routes_of(metric, namespace, served).values()
         if not routes:
             return failed(NO_SUCH_ROUTE)
-        if not self._is_default_on() and not all(counted.holds for counted in routes):
-            return failed(COUNTS_OFF)
         counts = self._proxies.latest()
         rates = [rate for counted in routes for rate in _rates(counts, counted.key)]
         gap = self._gap(counts, routes, served)

@@ -10,8 +10,6 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-from steersman_common.network import proxymetrics
-
 CONDITION: Final = "PrometheusMetricsAvailable"
 
 
@@ -31,7 +29,6 @@ class Step(StrEnum):
     NO_VALUE = "NoValueYet"
     EMPTY_RULE = "RuleReturnsNothing"
     EMPTY_QUERY = "QueryReturnsNothing"
-    COUNTS_OFF = proxymetrics.NOT_ENABLED
     NOT_SERVED = "RouteNotServed"
     NO_COUNTS = "AgentTooOld"
     NO_COUNTS_YET = "NoRequestCountsYet"

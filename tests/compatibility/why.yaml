@@ -273,7 +273,6 @@ code rejected-by-node: produced
 code replicas-on-one-node: produced
 code reported-failure: produced
 code request-counts-missing: produced
-code request-counts-off: produced
 code request-exceeds-nodes: produced
 code request-refused: produced
 code request-rejected: produced

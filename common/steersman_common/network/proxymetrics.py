@@ -7,14 +7,11 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
-    from steersman.types.autoscaling import HorizontalPodAutoscaler
     from steersman.types.proxy import Route
 
 REQUESTS_METRIC: Final = "steersman_ingress_requests_total"
 RATE_METRICS: Final = ("steersman_ingress_requests_per_second", "steersman_ingress_requests")  # in autoscalers
 COUNTED_KINDS: Final = ("ingress", "httproute", "grpcroute")  # the first part of a route's name
-ENABLED: Final = "steersman.io/request-counts"  # "true" in clusters with the default of that name
-NOT_ENABLED: Final = "RequestCountsNotEnabled"  # the reason in the status of an autoscaler that needs that default
 
 
 class CountedObject(NamedTuple):
@@ -23,21 +20,14 @@ class CountedObject(NamedTuple):
     Attributes:
         key: identifies it in an agent's report. An object that is created again gets another key.
         backends: the Services ("namespace/name") and ports that its requests go to.
-        holds: whether its requests may wait for a pod.
     """
 
     key: int
     backends: frozenset[tuple[str, str]]
-    holds: bool
 
     @property
     def services(self) -> set[str]:
         return {service for service, _port in self.backends}
-
-
-def lacks_default(autoscaler: HorizontalPodAutoscaler) -> bool:
-    """Return whether an autoscaler has no request rate, and would get it with the default `request-counts`."""
-    return any(condition.reason == NOT_ENABLED for condition in autoscaler.status.conditions)
 
 
 def counted_objects(routes: Iterable[Route]) -> dict[str, CountedObject]:
@@ -53,4 +43,4 @@ def _counted_object(name: str, routes: list[Route]) -> CountedObject:
     uid = max(route.uid for route in routes)  # redirects have none
     digest = hashlib.blake2b(f"{name}/{uid}".encode(), digest_size=8).digest()
     backends = {(backend.service, backend.port) for route in routes for backend in route.backends if backend.service}
-    return CountedObject(int.from_bytes(digest), frozenset(backends), any(route.hold for route in routes))
+    return CountedObject(int.from_bytes(digest), frozenset(backends))

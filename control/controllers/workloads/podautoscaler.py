@@ -53,7 +53,6 @@ from steersman.selectors import Selector, from_label_selector, parse
 from steersman.types import Namespace, Node, Service
 from steersman.types.autoscaling import CrossVersionObjectReference, HorizontalPodAutoscaler, MetricSpec
 from steersman_common import scaledtozero
-from steersman_common.network import proxymetrics
 from steersman_common.newdefaults import is_on
 from steersman_common.pods import surges
 from steersman_common.wellknown import PROMETHEUS_SCRAPE
@@ -302,12 +301,7 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
             options.metrics_cache, options.prometheus, self._pod_names, self._resource_of, adapters
         )
         self._services = context.cache(Service)
-        self._requests = RequestCounts(
-            options.metrics_cache.proxies,
-            self._nodes.list,
-            lambda: is_on(self._namespaces.get("", "kube-system"), proxymetrics.ENABLED),
-            self._clock,
-        )
+        self._requests = RequestCounts(options.metrics_cache.proxies, self._nodes.list, self._clock)
         self._sync_s = options.sync_s
         self._history: dict[str, History | None] = {}
         self._selectors: dict[str, Selector] = {}  # by the autoscaler's uid

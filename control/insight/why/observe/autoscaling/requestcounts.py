@@ -14,7 +14,7 @@ from control.insight.why.fixes import Fix
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.meta import Condition
 
-STEPS: Final = (Step.COUNTS_OFF, Step.NOT_SERVED, Step.NO_COUNTS, Step.NO_COUNTS_YET)
+STEPS: Final = (Step.NOT_SERVED, Step.NO_COUNTS, Step.NO_COUNTS_YET)
 OBSTACLES: Final = (Step.OPEN_REQUESTS, Step.NO_COUNTS, Step.NO_COUNTS_YET)  # reasons of the condition ScalingLimited
 UPGRADE: Final = "run `steer cluster upgrade` to finish the upgrade"
 CHECK_NODE: Final = "if this lasts, check that node's events and its agent's log"
@@ -22,9 +22,6 @@ CHECK_NODE: Final = "if this lasts, check that node's events and its agent's log
 
 def explain(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, state: str) -> Explanation:
     """Explain one of `STEPS`. `state` says what the missing metric means for the autoscaler."""
-    if failed.reason == Step.COUNTS_OFF:
-        text = "give the Ingress or route the annotation steersman.io/hold-requests"
-        return wrong(state, quoted("request-counts-off", failed.message), text)
     if failed.reason == Step.NOT_SERVED:
         fix = Fix("correct the name of the Ingress or route, or check its events", label("hpa", autoscaler.name))
         return wrong(state, quoted("metric-route-not-served", failed.message), fix)

@@ -15,11 +15,11 @@ from control.autoscale.replicas import Sample
 from control.controllers.workloads import podautoscaler
 from steersman._reconciliation.intents import Patch, UpdateStatus
 from steersman.clock import ManualClock, rfc3339
-from steersman.types import Namespace, Node, Service
+from steersman.types import Node, Service
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.proxy import Backend, Route
 from steersman.v1 import node_pb2
-from steersman_common.network.proxymetrics import ENABLED, RATE_METRICS, counted_objects
+from steersman_common.network.proxymetrics import RATE_METRICS, counted_objects
 from tests.support.caches import Caches
 from tests.unit.control.controllers.workloads.intents import of
 
@@ -30,8 +30,8 @@ QUEUE = {"type": "External", "external": {"metric": {"name": "queue"}}}
 OLD_AGENT = None
 
 
-def route(name="ingress/default/shop", uid="1", service="default/web", hold=0.0):
-    return Route(name=name, uid=uid, backends=(Backend(service=service, port="80"),), hold=hold)
+def route(name="ingress/default/shop", uid="1", service="default/web"):
+    return Route(name=name, uid=uid, backends=(Backend(service=service, port="80"),))
 
 
 def counts(rate=0.0, of_route=None, **open_requests):
@@ -57,14 +57,10 @@ class Cluster:
             informers=SimpleNamespace(find=lambda *_: informer),
             clock=self.clock,
         )
-        self.set_default("true")
         self.serve(route())
         for name in "ab":
             self.add_node(name)
             self.report(name, counts())
-
-    def set_default(self, value):
-        self.objects.put(Namespace.from_dict({"metadata": {"name": "kube-system", "annotations": {ENABLED: value}}}))
 
     def serve(self, *routes, excluded=()):
         self.cache.proxies.publish({"http/*": routes}, excluded)
@@ -180,13 +176,6 @@ async def test_adapter_keeps_its_value(cluster):
 
 async def test_other_metrics_still_need_prometheus(cluster):
     assert await cluster.round(metric=QUEUE) == (1, "PrometheusNotConnected")
-
-
-@pytest.mark.parametrize(("hold", "outcome"), [(0, (1, "RequestCountsNotEnabled")), (30, (0, ""))])
-async def test_older_cluster_uses_only_the_counts_of_routes_that_hold(cluster, hold, outcome):
-    cluster.set_default("")
-    cluster.serve(route(hold=hold))
-    assert await cluster.round() == outcome
 
 
 async def test_ingress_that_is_not_served_has_no_rate(cluster):

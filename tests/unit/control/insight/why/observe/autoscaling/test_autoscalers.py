@@ -133,7 +133,6 @@ def without_metric(step):
         (Step.NO_SUCH_NAME, "the metric's name", "steer edit hpa/web -n default"),
         (Step.NO_MATCH, "the metric's selector", "steer edit hpa/web -n default"),
         (Step.EMPTY_QUERY, "or vector(0)", "steer edit hpa/web -n default"),
-        (Step.COUNTS_OFF, "steersman.io/hold-requests", ""),
         (Step.NOT_SERVED, "name of the Ingress", "steer edit hpa/web -n default"),
         (Step.NO_COUNTS, "finish the upgrade", ""),
     ],
