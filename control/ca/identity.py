@@ -57,6 +57,7 @@ class Caller(msgspec.Struct, frozen=True):
         extra: additional attributes, such as the credential ID or the pod that a token is bound to.
         behind: the real caller during impersonation, for the audit log.
         certificate: the client certificate. None for a token, and for a forwarded or impersonated caller.
+        relays_agents: a member that writes what agents report in their sessions. It is never forwarded.
     """
 
     user: str
@@ -67,6 +68,7 @@ class Caller(msgspec.Struct, frozen=True):
     extra: Mapping[str, tuple[str, ...]] = {}
     behind: Caller | None = None
     certificate: ClientCertificate | None = None
+    relays_agents: bool = False
 
     @property
     def named_groups(self) -> tuple[str, ...]:
@@ -102,9 +104,9 @@ def user_info(caller: Caller) -> dict[str, Any]:
     return info
 
 
-def member(name: str) -> Caller:
+def member(name: str, *, relays_agents: bool = False) -> Caller:
     """Return the identity of a control plane member."""
-    return Caller(MEMBER_PREFIX + name, frozenset((MEMBERS, AUTHENTICATED)))
+    return Caller(MEMBER_PREFIX + name, frozenset((MEMBERS, AUTHENTICATED)), relays_agents=relays_agents)
 
 
 def identified(caller: Caller, request_id: str) -> Caller:

@@ -65,6 +65,7 @@ class Member:
         self.context = parts.context
         self.handlers = parts.handlers
         self.client = parts.client
+        self.agents_client = parts.agents_client
         self.webhooks = parts.webhooks
         self.policies = parts.policies
         self.sessions = parts.sessions

@@ -184,6 +184,8 @@ class Parts:
         )
         self.reports = Reports(self.context, settings, version=VERSION)
         self.client = AsyncClient(LocalTransport(self.handlers, self.caller), entropy=entropy, lossless=False)
+        for_agents = LocalTransport(self.handlers, identity.member(config.name, relays_agents=True))
+        self.agents_client = AsyncClient(for_agents, entropy=entropy, lossless=False)
         self._floor = NodeFloor(config.data_dir, self.store, clock)
         self.images = ImageRegistry(
             Contents(config.data_dir / "images", config.image_storage, clock, entropy, self._floor.get),
@@ -270,7 +272,7 @@ class Parts:
         substitutes = self._substitutes
         self.heartbeats = substitutes.heartbeats(self.context) if substitutes else Heartbeats(clock)
         self.sessions = SessionService(
-            self.client,
+            self.agents_client,
             self.store,
             self.heartbeats,
             self.authority,

@@ -34,6 +34,10 @@ class Extender(Protocol):
         """Return an opinion for each pod, by UID. This must not raise."""
         ...
 
+    async def changed(self) -> None:
+        """Wait until the extender's rules change."""
+        ...
+
 
 class Opinions:
     """Holds the extender's opinions on the current batch of pods."""

@@ -119,6 +119,7 @@ class Scheduler:
         clock: Clock,
         extender: Extender | None = None,
     ) -> None:
+        self._extender = extender
         self._opinions = Opinions(extender) if extender is not None else None
         self._profile = Profile() if self._opinions is None else self._opinions.extended(Profile())
         self.nodes = NodeTable()
@@ -249,6 +250,17 @@ class Scheduler:
 
     async def run(self) -> None:
         """Place pods until cancelled."""
+        async with asyncio.TaskGroup() as tasks:
+            if self._extender is not None:
+                tasks.create_task(self._follow(self._extender))
+            await self._place_pods()
+
+    async def _follow(self, extender: Extender) -> None:
+        while True:
+            await extender.changed()
+            self._requeue(~ClusterEvent(0))
+
+    async def _place_pods(self) -> None:
         while True:
             if await self.round():
                 await asyncio.sleep(0)

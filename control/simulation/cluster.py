@@ -102,7 +102,9 @@ class SimulatedCluster:
         )
         metrics_cache = MetricsCache(self.clock, resource.pod_labels(self.context))
         metrics_cache.proxies.publish({}, ())  # no Ingress controller runs here
-        self.nodes = SimulatedNodes(self.context, self.client, metrics_cache)
+        for_agents = transport(LocalTransport(self.handlers, identity.member(NAME, relays_agents=True)))
+        agents_client = AsyncClient(for_agents, entropy=self.entropy, actor=NAME, lossless=False)
+        self.nodes = SimulatedNodes(self.context, agents_client, metrics_cache)
         self.controllers = ControllerManager(
             self.client,
             self.clock,

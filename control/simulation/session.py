@@ -196,8 +196,8 @@ class Simulation:
         for number, refused in enumerate(self._refused.values()):
             result.refused.insert(number, refused)
         for policy in self.cluster.policies.present():
-            if policy.admission_failure and may(kinds.find(name=f"{PLURAL}.{GROUP}"), "", policy.name):
-                result.failed_policies.add(name=policy.name, reason=policy.admission_failure)
+            if policy.last_failure and may(kinds.find(name=f"{PLURAL}.{GROUP}"), "", policy.name):
+                result.failed_policies.add(name=policy.name, reason=policy.last_failure)
         return result
 
 

@@ -76,10 +76,10 @@ class Nodes:
     def __init__(self, member: Member, settings: Settings) -> None:
         self._settings = settings
         self._context = context = member.context
-        self._client = member.client
+        self._client = member.agents_client
         self._host = SteeredHost(context)
         self._host.delays_probes = settings.probe_delays
-        self._kubelets = Kubelets(context, member.client, self._host)
+        self._kubelets = Kubelets(context, member.agents_client, self._host)
         self._kubelets.detailed = True
         self._nodes = Cache(member.client, Node)
         self._trash = Cache(member.client, TrashedVolume)

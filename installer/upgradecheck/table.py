@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from installer.upgradecheck import workloads
+from installer.upgradecheck import access, workloads
 from installer.upgradecheck.state import Affected, Cluster
 
 # The kinds that the checks read, each with a field selector.
 KINDS: Final = dict.fromkeys(
     (
         *workloads.KINDS,
+        *access.KINDS,
         "namespaces",
     ),
     "",
@@ -31,5 +32,12 @@ class Check(NamedTuple):
         return self.find.__name__.replace("_", "-")
 
 
-CHECKS: Final[tuple[Check, ...]] = ()
+CHECKS: Final[tuple[Check, ...]] = (
+    Check(
+        access.disabled_policies,
+        "A PythonPolicy that fails refuses the request, and is never turned off. These disabled policies would run again",
+        "save and delete each policy with its command. To keep one, correct the file and use `steer policy apply`",
+        serves="0.9.0",
+    ),
+)
 NAMES: Final = frozenset(check.name for check in CHECKS)

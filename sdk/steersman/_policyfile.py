@@ -11,6 +11,7 @@ from steersman import policyworker
 from steersman.document import Document
 
 DEFAULT_MEMORY_MIB: Final = 256
+OPERATIONS: Final = ("CREATE", "UPDATE", "DELETE")
 
 
 def policy_functions(name: str, source: str, memory: int = DEFAULT_MEMORY_MIB) -> list[Document]:
@@ -29,4 +30,18 @@ def policy_functions(name: str, source: str, memory: int = DEFAULT_MEMORY_MIB) -
             "the file defines no policy: decorate a function with validate, mutate, controller, node_filter or "
             "node_score from steersman.policies"
         )
+    for function in answer["result"]:
+        _check_called(function)
     return answer["result"]
+
+
+def _check_called(function: Document) -> None:
+    """Refuse a validating or mutating function that no request would reach. Raises click.ClickException."""
+    if function["role"] not in ("validate", "mutate"):
+        return
+    name = function["name"]
+    if not function.get("resources"):
+        raise click.ClickException(f'{name} would never be called: name a resource, as in @{function["role"]}("pods")')
+    operations = function.get("operations")
+    if not operations or not set(operations) <= set(OPERATIONS):
+        raise click.ClickException(f"the operations of {name} must be a list with some of {', '.join(OPERATIONS)}")

@@ -88,14 +88,23 @@ def _add(role: str, function: F, resources: Sequence[str] = (), operations: Sequ
     return function
 
 
+def _admission(role: str, resources: Sequence[Any], operations: Sequence[str]) -> Callable[[F], F]:
+    if resources and callable(resources[0]):  # the decorator lacks its arguments, which `steer policy apply` refuses
+        _add(role, resources[0])
+    return lambda function: _add(role, function, resources, operations)
+
+
 def validate(*resources: str, operations: Sequence[str] = WRITES) -> Callable[[F], F]:
-    """Register a validating function. It returns a message to reject the write, or None to allow it."""
-    return lambda function: _add("validate", function, resources, operations)
+    """Register a validating function. It returns a message to reject the write, or None to allow it.
+
+    If it raises an exception, the write is rejected.
+    """
+    return _admission("validate", resources, operations)
 
 
 def mutate(*resources: str, operations: Sequence[str] = WRITES) -> Callable[[F], F]:
     """Register a mutating function. It changes the object in place, or returns a replacement."""
-    return lambda function: _add("mutate", function, resources, operations)
+    return _admission("mutate", resources, operations)
 
 
 def controller(resource: str) -> Callable[[F], F]:

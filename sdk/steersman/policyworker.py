@@ -86,7 +86,10 @@ def _call_function(question: dict[str, Any]) -> Any:
             subject = question["object"]
             answer = _call_admission_function(call, subject, policies.Request(**question["request"]))
             if function.role == "mutate":
-                return answer if isinstance(answer, dict) else subject
+                changed = answer if isinstance(answer, dict) else subject
+                if not isinstance(changed.get("metadata"), dict):
+                    raise TypeError("the changed object has no metadata: return the whole object, or None")
+                return changed
             return None if answer is None else str(answer)
         case "controller":
             return [dict(document) for document in call(question["object"]) or ()]

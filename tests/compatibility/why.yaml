@@ -214,6 +214,7 @@ code pod-network-broken: produced
 code pod-not-scraped: produced
 code pod-security-violation: produced
 code pods-start-in-order: produced
+code policy-failed: produced
 code port-closed: produced
 code port-hangs: produced
 code port-in-use: produced

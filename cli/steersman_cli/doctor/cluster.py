@@ -38,6 +38,8 @@ from steersman_common.checks.certificates import Certificate
 from steersman_common.checks.findings import Finding, Status, error, ok, skipped, warning
 from steersman_common.cluster.relocation import FIND_MEMBERS
 from steersman_common.images.proxies import proxy_for
+from steersman_common.notfound import or_none
+from steersman_common.pythonpolicies import how_to_repair, reported_failure
 
 STATUS_TIMEOUT_S: Final = 3.0  # longer than a leader election
 LIST_TIMEOUT_S: Final = 15.0  # long enough to list thousands of nodes
@@ -114,6 +116,7 @@ async def check(
             _attempt(volumes.CHECK, volumes.check(client)),
             _attempt(replication.CHECK, replication.check(client)),
             _attempt(addons.CHECK, addons.check(client)),
+            _attempt("policies", _failing_policies(client)),
             _attempt("elections", _elections(client, clock)),
             _attempt(receivers.CHECK, receivers.check(client)),
         )
@@ -207,6 +210,15 @@ async def _live_copies(client: AsyncClient) -> list[Finding]:
     for claim in await client.list(PersistentVolumeClaim, "", timeout=LIST_TIMEOUT_S):
         if problem := live_copy_problem(claim.namespace, claim.name, claim.metadata.annotations):
             findings.append(warning("backups", problem.message, problem.fix))
+    return findings
+
+
+async def _failing_policies(client: AsyncClient) -> list[Finding]:
+    findings = []
+    for policy in await or_none(client.list("steersman.io/v1/PythonPolicy", timeout=LIST_TIMEOUT_S)) or ():
+        if failure := reported_failure(policy):
+            name = policy["metadata"]["name"]
+            findings.append(warning("policies", f"PythonPolicy {name}: {failure}", how_to_repair(name)))
     return findings
 
 

@@ -1,96 +1,46 @@
 """Runs the validating and mutating functions of PythonPolicies, before admission webhooks and CEL policies.
 
 Each write checks whether the policies have changed, in the state that it is planned on, as it does for webhooks
-(`control.api.webhooks.admission`). Policies fail open: the write continues, with a warning that names the policy. A
-policy that fails three times in a row is disabled until its source changes. Its Working condition records that, so the
-next leader also knows. A host that cannot sandbox policies refuses new and changed policies.
+(`control.api.webhooks.admission`). A host that cannot sandbox policies refuses new and changed policies.
+
+A function that fails refuses the request, as a webhook with `failurePolicy: Fail` does. That includes a time-out and a
+file that cannot be loaded. The owner must still be able to repair the policy, and nodes must stay up. So policies never
+see writes to policies, and a failure only adds a warning to agents' writes and to members' writes to Nodes and Leases.
 """
 
 from __future__ import annotations
 
 import asyncio
-import logging
-from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Final
 
 from control import registry
 from control.admission import Request, View
 from control.api.context import ApiContext, DynamicAdmission
-from control.api.pythonpolicies.definition import GROUP, PLURAL, PREFIX, WORKING
-from control.api.pythonpolicies.process import PolicyError, PolicyProcess, SandboxError, check_sandbox
+from control.api.pythonpolicies.definition import GROUP, PLURAL, PREFIX
+from control.api.pythonpolicies.loaded import Function, LoadedPythonPolicy
+from control.api.pythonpolicies.process import PolicyError, SandboxError, check_sandbox
 from control.registry import Resource
 from control.store.interface import Watch
 from steersman.document import Document
 from steersman.errors import Cause
+from steersman_common.pythonpolicies import failure_message, reported_failure
 
-log = logging.getLogger("control.policies")
-
-FAILURES_MAX: Final = 3  # consecutive failures after which a policy is disabled
 AT_ONCE: Final = 8  # concurrent calls to different policies
 IMMUTABLE_METADATA: Final = ("name", "namespace", "uid", "resourceVersion")
-Function = Mapping[str, Any]
-
-
-class LoadedPythonPolicy:
-    """One PythonPolicy. `off` is the reason why it was disabled, or "" while it is enabled."""
-
-    def __init__(
-        self,
-        document: Document,
-        threads: ThreadPoolExecutor,
-        on_change: Callable[[LoadedPythonPolicy], None],
-        trusted: bool,
-    ) -> None:
-        metadata, spec = document["metadata"], document["spec"]
-        self.name: str = metadata["name"]
-        self.uid: str = metadata["uid"]
-        self.generation: int = metadata.get("generation", 1)
-        self.functions: list[Function] = spec["functions"]
-        self.off = _disabled_reason(document)
-        self.admission_failure = ""  # the last one, for forecasts
-        self._process = PolicyProcess(
-            self.name, spec["source"], spec.get("timeoutSeconds", 1), spec.get("memoryMiB", 256) << 20, trusted=trusted
-        )
-        self._threads = threads
-        self._on_change = on_change
-        self._failures = 0
-
-    def of_role(self, *roles: str) -> Iterator[Function]:
-        """Return the policy's functions with these roles. A disabled policy has none."""
-        return (function for function in self.functions if not self.off and function["role"] in roles)
-
-    async def ask(self, function: Function, **arguments: Any) -> Any:
-        """Call a function and return its result. Raises PolicyError."""
-        call = {"function": function["name"], **arguments}
-        try:
-            result = await asyncio.get_running_loop().run_in_executor(self._threads, self._process.ask, call)
-        except PolicyError as error:
-            self._failures += 1
-            log.warning("policy %s: %s: %s", self.name, function["name"], error)
-            if self._failures >= FAILURES_MAX and not self.off:
-                self.off = f"{function['name']}: {error}"
-                self._on_change(self)
-            raise
-        self._failures = 0
-        return result
-
-    def close(self) -> None:
-        """Stop the policy's process."""
-        self._threads.submit(self._process.close)
 
 
 class PythonPolicies:
     """A member's PythonPolicies, and the admission that runs after them (`following`).
 
     Attributes:
-        switched_off: is called with each policy that is switched off.
+        reported_failures: the failure in each policy's stored status, by the policy's name.
         changed: set at the next change of the policies; each change has an event of its own.
         trusted: policies may run without a sandbox. Only for a user's own tests, on the user's machine.
     """
 
     def __init__(self, context: ApiContext, following: DynamicAdmission, *, trusted: bool = False) -> None:
-        self.switched_off: Callable[[LoadedPythonPolicy], None] = lambda _: None
+        self.reported_failures: dict[str, str | None] = {}
         self.changed = asyncio.Event()
         self.trusted = trusted
         self._context = context
@@ -116,22 +66,22 @@ class PythonPolicies:
 
     def _load(self, documents: dict[str, Document]) -> None:
         previous, self._policies = self._policies, {}
+        self.reported_failures = {}
         for key, document in sorted(documents.items()):
             loaded, metadata = previous.get(key), document["metadata"]
-            if loaded and (loaded.uid, loaded.generation) == (metadata["uid"], metadata.get("generation", 1)):
-                self._policies[key] = previous.pop(key)
-            else:
-                self._policies[key] = LoadedPythonPolicy(document, self._threads, self._notify, self.trusted)
-        for policy in previous.values():
-            policy.close()
-        self.changed.set()
-        self.changed = asyncio.Event()
-
-    def _notify(self, policy: LoadedPythonPolicy) -> None:
-        self.switched_off(policy)  # look the callback up when it is called
+            if loaded is None or (loaded.uid, loaded.generation) != (metadata["uid"], metadata.get("generation", 1)):
+                loaded = LoadedPythonPolicy(document, self._threads, self._context.clock, trusted=self.trusted)
+            self._policies[key] = loaded
+            self.reported_failures[loaded.name] = reported_failure(document)
+        for key, policy in previous.items():
+            if self._policies.get(key) is not policy:
+                policy.retire()
+        if self._policies != previous:
+            self.changed.set()
+            self.changed = asyncio.Event()
 
     def _functions_for(self, resource: Resource, *roles: str) -> list[tuple[LoadedPythonPolicy, Function]]:
-        if resource.group == GROUP:
+        if _is_policy(resource):
             return []  # otherwise a broken policy could not be repaired
         policies = self.present()
         return [
@@ -154,7 +104,7 @@ class PythonPolicies:
         if request.document is not None and not request.subresource:
             for policy, function in self._functions_for(request.resource, "mutate"):
                 changed = await self._call(policy, function, request)
-                if isinstance(changed, dict) and isinstance(changed.get("metadata"), dict):
+                if changed is not None:
                     metadata = request.document["metadata"]
                     changed["metadata"] |= {name: metadata[name] for name in IMMUTABLE_METADATA if name in metadata}
                     request.document = changed
@@ -190,7 +140,7 @@ class PythonPolicies:
         self._has_sandbox = True
 
     async def _call(self, policy: LoadedPythonPolicy, function: Function, request: Request) -> Any:
-        """Call a function if it handles this operation. If it fails, add a warning and return None."""
+        """Call a function if it handles this operation. Raises ApiError if it fails, unless the request is exempt."""
         if request.operation not in function.get("operations", ()):
             return None
         summary = {
@@ -204,11 +154,13 @@ class PythonPolicies:
         try:
             return await policy.ask(function, object=request.subject, request=summary)
         except PolicyError as error:
-            policy.admission_failure = f"{function['name']} fails on {request.resource.qualified}: {error}"
-            request.warnings.append(
-                f"policy {policy.name!r} was not heeded, because {function['name']} failed: {error}"
-            )
+            message = failure_message(policy.name, function["name"], error)
+        if _is_exempt(request):
+            request.warnings.append(message)
             return None
+        refusal = request.forbidden(message)
+        refusal.causes = (Cause("PythonPolicyFailed", message),)
+        raise refusal
 
     def close(self) -> None:
         """End all processes."""
@@ -221,10 +173,9 @@ def _is_policy(resource: Resource) -> bool:
     return resource.qualified == f"{PLURAL}.{GROUP}"
 
 
-def _disabled_reason(document: Document) -> str:
-    """Return why the status marks this generation of a policy as disabled, or "" if it does not."""
-    for condition in (document.get("status") or {}).get("conditions", ()):
-        is_current = condition.get("observedGeneration") == document["metadata"].get("generation", 1)
-        if condition["type"] == WORKING and condition["status"] == "False" and is_current:
-            return str(condition.get("message") or "the policy is disabled")
-    return ""
+def _is_exempt(request: Request) -> bool:
+    """Return whether a request succeeds although a policy fails on it."""
+    caller = request.caller
+    if caller.node or caller.relays_agents:
+        return True
+    return caller.is_member and (request.concerns("nodes") or request.concerns("leases", "coordination.k8s.io"))

@@ -13,15 +13,14 @@ from typing import Final
 
 from control.api.handlers import Handlers
 from control.api.local import LocalTransport
-from control.api.pythonpolicies.admission import Function, LoadedPythonPolicy, PythonPolicies
-from control.api.pythonpolicies.definition import GROUP, KIND, WORKING
-from control.api.pythonpolicies.process import PolicyError
+from control.api.pythonpolicies import status
+from control.api.pythonpolicies.admission import PythonPolicies
+from control.api.pythonpolicies.loaded import Function, LoadedPythonPolicy
+from control.api.pythonpolicies.process import LoadError, PolicyError
 from control.ca.identity import AUTHENTICATED, Caller
 from steersman import ApiError, AsyncClient
-from steersman._reconciliation.events import EventRecorder
-from steersman.clock import Clock, Entropy, rfc3339
+from steersman.clock import Clock, Entropy
 from steersman.document import Document
-from steersman.types.core import ObjectReference
 from steersman_common.process.cancellation import cancel_all
 
 log = logging.getLogger("control.policies")
@@ -56,7 +55,7 @@ class _Changes:
 
 
 class PolicyControllers:
-    """Runs controller functions, and records disabled policies in their status. `client` is the control plane's."""
+    """Runs controller functions, and reports failures in the policies' status. `client` is the control plane's."""
 
     def __init__(
         self, policies: PythonPolicies, handlers: Handlers, client: AsyncClient, clock: Clock, entropy: Entropy
@@ -64,14 +63,17 @@ class PolicyControllers:
         self._policies = policies
         self._handlers = handlers
         self._client = client.acting_as("policies")
-        self._events = EventRecorder(client, "policies", clock)
         self._clock = clock
         self._entropy = entropy
-        self._reports: set[asyncio.Task[None]] = set()
 
     async def run(self) -> None:
-        """Keep one task running for each controller function, until cancelled."""
-        self._policies.switched_off = self._report
+        """Run until cancelled."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(status.keep_reported(self._policies, self._client, self._clock))
+            await self._run_functions()
+
+    async def _run_functions(self) -> None:
+        """Keep one task running for each controller function."""
         running: dict[tuple[str, str, int, str], asyncio.Task[None]] = {}
         try:
             while True:
@@ -95,7 +97,7 @@ class PolicyControllers:
             await cancel_all(*running.values())
 
     async def _run_function(self, policy: LoadedPythonPolicy, function: Function) -> None:
-        """Reconcile the objects of one function, until its policy is disabled."""
+        """Reconcile the objects of one function, until cancelled."""
         caller = Caller(f"system:policy:{policy.name}", frozenset((AUTHENTICATED,)))
         client = AsyncClient(
             LocalTransport(self._handlers, caller),
@@ -105,7 +107,7 @@ class PolicyControllers:
             lossless=False,
         )
         (kind,) = function["resources"]
-        while not policy.off:
+        while True:
             try:
                 listed = await client.list(kind)
                 for document in listed.items:
@@ -130,6 +132,9 @@ class PolicyControllers:
         """Create or update the objects that should exist alongside an object. Raises ApiError."""
         try:
             dependents = await policy.ask(function, object=document)
+        except LoadError:
+            await asyncio.sleep(RESYNC_S)  # each further call would start a process in vain
+            return
         except PolicyError:
             return
         metadata = document["metadata"]
@@ -145,30 +150,3 @@ class PolicyControllers:
             for result in await client.apply([dependent], namespace=namespace, server_side=True, force=True):
                 if result.error is not None:
                     log.warning("policy %s: %s: %s", policy.name, function["name"], result.error)
-
-    def _report(self, policy: LoadedPythonPolicy) -> None:
-        task = asyncio.ensure_future(self._write_disabled_status(policy))
-        self._reports.add(task)
-        task.add_done_callback(self._reports.discard)
-
-    async def _write_disabled_status(self, policy: LoadedPythonPolicy) -> None:
-        """Record in a policy's status that it is disabled, or else in an event."""
-        condition = {
-            "type": WORKING,
-            "status": "False",
-            "reason": "SwitchedOff",
-            "message": f"the policy failed too often and is disabled until its source changes: {policy.off}"[:1024],
-            "lastTransitionTime": rfc3339(self._clock.now()),
-            "observedGeneration": policy.generation,
-        }
-        try:
-            kind = f"{GROUP}/v1/{KIND}"
-            await self._client.patch(
-                kind, policy.name, {"status": {"conditions": [condition]}}, "", subresource="status"
-            )
-        except ApiError as error:
-            message = f"{condition['message']}. Its status does not say so, because it cannot be written: {error}"
-            log.warning("policy %s: %s", policy.name, message)
-            about = ObjectReference(api_version=f"{GROUP}/v1", kind=KIND, name=policy.name, uid=policy.uid)
-            self._events.record(about, "Warning", "StatusNotWritten", message)
-            await self._events.flush()

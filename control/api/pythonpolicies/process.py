@@ -29,7 +29,11 @@ class PolicyError(Exception):
     """A policy failed, timed out or exited. The message gives the details."""
 
 
-class SandboxError(PolicyError):
+class LoadError(PolicyError):
+    """The policy's file cannot be loaded, so every call fails."""
+
+
+class SandboxError(LoadError):
     """The host cannot sandbox policies, so it runs none."""
 
 
@@ -65,20 +69,22 @@ class PolicyProcess:
 
     def ask(self, request: dict[str, Any]) -> Any:
         """Call a function and return its result. Raises PolicyError."""
-        if not self._lock.acquire(timeout=WALL_CLOCK_FACTOR * self._timeout_s):
-            raise PolicyError("too many requests are waiting for the policy")
-        try:
-            if self._process is None:
+        with self._lock:
+            if self._process is None or self._process.poll() is not None:
                 self.start()
             return self._exchange(request, self._timeout_s)
-        finally:
-            self._lock.release()
 
     def start(self) -> None:
-        """Start the process and load the policy. `ask` does this when needed. Raises PolicyError."""
+        """Start the process and load the policy. `ask` does this when needed. Raises LoadError."""
+        self._kill()
         pipe = subprocess.PIPE  # also for what it prints: it may write to no file, and the member's log may be one
-        self._process = subprocess.Popen(COMMAND, stdin=pipe, stdout=pipe, stderr=pipe, cwd="/", env={}, bufsize=0)
-        self._exchange(self._start, START_S)
+        try:
+            self._process = subprocess.Popen(COMMAND, stdin=pipe, stdout=pipe, stderr=pipe, cwd="/", env={}, bufsize=0)
+            self._exchange(self._start, START_S)
+        except SandboxError:
+            raise
+        except (OSError, PolicyError) as error:
+            raise LoadError(f"the policy cannot be loaded: {error}") from None
 
     def _exchange(self, request: Any, timeout_s: float) -> Any:
         process = self._process

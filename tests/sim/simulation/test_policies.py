@@ -117,35 +117,13 @@ def test_a_controller_makes_what_its_user_may(cluster: SimulatedCluster) -> None
 
 
 @pytest.mark.slow
-def test_a_bad_policy_is_named_and_switched_off(cluster: SimulatedCluster) -> None:
+def test_a_policy_that_times_out_refuses_every_time_and_disturbs_no_other_function(cluster: SimulatedCluster) -> None:
     for number in range(4):
-        metadata = {"name": f"s{number}"}
-        (result,) = cluster.client.apply({"apiVersion": "v1", "kind": "Secret", "metadata": metadata}, check=True)
-        warnings = " ".join(result.warnings)
-        assert (
-            "policy 'bad' was not heeded, because slow failed: the policy did not respond within 1 s" in warnings
-        ) == (number < 3)
-    cluster.settle()
-    (condition,) = cluster.client.get("pythonpolicies", "bad", "")["status"]["conditions"]
-    assert (condition["type"], condition["status"]) == ("Working", "False")
-    assert "slow: the policy did not respond within 1 s" in condition["message"]
-    with pytest.raises(ApiError, match="policy 'good'"):  # which goes on
+        with pytest.raises(ApiError, match=r"policy 'bad' \(slow\) failed: the policy did not respond within 1 s"):
+            cluster.client.create({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": f"s{number}"}})
+    cluster.client.create(configmap("after"))
+    with pytest.raises(ApiError, match="policy 'good'"):
         cluster.client.create(pod("nobodys"))
-
-
-@pytest.mark.slow
-def test_a_disabled_policy_gets_an_event_if_its_status_cannot_be_written(tmp_path: Path) -> None:
-    (tmp_path / "bad.py").write_text(BAD.replace("while True:\n        pass", "raise ValueError"))
-    with simulated_cluster(nodes=0, policies=[tmp_path / "bad.py"]) as cluster:
-        definition = cluster.client.get("customresourcedefinitions", "pythonpolicies.steersman.io", "")
-        del definition["spec"]["versions"][0]["subresources"]
-        cluster.client.update(definition)
-        for number in range(4):
-            cluster.client.apply({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": f"s{number}"}})
-        cluster.settle()
-        (event,) = cluster.client.list("events", "default", fields="reason=StatusNotWritten").items
-        assert event["involvedObject"]["name"] == "bad"
-        assert "is disabled" in event["message"]
 
 
 @pytest.mark.slow

@@ -22,8 +22,8 @@ from steersman_cli.framework.options import dry_run_flag
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import FLOAT_SECONDS, MEBIBYTES
+from steersman_common.pythonpolicies import FAILURE
 
-KIND: Final = "steersman.io/v1/PythonPolicy"
 MAX_OBJECTS_TESTED: Final = 500  # per kind
 SERVER_METADATA: Final = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "selfLink")
 
@@ -79,17 +79,14 @@ def apply(session: Session, file: Path, name: str, timeout: float, memory: int, 
     }
 
     async def work(client: AsyncClient) -> tuple[Counter[str], simulation_pb2.Forecast]:
+        await _check_resource_names(client, document)
         async with simulate(client) as copy:
             await copy.client.apply(document, check=True)
             refused = await count_rejections(copy, document)
             forecast = await copy.foretell()
-            stored = await copy.client.get(KIND, name, "")
         for failure in forecast.failed_policies:
             if failure.name == name:
                 raise click.ClickException(f"the policy was not applied because {failure.reason}")
-        for condition in (stored.get("status") or {}).get("conditions", ()):
-            if condition["type"] == "Working" and condition["status"] == "False":
-                raise click.ClickException(f"{file} was not applied: {condition['message']}")
         if not dry_run:
             await client.apply(document, check=True)
         return refused, forecast
@@ -111,11 +108,30 @@ def apply(session: Session, file: Path, name: str, timeout: float, memory: int, 
             print_line(f"  {line}")
 
 
+async def _check_resource_names(client: AsyncClient, document: Document) -> None:
+    """Refuse a function that would never be called. Raises click.ClickException."""
+    full_names: dict[str, str] = {}
+    for kind in reversed(await client.kinds()):
+        group = kind.api_version.rpartition("/")[0]
+        full_name = f"{kind.plural}.{group}" if group else kind.plural
+        full_names |= dict.fromkeys((full_name, kind.plural, kind.singular, *kind.short_names), full_name)
+    for function in _admission_functions(document):
+        for resource in function.get("resources", ()):
+            if resource not in full_names.values():
+                meant = full_names.get(resource.lower())
+                fix = f"write {meant!r}" if meant else "name a resource of this cluster, such as 'deployments.apps'"
+                raise click.ClickException(f"{function['name']} would never be called for {resource!r}: {fix}")
+
+
+def _admission_functions(document: Document) -> list[Document]:
+    return [function for function in document["spec"]["functions"] if function["role"] in ("validate", "mutate")]
+
+
 async def count_rejections(copy: Simulation, document: Document) -> Counter[str]:
     """Count the existing objects that the policy would reject, by reason. Raises click.ClickException if the policy
     fails.
     """
-    functions = [function for function in document["spec"]["functions"] if function["role"] in ("validate", "mutate")]
+    functions = _admission_functions(document)
     refused: Counter[str] = Counter()
     for resource in sorted({resource for function in functions for resource in function.get("resources", ())}):
         page = await copy.client.list(resource, limit=MAX_OBJECTS_TESTED)
@@ -126,22 +142,22 @@ async def count_rejections(copy: Simulation, document: Document) -> Counter[str]
             )
         for item in page.items:
             try:
-                warnings = await _dry_run_create(copy.client, item)
+                await _dry_run_create(copy.client, item)
             except ApiError as error:
-                if reasons := [cause.message for cause in error.causes if cause.reason == "PythonPolicy"]:
-                    refused.update(reasons)
-                elif "policy '" in error.message:  # members before 0.5.0 give no cause
-                    refused[error.message.partition("policy '")[2].partition(": ")[2]] += 1
-                continue
-            # Members before 0.5.0 report a failure only in this warning, and not in the forecast.
-            skipped = f"policy {document['metadata']['name']!r} was not heeded"
-            if failed := next((text for text in warnings if skipped in text), ""):
-                raise click.ClickException(f"the policy was not applied because it fails on {resource}: {failed}")
+                for cause in error.causes:
+                    if cause.reason == "PythonPolicy":
+                        refused[cause.message] += 1
+                    elif (failure := FAILURE.match(cause.message)) and failure["policy"] == document["metadata"][
+                        "name"
+                    ]:
+                        raise click.ClickException(
+                            f"the policy was not applied because it fails on {resource}: {cause.message}"
+                        ) from None
     return refused
 
 
-async def _dry_run_create(client: AsyncClient, item: dict[str, Any]) -> list[str]:
-    """Create a copy of an object in a dry run, and return the warnings. Raises ApiError."""
+async def _dry_run_create(client: AsyncClient, item: dict[str, Any]) -> None:
+    """Create a copy of an object in a dry run. Raises ApiError."""
     metadata = {key: value for key, value in item["metadata"].items() if key not in (*SERVER_METADATA, "name")}
     metadata["generateName"] = f"{item['metadata']['name'][:50]}-"
     document = {**item, "metadata": metadata}
@@ -149,5 +165,4 @@ async def _dry_run_create(client: AsyncClient, item: dict[str, Any]) -> list[str
     request = client.create_request(document, metadata.get("namespace", ""))
     request.options.dry_run = True
     request.options.field_validation = pb.WriteOptions.IGNORE
-    answer = await client.transport.unary("Objects", "Create", request)
-    return list(answer.warnings)
+    await client.transport.unary("Objects", "Create", request)

@@ -18,7 +18,7 @@ from control.insight.why.explanation import Explanation
 from control.insight.why.fixes import in_namespace
 from control.insight.why.observe.applications import hazards
 from control.insight.why.observe.autoscaling import autoscalers
-from control.insight.why.observe.custom import anything, apiservices, webhooks
+from control.insight.why.observe.custom import anything, apiservices, policies, webhooks
 from control.insight.why.observe.ingress import gateways, ingresses
 from control.insight.why.observe.network import services
 from control.insight.why.observe.nodes import nodes
@@ -90,6 +90,8 @@ def _examine(view: View, resource: Resource, document: Document, health: Health)
         and (outages := list(apiservices.examine(view, document)))
     ):
         yield from (outage.within(health) for outage in outages)
+    elif resource.qualified == policies.RESOURCE:
+        yield from (result.within(health) for result in policies.examine(document))
     else:
         if resource.kind in WEBHOOK_KINDS and not resource.is_custom:
             yield from webhooks.examine(view, document, health)

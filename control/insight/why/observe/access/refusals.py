@@ -20,6 +20,7 @@ from control.insight.why.observe.access import permissions
 from control.insight.why.observe.network import services
 from control.insight.why.observe.objects import missing
 from steersman.document import Document
+from steersman_common import pythonpolicies
 from steersman_common.wellknown import POD_SECURITY_ENFORCE
 
 MAX_MESSAGE_LENGTH: Final = 8192  # characters that are examined
@@ -56,11 +57,12 @@ class Webhook(NamedTuple):
 def explain(view: View, namespace: str, message: str) -> Explanation:
     """Explain an API error message by the first rule that recognizes it.
 
-    Webhooks come before quotas and Pod Security, because a webhook's own text may quote their messages.
+    Policies and webhooks come before quotas and Pod Security, because their own text may quote their messages.
     """
     message = message[:MAX_MESSAGE_LENGTH]
     return (
-        _by_authorization(view, message)
+        failed_policy(message)
+        or _by_authorization(view, message)
         or _by_webhook(view, message)
         or _exceeded_quota(namespace, message)
         or _unspecified_resources(namespace, message)
@@ -73,6 +75,21 @@ def explain(view: View, namespace: str, message: str) -> Explanation:
 def _reason_in(message: str) -> str:
     """Remove a prefix such as `pods "web" is forbidden: `."""
     return message.split(" is forbidden: ", 1)[-1]
+
+
+def failed_policy(message: str) -> Explanation | None:
+    """Explain a message that a function of a PythonPolicy failed."""
+    match = pythonpolicies.FAILURE.search(message)
+    if match is None:
+        return None
+    name = match["policy"]
+    cause = Cause(
+        "policy-failed",
+        "{object} fails on it: {error}",
+        object=Ref("PythonPolicy", "", name),
+        error=message[match.end() :].rstrip("."),
+    )
+    return wrong("", cause, pythonpolicies.how_to_repair(name), Field("spec", "PythonPolicy", name))
 
 
 def _by_authorization(view: View, message: str) -> Explanation | None:
