@@ -252,14 +252,18 @@ def steer(
     """
     if not request_timeout:
         raise click.UsageError("--request-timeout must be a positive duration such as 5, 30s or 2m")
-    if kubeconfig or context:
+    if ctx.info_name == "kubectl" and not config:
+        from steersman_cli.commands.access.overrides import as_kubectl  # noqa: PLC0415 - seldom needed
+
+        config, cluster = as_kubectl(kubeconfig, context, cluster=cluster, user=login), context
+    elif kubeconfig or context:
         if config or cluster:
             raise click.UsageError("--kubeconfig and --context cannot be combined with --config or --cluster")
         config, cluster = kubeconfig or default_kubeconfig(), context
         if login:
-            from steersman_cli.commands.access.overrides import with_user  # noqa: PLC0415 - seldom needed
+            from steersman_cli.commands.access.overrides import with_entries  # noqa: PLC0415 - seldom needed
 
-            config = with_user(config, context, login)
+            config = with_entries(config, context, user=login)
     elif login:
         raise click.UsageError("--user names a user of a kubeconfig, and needs --kubeconfig or --context")
     if warnings_as_errors and ctx.invoked_subcommand in FOREIGN_SYNTAX:

@@ -293,7 +293,8 @@ def _upgrade_all(
 
     if archive == Path("-") or not (archive or rollback):
         raise click.UsageError("--ssh needs the path of an ARCHIVE, or --rollback")
-    with _reported(), Client.connect(session.cluster, path=session.config or config.default_path()) as client:
+    name = config.load(session.config, session.cluster).name
+    with _reported(), Client.connect(name, path=session.config or config.default_path()) as client:
         hosts = steps.hosts_in_order(client, rollback=rollback)
         if not rollback:
             checks.before_upgrade("--ignore-check")

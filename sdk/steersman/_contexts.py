@@ -77,6 +77,12 @@ def is_kubeconfig(document: object) -> bool:
     )
 
 
+def kubectl_files() -> str:
+    """The kubeconfigs that kubectl reads, in the format of $KUBECONFIG."""
+    # Unlike pathlib, os.path does not raise for a container's user whose home is unknown.
+    return os.environ.get("KUBECONFIG") or os.path.expanduser("~/.kube/config")  # noqa: PTH111
+
+
 def current_context(documents: Iterable[Document]) -> str:
     """The first current-context that is set, or ""."""
     return next(filter(None, (document.get("current-context") for document in documents)), "")
@@ -109,6 +115,14 @@ def select(files: Mapping[Path, Document], name: str) -> Context:
             tokens = None
     login = Login(user, tokens, _impersonation(user), cluster.get("tls-server-name") or "", trust, presented_name)
     return Context(name, server, address, context.get("namespace") or "default", ca, certificate, private_key, login)
+
+
+def identity(files: Mapping[Path, Document], name: str) -> tuple[Path | None, Path | None]:
+    """A context's CA, and the client certificate if that says as whom it acts. Raises LoginError."""
+    context = _entry(files, "context", name)
+    cluster = _entry(files, "cluster", context.get("cluster", ""))
+    user = _entry(files, "user", context["user"]) if context.get("user") else {}
+    return _file(cluster, "certificate-authority"), None if _impersonation(user) else _file(user, "client-certificate")
 
 
 def _entry(files: Mapping[Path, Document], kind: str, name: str) -> Document:

@@ -2,13 +2,31 @@
 
 from __future__ import annotations
 
+import base64
 import ipaddress
+import re
 from typing import Final
 
+_VERSION_TAG: Final = 0xA0
 _EXTENSIONS_TAG: Final = 0xA3
 _DNS_TAG: Final = 0x82
 _IP_ADDRESS_TAG: Final = 0x87
 _ALTERNATIVE_NAMES_OID: Final = bytes((0x55, 0x1D, 0x11))  # 2.5.29.17
+
+
+def certificates(pem: bytes) -> list[bytes]:
+    """The certificates in a PEM file. Raises ValueError."""
+    return [base64.b64decode(text) for text in re.findall(rb"-----BEGIN CERTIFICATE-----([^-]*)-", pem)]
+
+
+def subject(der: bytes) -> bytes:
+    """A certificate's subject, still encoded. Raises ValueError."""
+    try:
+        fields = [content for tag, content in elements(elements(elements(der)[0][1])[0][1]) if tag != _VERSION_TAG]
+        _serial, _algorithm, _issuer, _validity, name, *_ = fields
+    except (IndexError, ValueError):
+        raise ValueError("the certificate is corrupt") from None
+    return name
 
 
 def alternative_names(der: bytes) -> list[str]:

@@ -94,17 +94,30 @@ def load(path: Path | None = None, cluster: str = "") -> ClusterConfig:
     `path` may also be a kubeconfig, or several in the format of $KUBECONFIG. `cluster` then names a context.
 
     Raises:
-        ConfigError: there is none, or a field is missing.
+        ConfigError: there is none, or a field is missing. Or neither an argument nor $STEERSMAN_CONFIG chooses a
+            cluster, and $KUBECONFIG selects another Steersman cluster or user than the current one.
     """
-    path = path or default_path()
+    config = _load(path or default_path(), cluster)
+    is_chosen = path or cluster or os.environ.get("STEERSMAN_CONFIG")
+    if not is_chosen and os.environ.get("KUBECONFIG"):
+        from steersman._kubectlchoice import conflict  # noqa: PLC0415 - most commands do without it
+
+        if reason := conflict(config.name, config.ca, config.certificate):
+            raise ConfigError(reason)
+    return config
+
+
+def _load(path: Path, cluster: str) -> ClusterConfig:
     paths = [path] if path.exists() else [Path(part) for part in str(path).split(os.pathsep) if part]
     documents = {each: _parsed(each) for each in paths}
     if kubeconfigs := {each: content for each, content in documents.items() if _contexts.is_kubeconfig(content)}:
         return _of_kubeconfig(kubeconfigs, cluster)
+    if path == Path(_contexts.kubectl_files()) and not any(documents.values()):
+        raise ConfigError(f"the kubeconfig {path} is missing or empty: write it with `steer kubeconfig --merge`")
     document = _checked(path, documents.get(path, {}))
     name = cluster or document.get("current") or ""
     if not name:
-        from steersman._kubeconfighint import kubeconfig_hint  # noqa: PLC0415 - only for this error
+        from steersman._kubectlchoice import kubeconfig_hint  # noqa: PLC0415 - only for this error
 
         raise ConfigError(
             f"{path} has no current cluster: start one with `steer lab up`, or select one with `steer config "
@@ -169,12 +182,11 @@ def _of_kubernetes_settings(cluster: str, own: Path, kubeconfig: Path) -> Cluste
         if not any(os.access(file, os.F_OK) for file in files.split(os.pathsep)):
             raise ConfigError(f"KUBECONFIG is set to {files}, which does not exist")
         return load(Path(files), cluster)
-    host = "" if cluster else os.environ.get("KUBERNETES_SERVICE_HOST", "")
-    if host and os.access(_SERVICE_ACCOUNT / "token", os.F_OK):
-        return _of_service_account(host, os.environ.get("KUBERNETES_SERVICE_PORT") or "443")
+    if not cluster and (account := _of_service_account()):
+        return account
     if os.access(kubeconfig, os.F_OK):
         return load(kubeconfig, cluster)
-    if host:
+    if not cluster and os.environ.get("KUBERNETES_SERVICE_HOST"):
         raise ConfigError(f"this pod has no token in {_SERVICE_ACCOUNT}: set automountServiceAccountToken to true")
     raise ConfigError(
         f"no cluster {f'{cluster!r} ' if cluster else ''}is configured in {own} or {kubeconfig}: set KUBECONFIG, or start "
@@ -187,8 +199,11 @@ def _lists_clusters(path: Path) -> bool:
     return _contexts.is_kubeconfig(document) or bool(_checked(path, document)["clusters"])
 
 
-def _of_service_account(host: str, port: str) -> ClusterConfig:
-    """Build a pod's configuration. The token is read again every minute, and whenever it is refused."""
+def _of_service_account() -> ClusterConfig | None:
+    """Build a pod's configuration, if this is one. The token is read again every minute, and whenever it is refused."""
+    host, port = os.environ.get("KUBERNETES_SERVICE_HOST"), os.environ.get("KUBERNETES_SERVICE_PORT") or "443"
+    if not host or not os.access(_SERVICE_ACCOUNT / "token", os.F_OK):
+        return None
     address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
     token, namespace = _SERVICE_ACCOUNT / "token", _SERVICE_ACCOUNT / "namespace"
     return ClusterConfig(

@@ -13,7 +13,7 @@ import click
 
 from steersman import config as configuration
 from steersman._client.reads import Reads
-from steersman._contexts import Login
+from steersman._contexts import Login, kubectl_files
 from steersman._kinds import find_kind
 from steersman.transport import Transport
 from steersman.v1 import objects_pb2 as pb
@@ -142,7 +142,7 @@ class Target:
 
 def default_kubeconfig() -> Path:
     """The kubeconfig that `--context` refers to. Raises click.UsageError if there is none."""
-    files = os.environ.get("KUBECONFIG") or str(Path.home() / ".kube" / "config")
+    files = kubectl_files()
     if not any(Path(file).is_file() for file in files.split(os.pathsep)):
         raise click.UsageError(f"--context needs a kubeconfig, but {files} does not exist. Did you mean --cluster?")
     return Path(files)

@@ -7,12 +7,15 @@ configuration.
 from __future__ import annotations
 
 from dataclasses import replace
+from pathlib import Path
 
 import click
 
 from steersman import config as configuration
+from steersman_cli.commands.access import kubectlcontexts
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.output import formats_option, headers_option, print_line, print_rows
+from steersman_cli.framework.process import program
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.yamltext import yaml_text
 
@@ -39,7 +42,7 @@ def view(session: Session) -> None:
     Examples:
       steer config view
     """
-    click.echo(yaml_text(configuration.read(session.config or configuration.default_path())), nl=False)
+    click.echo(yaml_text(configuration.read(_path(session))), nl=False)
 
 
 @config.command()
@@ -51,7 +54,7 @@ def current_context(session: Session) -> None:
     Examples:
       steer config current-context
     """
-    click.echo(configuration.load(session.config).name)
+    click.echo(configuration.load(_path(session)).name)
 
 
 @config.command()
@@ -65,14 +68,14 @@ def get_contexts(session: Session, output: str | None, no_headers: bool) -> None
     Examples:
       steer config get-contexts
     """
-    document = configuration.read(session.config or configuration.default_path())
+    document = configuration.read(_path(session))
     if output:
         for name in sorted(document["clusters"]):
             click.echo(name)
         return
     rows = [] if no_headers else [["CURRENT", "NAME", "MEMBERS", "NAMESPACE"]]
     for name in sorted(document["clusters"]):
-        cluster = configuration.load(session.config, name)
+        cluster = configuration.load(_path(session), name)
         mark = "*" if name == document.get("current") else ""
         rows.append([mark, name, ",".join(cluster.members), cluster.namespace])
     print_rows(rows)
@@ -88,9 +91,12 @@ def use_context(session: Session, name: str) -> None:
     Examples:
       steer config use-context production
     """
-    if name not in configuration.read(session.config or configuration.default_path())["clusters"]:
-        raise click.ClickException(f'no context exists with the name: "{name}"')
-    configuration.save(configuration.load(session.config, name), session.config)
+    if program() == "kubectl":
+        kubectlcontexts.use(_path(session), name)
+    elif name in configuration.read(_path(session))["clusters"]:
+        configuration.save(configuration.load(_path(session), name), session.config)
+    else:
+        raise kubectlcontexts.unknown(name)
     print_line(f'Switched to context "{name}".')
 
 
@@ -109,6 +115,15 @@ def set_context(session: Session, name: str | None, current: bool) -> None:
         raise click.UsageError("specify either a context NAME or --current")
     if not session.explicit_namespace:
         raise click.UsageError("specify the new default namespace with --namespace")
-    cluster = configuration.load(session.config, name or "")
-    configuration.save(replace(cluster, namespace=session.namespace), session.config, make_current=False)
-    print_line(f'Context "{cluster.name}" modified.')
+    if program() == "kubectl":
+        name = kubectlcontexts.set_namespace(_path(session), name, session.namespace)
+    else:
+        cluster = configuration.load(_path(session), name or "")
+        configuration.save(replace(cluster, namespace=session.namespace), session.config, make_current=False)
+        name = cluster.name
+    print_line(f'Context "{name}" modified.')
+
+
+def _path(session: Session) -> Path:
+    """The file to use. These commands use no cluster, so they work whatever KUBECONFIG selects."""
+    return session.config or configuration.default_path()

@@ -39,7 +39,7 @@ def kubeconfig(session: Session, merge: bool, path: Path | None, server: str, ou
     """
     if server and not server.startswith("https://"):
         raise click.UsageError(f"--server {server!r} must be a URL such as https://HOST:6443")
-    cluster = configuration.load(session.config, session.cluster)
+    cluster = configuration.load(session.config or configuration.default_path(), session.cluster)
     document = kube.document(cluster, server)
     if session.namespace:
         document["contexts"][0]["context"]["namespace"] = session.namespace

@@ -14,7 +14,7 @@ import yaml
 
 from steersman import config as configuration
 from steersman import kubeconfig
-from steersman._contexts import current_context
+from steersman._contexts import current_context, kubectl_files
 from steersman.document import Document
 from steersman_cli.framework.session import Session
 from steersman_cli.packages.process import private_file
@@ -36,27 +36,40 @@ def override_connection(session: Session, overrides: Overrides, source: str) -> 
     """Change the session's connection until the command ends, and return it. Raises ConfigError that names `source`."""
     try:
         if any(overrides):
-            content = yaml.safe_dump(_overridden(_configured(session, overrides), overrides))
-            session.config = Path(click.get_current_context().with_resource(private_file(content)))
+            session.config = _until_exit(_overridden(_configured(session, overrides), overrides))
             session.cluster = ""
         return configuration.load(session.config, session.cluster)
     except configuration.ConfigError as error:
         raise configuration.ConfigError(f"cannot apply {source}: {error}") from None
 
 
-def with_user(files: Path, context: str, user: str) -> Path:
-    """Return a list of kubeconfigs in which a context has another user, until the command ends. Raises ConfigError."""
+def as_kubectl(file: Path | None, context: str, **entries: str) -> Path:
+    """Return the kubeconfigs that kubectl would use, with the `entries` that its flags name. Raises ConfigError."""
+    files = file or Path(kubectl_files())
+    exists = any(os.access(part, os.F_OK) for part in str(files).split(os.pathsep))
+    if not exists and (account := configuration._of_service_account()):  # noqa: SLF001 - no public name
+        files = _until_exit(kubeconfig.document(account))
+    chosen = {kind: name for kind, name in entries.items() if name}
+    return with_entries(files, context, **chosen) if chosen else files
+
+
+def with_entries(files: Path, context: str, **entries: str) -> Path:
+    """Return a list of kubeconfigs in which a context has another user or cluster. Raises ConfigError."""
     paths = [Path(part) for part in str(files).split(os.pathsep) if part]
     documents = [kubeconfig.read(path) for path in paths]
     name = context or current_context(documents)
     for document in documents:
         for entry in document.get("contexts") or ():
             if entry.get("name") == name:
-                changed = {"name": name, "context": (entry.get("context") or {}) | {"user": user}}
-                content = yaml.safe_dump({"apiVersion": "v1", "kind": "Config", "contexts": [changed]})
-                first = click.get_current_context().with_resource(private_file(content))
+                changed = {"name": name, "context": (entry.get("context") or {}) | entries}
+                first = _until_exit({"apiVersion": "v1", "kind": "Config", "contexts": [changed]})
                 return Path(f"{first}{os.pathsep}{files}")  # the first file that defines a context wins
-    raise configuration.ConfigError(f'cannot apply --user: {files} has no context "{name}"')
+    raise configuration.ConfigError(f'cannot apply --{", --".join(entries)}: {files} has no context "{name}"')
+
+
+def _until_exit(document: Document) -> Path:
+    """Write a private kubeconfig that lasts until the command ends."""
+    return Path(click.get_current_context().with_resource(private_file(yaml.safe_dump(document))))
 
 
 def _overridden(document: Document, overrides: Overrides) -> Document:
@@ -72,10 +85,12 @@ def _overridden(document: Document, overrides: Overrides) -> Document:
 
 def _configured(session: Session, overrides: Overrides) -> Document:
     """Return the session's cluster as a kubeconfig. None is needed if the overrides describe a whole connection."""
+    is_whole = overrides.server and _credentials(overrides)  # then KUBECONFIG leaves nothing to choose
+    path = session.config or (configuration.default_path() if is_whole else None)
     try:
-        return kubeconfig.document(configuration.load(session.config, session.cluster))
+        return kubeconfig.document(configuration.load(path, session.cluster))
     except configuration.ConfigError:
-        if session.config or session.cluster or not (overrides.server and _credentials(overrides)):
+        if session.config not in (None, Path(kubectl_files())) or session.cluster or not is_whole:
             raise
     return {
         "apiVersion": "v1",

@@ -16,7 +16,7 @@ from typing import Final, Protocol
 import click
 
 from steersman import config as configuration
-from steersman._kubeconfighint import kubeconfig_hint
+from steersman._kubectlchoice import kubeconfig_hint
 from steersman.clock import SystemClock
 from steersman_cli.doctor import cluster, registries
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line
@@ -106,7 +106,7 @@ def _load(session: Session, *, required: bool) -> tuple[configuration.ClusterCon
         if not (required or session.cluster or session.config or configuration.read(path).get("current")):
             advice = "check an installed cluster from a control host, or start one with `steer lab up`"
             return None, [skipped("config", f"no cluster is configured in {path}; {advice}{kubeconfig_hint()}")]
-        return configuration.load(path, session.cluster), []
+        return configuration.load(session.config, session.cluster), []
     except configuration.ConfigError as problem:
         return None, [error("config", str(problem), f"correct {path}, or specify another file with --config")]
 

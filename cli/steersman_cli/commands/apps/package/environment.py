@@ -12,6 +12,7 @@ from typing import Final
 
 from steersman import config as configuration
 from steersman import kubeconfig
+from steersman._contexts import kubectl_files
 from steersman_cli.commands.access.overrides import Overrides, override_connection
 from steersman_cli.framework.output import print_warnings
 from steersman_cli.framework.session import Session
@@ -45,7 +46,7 @@ def apply_cluster(session: Session) -> None:
         return
     names = ", ".join(variables)
     if CONTEXT in variables:
-        session.config = session.config or Path(os.environ.get("KUBECONFIG") or Path.home() / ".kube" / "config")
+        session.config = session.config or Path(kubectl_files())
         session.cluster = os.environ[CONTEXT]
     overrides = Overrides(
         server=os.environ.get(SERVER, ""),

@@ -1,0 +1,46 @@
+"""Changes contexts in kubeconfigs, for `config` under the name kubectl. `files` has the format of $KUBECONFIG."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import click
+
+from steersman import kubeconfig
+from steersman._contexts import current_context
+from steersman.document import Document
+
+
+def unknown(name: str) -> click.ClickException:
+    return click.ClickException(f'no context exists with the name: "{name}"')
+
+
+def use(files: Path, name: str) -> None:
+    """Select a context in the first file, whose choice wins."""
+    documents = _existing(files)
+    _definition(documents, name)
+    path, document = next(iter(documents.items()))
+    kubeconfig.write(path, document | {"current-context": name})
+
+
+def set_namespace(files: Path, name: str | None, namespace: str) -> str:
+    """Change the named or the current context where it is defined, and return its name."""
+    documents = _existing(files)
+    name = name or current_context(documents.values())
+    path, entry = _definition(documents, name)
+    entry["context"] = (entry.get("context") or {}) | {"namespace": namespace}
+    kubeconfig.write(path, documents[path])
+    return name
+
+
+def _existing(files: Path) -> dict[Path, Document]:
+    return {path.resolve(): kubeconfig.read(path) for path in map(Path, str(files).split(os.pathsep)) if path.is_file()}
+
+
+def _definition(documents: dict[Path, Document], name: str) -> tuple[Path, Document]:
+    for path, document in documents.items():
+        for entry in document.get("contexts") or ():
+            if entry.get("name") == name:
+                return path, entry
+    raise unknown(name)
