@@ -34,7 +34,7 @@ SYSCTLS: Final[Mapping[str, object]] = {
 }
 MODULES_FILE: Final = Path("/etc/modules-load.d/steersman.conf")
 SYSCTL_FILE: Final = Path("/etc/sysctl.d/90-steersman.conf")
-CHRONY_FILE: Final = Path("/etc/chrony/conf.d/steersman.conf")
+CHRONY_FILE: Final = Path("/etc/chrony/conf.d/steersman.conf")  # of earlier installers
 CLOCK: Final = "steersman-clock"
 HARDWARE_CLOCK: Final = Path("/sys/class/rtc/rtc0/since_epoch")
 MAX_HARDWARE_CLOCK_OFFSET_S: Final = 600  # less than any time zone's
@@ -138,6 +138,8 @@ def install_required(host: Host, *, runs_pods: bool, optional: Sequence[str] = (
 def update(host: Host, *, runs_pods: bool) -> None:
     """Apply the settings that need no options, also during an upgrade. Raises InstallError."""
     _configure_clock_timer(host)
+    if CHRONY_FILE.exists() and services.is_active("chrony"):
+        _configure_chrony(host)
     if runs_pods:
         _configure_network_managers(host)
         _configure_needrestart(host)
@@ -265,8 +267,9 @@ def _configure_chrony(host: Host) -> None:
     unit = "chrony" if CHRONY_FILE.parent.is_dir() else "chronyd"  # Debian's, or Fedora's
     if services.properties(unit)["LoadState"] != "loaded" or services.is_active("systemd-timesyncd"):
         return
-    if CHRONY_FILE.parent.is_dir():
-        host.write(CHRONY_FILE, (FILES / "chrony.conf").read_text(), restart=[unit])
+    host.directory(drop_ins := host.layout.units / f"{unit}.service.d")
+    host.write(drop_ins / "steersman.conf", (FILES / "chrony.conf").read_text(), restart=[unit])
+    host.remove(CHRONY_FILE, restart=[unit])
     try:
         services.start(host, unit)
         if host.needs_restart(unit):

@@ -110,6 +110,10 @@ fi
 rm -f /etc/modules-load.d/steersman.conf /etc/sysctl.d/90-steersman.conf /etc/chrony/conf.d/steersman.conf /etc/needrestart/conf.d/steersman.conf \
   /etc/NetworkManager/conf.d/steersman.conf /etc/systemd/network/00-steersman.network /etc/systemd/networkd.conf.d/steersman.conf
 rm -f /etc/needrestart/restart.d/steersman-node.service
+for dropins in $units/chrony.service.d $units/chronyd.service.d; do
+  rm -f "$dropins/steersman.conf"
+  rmdir "$dropins" 2>/dev/null || true
+done
 [ -e /etc/needrestart/needrestart.conf ] || rmdir /etc/needrestart/conf.d /etc/needrestart/restart.d /etc/needrestart 2>/dev/null || true
 # These directories may be disks of their own, and DATA also holds the labs of this machine.
 [ "$volumes" = keep-volumes ] && volumes= || volumes=$data/volumes
