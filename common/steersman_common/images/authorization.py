@@ -54,6 +54,7 @@ class Authorizer:
         self._credentials = credentials or ANONYMOUS
         self._trusted = {registry}
         self._headers: dict[Origin, str] = {}
+        self._token_services: dict[Origin, dict[str, str]] = {}  # each server's last bearer challenge, without a scope
         self._lock = threading.Lock()
 
     def header(self, server: Origin) -> str:
@@ -70,8 +71,10 @@ class Authorizer:
         with self._lock:
             if self.header(server) != sent:  # another thread has renewed the header in the meantime
                 return True
-            if "bearer" in challenges:
-                self._headers[server] = f"Bearer {self._token(server, challenges['bearer'], scope)}"
+            # Harbor answers an expired token with a Basic challenge.
+            if (bearer := challenges.get("bearer", self._token_services.get(server))) is not None:
+                self._token_services[server] = {name: value for name, value in bearer.items() if name != "scope"}
+                self._headers[server] = f"Bearer {self._token(server, bearer, scope)}"
                 return True
             if "basic" in challenges and server == self._registry and self._credentials.username and not sent:
                 self._headers[server] = _basic(self._credentials)

@@ -98,6 +98,18 @@ def test_a_token_that_expires_during_the_pull_is_renewed(mock):
     assert layer_of(mock.add("1", IMAGE)) == LAYER.data
 
 
+def test_an_expired_token_is_renewed_after_a_basic_challenge_as_from_harbor(mock):
+    def expire(exchange):
+        if exchange.kind == "blobs" and mock.token != "renewed":
+            mock.token = "renewed"
+            exchange.refuse(401, "UNAUTHORIZED", {"WWW-Authenticate": 'Basic realm="harbor"'})
+            return True
+        return False
+
+    mock.scheme, mock.private, mock.habit = "bearer", True, expire
+    assert layer_of(mock.add("1", IMAGE), JO) == LAYER.data
+
+
 def test_a_token_that_is_compressed_unasked_is_read(mock):
     body = gzip.compress(json.dumps({"token": mock.token}).encode())
     mock.scheme = "bearer"
