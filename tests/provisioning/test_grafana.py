@@ -15,6 +15,7 @@ from tests.provisioning.plays import PLAY_S, Site
 pytestmark = [pytest.mark.suite("ansible"), pytest.mark.timeout(3 * PLAY_S)]
 HOSTS = (1, 1)
 REPOSITORY = "http://127.0.0.1:8099"
+KEY = "/etc/apt/keyrings/steersman-grafana.asc"
 FROM_GRAFANA = "--start-at-task=Check whether a Grafana package is available"  # skips the cluster, which is installed
 # The server answers /api/health with the password that it was given, and creates its database as Grafana does.
 PACKAGE = {
@@ -57,7 +58,8 @@ def repository(directory: Path) -> bytes:
 def test_grafana_is_missing_without_its_repository_and_installed_with_it(site: Site, tmp_path: Path) -> None:
     host = site.topology.controls[0]
     site.preload_release()
-    without = site.must_play("site.yml", monitoring_grafana_repository=REPOSITORY)
+    without = site.play("site.yml", monitoring_grafana_repository=REPOSITORY)
+    assert without.code != 0
     assert "but Grafana is missing" in without.one_line
     assert f"{REPOSITORY} could not be used" in without.one_line
     assert "grafana" not in site.on(host, "ls /etc/apt/sources.list.d")
@@ -78,6 +80,11 @@ def test_grafana_is_missing_without_its_repository_and_installed_with_it(site: S
     assert "cluster.json" in site.on(host, "ls /etc/grafana/dashboards/steersman")
 
     assert set(site.must_play("site.yml", monitoring_grafana_repository=REPOSITORY).changed.values()) == {0}
+
+    site.on(host, f"echo expired >{KEY}")
+    site.must_play("site.yml", FROM_GRAFANA, monitoring_grafana_repository=REPOSITORY)
+    assert site.on(host, f"cat {KEY}") == site.on(host, "cat /srv/apt/gpg-full.key")
+    assert "status=0" in site.on(host, "systemctl show chrony -p ExecStartPost")  # lets it step the clock
 
     site.on(host, "rm -r /var/lib/grafana/api/datasources")
     broken = site.play("site.yml", FROM_GRAFANA, monitoring_grafana_repository=REPOSITORY)

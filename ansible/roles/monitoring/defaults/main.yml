@@ -7,7 +7,7 @@ monitoring_heartbeat_url: ""
 monitoring_clients: []
 # Set to true to replace Prometheus' client certificate. It is always replaced in its last three months.
 monitoring_new_certificate: false
-# The apt repository from which Grafana is installed if the host's own sources lack it. "" adds no repository.
+# The apt repository from which Grafana is installed if the host's own sources lack it. With "", the host may stay without it.
 monitoring_grafana_repository: https://apt.grafana.com
 # On the workstation: the generated password of Grafana's administrator.
 monitoring_password_file: "{{ steersman_secrets }}/monitoring/grafana-password"

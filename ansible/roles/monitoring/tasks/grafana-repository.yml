@@ -1,15 +1,8 @@
-# Distributions do not package Grafana. If Grafana's repository is unusable, it is removed again and the play continues.
+# Distributions do not package Grafana. If Grafana's repository is unusable, it is removed again, so that apt works.
 - name: Try Grafana's package repository
   block:
-    - name: Create the directory for package keys
-      ansible.builtin.file: { path: /etc/apt/keyrings, state: directory, mode: "0755" }
-      changed_when: false
-
     - name: Download the repository's key
-      ansible.builtin.get_url:
-        url: "{{ monitoring_grafana_repository }}/gpg-full.key"
-        dest: /etc/apt/keyrings/steersman-grafana.asc
-        mode: "0644"
+      ansible.builtin.script: grafana-key.sh {{ monitoring_grafana_repository | quote }}
 
     - name: Add the repository to the package sources
       ansible.builtin.copy:
@@ -28,7 +21,7 @@
   rescue:
     - name: Note why the repository cannot be used
       ansible.builtin.set_fact:
-        monitoring_repository_problem: "{{ ansible_failed_result.stderr | default(ansible_failed_result.msg, true) }}"
+        monitoring_repository_problem: "{{ ansible_failed_result.stdout | default('') ~ ansible_failed_result.stderr | default(ansible_failed_result.msg, true) }}"
 
     - name: Remove the repository again
       ansible.builtin.file: { path: "{{ item }}", state: absent }

@@ -138,6 +138,9 @@
   failed_when: false
   check_mode: false
 
+- name: Renew Grafana's key
+  ansible.builtin.import_tasks: grafana-key.yml
+
 - name: Add Grafana's package repository
   ansible.builtin.include_tasks: grafana-repository.yml
   when: monitoring_grafana.rc != 0 and monitoring_grafana_repository | length > 0 and not ansible_check_mode
@@ -145,15 +148,6 @@
 - name: Set up Grafana
   ansible.builtin.include_tasks: grafana.yml
   when: monitoring_grafana.rc == 0 or monitoring_repository_added | default(false)
-
-- name: Report that Grafana is not available
-  ansible.builtin.debug:
-    msg: >-
-      Prometheus runs on {{ inventory_hostname }}, but Grafana is missing: the host's package sources do not have it
-      {%- if monitoring_repository_problem is defined %}, and {{ monitoring_grafana_repository }} could not be used
-      ({{ monitoring_repository_problem }}){% endif %}. Set monitoring_grafana_repository to a repository that the host can
-      reach and run this again, or run `steer monitoring install`.
-  when: monitoring_grafana.rc != 0 and not monitoring_repository_added | default(false)
 
 - name: Wait for the standby, and check the autoscaler's connection
   ansible.builtin.command: "{{ monitoring_step }} verify {{ steersman_secrets | quote }}/config.yaml"
@@ -167,3 +161,11 @@
   ansible.builtin.debug:
     msg: "{{ monitoring_verified.stdout }}"
   when: monitoring_verified is not skipped
+
+- name: Report that Grafana is not available
+  ansible.builtin.fail:
+    msg: >-
+      Prometheus runs on {{ inventory_hostname }}, but Grafana is missing: the host's package sources do not have it, and
+      {{ monitoring_grafana_repository }} could not be used ({{ monitoring_repository_problem }}). Set
+      monitoring_grafana_repository to a repository that the host can reach, or to "" to do without Grafana, and run this again.
+  when: monitoring_repository_problem is defined
