@@ -9,6 +9,9 @@
     folder: "{{ backup | default(steersman_secrets ~ '/backups/' ~ now(utc=true, fmt='%Y%m%dT%H%M%SZ')) }}"
   roles: [steersman]
   tasks:
+    - name: Check the variables
+      ansible.builtin.import_role: { name: steersman, tasks_from: check }
+
     - name: Choose the backup directory
       ansible.builtin.set_fact:
         backup_folder: "{{ folder }}"

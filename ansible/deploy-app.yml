@@ -9,6 +9,9 @@
     steer: "{{ steersman_steer }} --namespace {{ app_namespace | default('default') | quote }}"
   roles: [steersman]
   tasks:
+    - name: Check the variables
+      ansible.builtin.import_role: { name: steersman, tasks_from: check }
+
     - name: Validate the variable app
       ansible.builtin.assert:
         that: (app | default('/nowhere')) is exists

@@ -6,9 +6,12 @@
 #     -e gone=true                    the host is dead and cannot be reached: only the cluster forgets it
 #   To keep the data of its volumes, first run `steer drain HOST --ignore-daemonsets` and `steer volume move --from HOST`.
 
-- name: Check that the inventory has the hosts
+- name: Check the inventory
   hosts: "{{ query('steersman_required_hosts', 'localhost', host if host | default('') in groups['all'] else 'control:nodes') }}"
   gather_facts: false
+  tasks:
+    - name: Check the variables
+      ansible.builtin.import_role: { name: steersman, tasks_from: check }
 
 # An agent that is stopped or whose Node is deleted cannot answer, as when this playbook is repeated.
 - name: Search the host for volumes

@@ -1,8 +1,11 @@
 # Join the inventory's new nodes to an existing cluster. For a single node, add --limit node-4. To add members of the
 # control plane, use site.yml.
-- name: Check that the inventory has the hosts
+- name: Check the inventory
   hosts: "{{ query('steersman_required_hosts', 'nodes') }}"
   gather_facts: false
+  tasks:
+    - name: Check the variables
+      ansible.builtin.import_role: { name: steersman, tasks_from: check }
 
 - name: Prepare the hosts
   hosts: nodes

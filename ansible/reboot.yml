@@ -7,9 +7,12 @@
 #     -e drain_timeout_s=600          how long an eviction, and then its replacement, may take
 #     -e reboot_timeout_s=900         how long a host, and then its member, node and pods, may take to return
 # The decisions are in cli/steersman_cli/commands/admin/reboots.
-- name: Check that the inventory has the hosts
+- name: Check the inventory
   hosts: "{{ query('steersman_required_hosts', 'control:nodes:monitoring:storage') }}"
   gather_facts: false
+  tasks:
+    - name: Check the variables
+      ansible.builtin.import_role: { name: steersman, tasks_from: check }
 
 - name: Plan the reboots
   hosts: control:nodes:monitoring:storage
@@ -63,6 +66,10 @@
       ansible.builtin.add_host: { name: "{{ item }}", groups: reboot_order }
       loop: "{{ (reboot_plan.stdout | from_json).hosts }}"
       changed_when: false
+
+    - name: Renew Grafana's key, without which apt would fail
+      ansible.builtin.import_role: { name: monitoring, tasks_from: grafana-key }
+      when: update_packages | default(true) | bool
 
     - name: Download the updates, so that no pod waits for that
       ansible.builtin.script: files/update-packages.sh download

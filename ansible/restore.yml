@@ -1,9 +1,12 @@
 # Restore the control plane from a backup, on all members in the inventory. Nodes keep running, and their pods converge to
 # the restored state. Each member's previous data is kept as control.before-TIME.
 #   ansible-playbook restore.yml -e backup=FOLDER
-- name: Check that the inventory has the hosts
+- name: Check the inventory
   hosts: "{{ query('steersman_required_hosts', 'localhost', 'control') }}"
   gather_facts: false
+  tasks:
+    - name: Check the variables
+      ansible.builtin.import_role: { name: steersman, tasks_from: check }
 
 - name: Check the backup
   hosts: localhost

@@ -5,9 +5,12 @@
 #   ansible-playbook rotate-certs.yml                     members, nodes, the administrator and Prometheus
 #   ansible-playbook rotate-certs.yml --limit node-2,localhost
 #   ansible-playbook rotate-certs.yml -e revoke_old=false   keep the old certificates of the administrator and Prometheus valid
-- name: Check that the inventory has the hosts
+- name: Check the inventory
   hosts: "{{ query('steersman_required_hosts', 'localhost:control:nodes:monitoring') }}"
   gather_facts: false
+  tasks:
+    - name: Check the variables
+      ansible.builtin.import_role: { name: steersman, tasks_from: check }
 
 - name: Rotate the administrator's certificate
   hosts: localhost

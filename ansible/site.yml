@@ -1,8 +1,11 @@
 # Install a cluster on the inventory's hosts. It is safe to run again: new hosts join, and changed settings or releases are
 # rolled out one host at a time. Hosts that are up to date are not changed.
-- name: Check that the inventory has the hosts
+- name: Check the inventory
   hosts: "{{ query('steersman_required_hosts', 'control:nodes:monitoring:storage') }}"
   gather_facts: false
+  tasks:
+    - name: Check the variables
+      ansible.builtin.import_role: { name: steersman, tasks_from: check }
 
 - name: Prepare every host
   hosts: control:nodes:monitoring:storage

@@ -1,9 +1,12 @@
 # Bring the cluster to another release (scripts/build-release): first the members of the control plane, then the nodes, one at
 # a time. The next one's turn comes when all are well again; the first that is not stops the upgrade. Containers go on: agents
 # adopt them.
-- name: Check that the inventory has the hosts
+- name: Check the inventory
   hosts: "{{ query('steersman_required_hosts', 'control:nodes:monitoring:storage') }}"
   gather_facts: false
+  tasks:
+    - name: Check the variables
+      ansible.builtin.import_role: { name: steersman, tasks_from: check }
 
 - name: Check that the cluster can tolerate a member's restart
   hosts: localhost

@@ -1,6 +1,6 @@
 """Stops a playbook whose inventory is broken, or lacks the hosts that it needs. Ansible would warn, and exit with 0.
 
-A playbook that needs hosts starts with a play without tasks:
+A playbook that needs hosts starts with a play that has
 
     hosts: "{{ query('steersman_required_hosts', 'localhost', 'control:nodes') }}"
 

@@ -80,9 +80,70 @@ def test_an_ipv6_address_needs_an_ipv6_cluster(derived: dict[str, Any]) -> None:
     assert "set steersman_ip_family to ipv6" in derived["problems"]
 
 
-def test_disable_takes_lists_and_refuses_other_components(derived: dict[str, Any]) -> None:
+def test_disable_takes_lists(derived: dict[str, Any]) -> None:
     assert derived["disabled"] == ["traefik", "servicelb", "coredns"]
-    assert "only traefik and servicelb have a switch" in derived["problems"]
+
+
+def first_play(directory: Path, playbook: str, variables: str) -> subprocess.CompletedProcess[str]:
+    """Run the checks that a playbook starts with."""
+    host = "[control]\ncontrol-1 steersman_address=192.0.2.1\n[nodes]\ncontrol-1\n"
+    (directory / "inventory.ini").write_text(f"{host}[all:vars]\n{variables}")
+    play = yaml.safe_load((ANSIBLE / playbook).read_text())[0]
+    (directory / "play.yml").write_text(yaml.safe_dump([play | {"tasks": play["tasks"][:1], "connection": "local"}]))
+    (directory / "lookup_plugins").symlink_to(ANSIBLE / "lookup_plugins")
+    return subprocess.run(
+        [
+            "ansible-playbook",
+            "-i",
+            directory / "inventory.ini",
+            directory / "play.yml",
+            "-e",
+            "ansible_connection=local",
+        ],
+        cwd=ANSIBLE,
+        env={**os.environ, "HOME": str(directory), "LC_ALL": "C.UTF-8"},
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "playbook", sorted(path.name for path in ANSIBLE.glob("*.yml") if "inventory" not in path.name)
+)
+def test_every_playbook_first_names_unknown_variables_and_invalid_values(tmp_path: Path, playbook: str) -> None:
+    mistakes = {
+        "steersman_open_firewall=true # yes": "steersman_open_firewall is 'true # yes': use true or false",
+        "steersman_cluster=shop # ours": "steersman_cluster is 'shop # ours'",
+        "steersman_profil=hardened": "did you mean steersman_profile?",
+        "STEERSMAN_IP_FAMILY=dual": "did you mean steersman_ip_family?",
+        "steersman_disable=coredns": "use a list of traefik and servicelb",
+        "steersman_tls_sans=api.example.com": "steersman_tls_sans is 'api.example.com': use a list",
+        "steersman_rest_port=64430000": "use a port number",
+    }
+    done = first_play(tmp_path, playbook, "\n".join(mistakes))
+    output = " ".join(done.stdout.replace("''", "'").split())
+    assert done.returncode == 2, done.stdout + done.stderr
+    assert [message for message in mistakes.values() if message not in output] == []
+
+
+@pytest.mark.slow
+def test_valid_values_pass(tmp_path: Path) -> None:
+    variables = """
+        steersman_open_firewall=no
+        steersman_cluster={{ team }}-1
+        team=shop
+        steersman_disable=traefik,servicelb
+        steersman_tls_sans=["*.example.com", "2001:db8::1"]
+        steersman_cluster_cidr=10.1.0.0/16, fd00::/48
+        steersman_load_balancer_addresses=192.0.2.200-192.0.2.220, 192.0.2.8/30
+        steersman_registry_mirrors={"docker.io": "http://192.0.2.2:5000"}
+        steersman_rest_port=443
+    """
+    done = first_play(tmp_path, "site.yml", variables)
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 @pytest.mark.slow

@@ -1,7 +1,7 @@
 galaxy_info:
   role_name: steersman
   author: Steersman
-  description: Default settings for all roles and playbooks; has no tasks
+  description: Default settings for all roles and playbooks; changes nothing
   license: Apache-2.0
   min_ansible_version: "2.14"
   platforms:
