@@ -73,10 +73,6 @@ def cluster_settings(view: View) -> dict[str, str]:
     return mapping(view.find("Namespace", "", "kube-system"), "metadata.annotations")
 
 
-def is_enabled(view: View) -> bool:
-    return foreign.is_enabled(cluster_settings(view))
-
-
 def ingress_rule(view: View) -> Rule:
     return Rule.of(class_controllers(view.objects("IngressClass", "")), cluster_settings(view))
 
@@ -98,12 +94,12 @@ def findings(document: Manifest, view: View) -> list[foreign.Finding]:
         return []
     if document["kind"] != "Ingress":
         installed = _installed(document, view)
-    elif ingress_rule(view)._replace(k3s=True).serves(msgspec.convert(document, Ingress)):
+    elif ingress_rule(view).serves(msgspec.convert(document, Ingress)):
         installed = set()
     else:
         return []
     kind, name = CLASSES.get(document["kind"], ("StorageClass", LOCAL_PATH_CLASS))
-    problems = foreign.problems(document, installed, enabled=is_enabled(view))
+    problems = foreign.problems(document, installed)
     about_class = [finding for finding in problems if finding.key == name]
     with suppress(ApiError):  # the CRD of GatewayClass can be deleted
         if about_class and view.find(kind, "", name) is None:

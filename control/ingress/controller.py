@@ -10,7 +10,6 @@ their current configuration until then.
 from __future__ import annotations
 
 import asyncio
-import dataclasses
 import logging
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
@@ -57,7 +56,6 @@ from steersman.types import ConfigMap, ObjectMeta, Service
 from steersman.types.ingress import Ingress, IngressClass
 from steersman.types.networking import PodPeer
 from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts, Route
-from steersman_common import foreign
 from steersman_common.components import switches
 from steersman_common.components.ingressclass import ACTOR, Rule
 from steersman_common.foreign.values import ENABLE_LB, disabled_nodes
@@ -209,7 +207,6 @@ class IngressController:
         addresses, previous_ledger = self._addresses(), self._ledger
         settings = globalsettings.parse(self._config_map_data(SETTINGS_KEY) or {}, self._config_map_data)
         rule = self._class_rule()
-        settings = dataclasses.replace(settings, k3s=rule.k3s)
         translated = self._translations.update(filter(rule.serves, self._ingresses.list()), settings)
         gateways = self._translate_gateways(addresses, translated)
         # Decide which namespace gets each contested host, path and certificate.
@@ -232,9 +229,8 @@ class IngressController:
             [ingress for _, ingress in translated], gateways, ownership, settings.default_certificate, awaited
         )
         backends = traefik.Backends(self._lookup)
-        if settings.k3s:
-            tables = {name: list(map(backends.rule, table_rules)) for name, table_rules in tables.items()}
-            ports = tuple(map(backends.port, ports))
+        tables = {name: list(map(backends.rule, table_rules)) for name, table_rules in tables.items()}
+        ports = tuple(map(backends.port, ports))
         reach = Reach(self._network(), None if previous_ledger is None else previous_ledger.legacy_backends)
         tables = {name: [reach.rule(rule) for rule in table_rules] for name, table_rules in tables.items()}
         ports = reach.ports(ports, claims)
@@ -288,8 +284,7 @@ class IngressController:
     def _excluded_nodes(self) -> set[str]:
         """Return the nodes that must not serve Ingresses. On k3s, ServiceLB's label also limits Traefik."""
         labels = {node.name: node.metadata.labels for node in self._feeds.nodes.list()}
-        is_k3s_compatible = foreign.is_enabled(self._cluster_settings())
-        disabled = disabled_nodes(labels) if is_k3s_compatible and not self._has_pool else set()
+        disabled = set() if self._has_pool else disabled_nodes(labels)
         return disabled | {name for name in labels if EXCLUDED in labels[name]}
 
     def _eligible_nodes(self) -> list[NodeDocument]:

@@ -51,11 +51,9 @@ def read(ingress: Ingress, settings: Settings, cluster: GlobalSettings) -> tuple
     manifest = {
         "kind": ingress.KIND,
         "metadata": {"annotations": annotations, "labels": ingress.metadata.labels},
-        "spec": {"ingressClassName": class_of(ingress) if cluster.k3s else "steersman"},
+        "spec": {"ingressClassName": class_of(ingress)},
     }
-    findings = tuple(foreign.problems(manifest, enabled=cluster.k3s))
-    if not cluster.k3s:
-        return Router(findings=findings), settings
+    findings = tuple(foreign.problems(manifest))
     options, (http, https, _) = traefik_options(annotations), entry_points(annotations)
     if any(finding.effect == foreign.CLOSED for finding in findings):
         settings = dataclasses.replace(settings, route=_closed(settings.route))

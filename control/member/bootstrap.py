@@ -36,7 +36,6 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.version import VERSION
-from steersman_common import foreign
 from steersman_common.cluster.identity import CREATED_BY_VERSION
 from steersman_common.cluster.settings import API_OVER_IPV6, RETIRED_SWITCHES, WRITTEN_DEFAULTS
 from steersman_common.components import switches
@@ -193,9 +192,8 @@ async def ensure(
     for component in disabled:
         if switches.read(component, settings).choice != switches.DISABLED:
             log.warning("ignoring --disable=%s: %s", component, switches.ONLY_NEW_CLUSTERS)
-    if foreign.is_enabled(settings):
-        for object_name, error in (await _create_missing(client, [local_path_class()])).items():
-            log.warning("cannot create %s: %s", object_name, error)
+    for object_name, error in (await _create_missing(client, [local_path_class()])).items():
+        log.warning("cannot create %s: %s", object_name, error)
     await _publish_service_cidrs(client)
     await roles.ensure(client)
     await upkeep.ensure(client)

@@ -46,16 +46,13 @@ def plan_network(plan: Plan) -> None:
         if not controller_here(plan, ingress):
             _replace_class(plan, ingress)
     installed = foreign.installed([*plan.target.objects, *plan.objects.values()])
-    enabled = foreign.is_enabled(annotations_of(plan.target.find("Namespace", "kube-system")))
     for document in [document for document in plan.objects.values() if not is_history(document)]:
-        for finding in foreign.problems(document, installed, enabled=enabled):
+        for finding in foreign.problems(document, installed):
             plan.note(
                 Level.PROBLEM if finding.effect in (foreign.BROKEN, foreign.CLOSED) else Level.WARNING,
                 document,
                 finding.message,
             )
-        if not enabled and any(finding.effect == foreign.CLOSED for finding in foreign.problems(document, installed)):
-            plan.drop(Level.PROBLEM, document, "is left out, because this cluster would ignore its access restrictions")
     _check_global_middlewares(plan)
     if not plan.namespaces:
         return

@@ -97,7 +97,7 @@ def _of_ingresses(state: State, settings: Mapping[str, str]) -> Iterator[str]:
         if before.serves(ingress) and not after.serves(ingress):
             yield f"{name} would no longer be served by the built-in proxies{lost_protections(state, document)}"
         elif after.serves(ingress) and not before.serves(ingress):
-            findings = foreign.review({**document, "kind": "Ingress"}, enabled=after.k3s)
+            findings = foreign.review({**document, "kind": "Ingress"})
             if any(finding.effect == foreign.CLOSED for finding in findings):
                 yield f"{name} would get status 503 from the built-in proxies, which cannot enforce its restrictions"
             else:

@@ -11,7 +11,6 @@ from typing import Any, Final, NamedTuple
 
 from steersman.document import Document
 from steersman.types.ingress import Ingress
-from steersman_common import foreign
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.components import switches
 from steersman_common.components.switches import Switch
@@ -50,18 +49,15 @@ class Rule(NamedTuple):
 
     Attributes:
         controllers: the controller of each IngressClass, by class name.
-        k3s: whether the cluster has the default `k3s-compatibility`. The class traefik has no IngressClass, because
-            Traefik's chart could not be installed over it.
     """
 
     controllers: Mapping[str, str]
-    k3s: bool = False
     switch: Switch = Switch()
 
     @classmethod
     def of(cls, controllers: Mapping[str, str], settings: Mapping[str, str]) -> Rule:
         """`settings` are the annotations of kube-system."""
-        return cls(controllers, foreign.is_enabled(settings), switches.read(switches.INGRESS, settings))
+        return cls(controllers, switches.read(switches.INGRESS, settings))
 
     def serves(self, ingress: Ingress) -> bool:
         return self.names_our_class(ingress) or (self._is_adopted(ingress) and self.switch.allows(ingress.uid))
@@ -80,6 +76,6 @@ class Rule(NamedTuple):
             return all(controller == BUILT_IN_CONTROLLER for controller in self.controllers.values())
         if name in self.controllers:
             return False
-        if name == TRAEFIK_CLASS:
-            return self.k3s and TRAEFIK_CONTROLLER not in self.controllers.values()
+        if name == TRAEFIK_CLASS:  # it has no IngressClass, because Traefik's chart could not be installed over one
+            return TRAEFIK_CONTROLLER not in self.controllers.values()
         return name in ADOPTED

@@ -10,7 +10,7 @@ Admission warnings, the Ingress controller, `steer why`, `steer ingress check` a
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator
 from functools import lru_cache
 from typing import Final
 
@@ -19,19 +19,12 @@ from steersman_common.foreign.fields import Manifest, text
 from steersman_common.foreign.findings import BROKEN, CLOSED, DIFFERENT, IGNORED, TRAEFIK, WORKS, Finding
 from steersman_common.foreign.values import TRAEFIK_CONTROLLER
 
-ENABLED: Final = "steersman.io/k3s-compatibility"  # an annotation of the namespace kube-system: "true"
-DEFAULT_NAME: Final = "k3s-compatibility"  # in `steer cluster defaults`
 PHRASES: Final = {
     WORKS: "works",
     DIFFERENT: "works differently than in {project}",
     IGNORED: "is meant for {project}, and has no effect",
     CLOSED: "is not supported and may restrict access, so requests are rejected",
 }
-
-
-def is_enabled(system_annotations: Mapping[str, str]) -> bool:
-    """Whether a cluster acts on these settings. An older cluster only warns until it adopts the default."""
-    return system_annotations.get(ENABLED) == "true"
 
 
 def installed(objects: Iterable[Manifest]) -> set[str]:
@@ -45,23 +38,19 @@ def installed(objects: Iterable[Manifest]) -> set[str]:
     return projects
 
 
-def review(manifest: Manifest, installed: Collection[str] = (), *, enabled: bool = True) -> list[Finding]:
+def review(manifest: Manifest, installed: Collection[str] = ()) -> list[Finding]:
     """Return a finding for each foreign setting of a manifest, except for those of the `installed` projects."""
     distinct = dict.fromkeys(_findings(manifest))
     if not distinct:  # as for nearly every write
         return []
     findings = [finding for finding in distinct if finding.project not in installed]
     faulty = {finding.key for finding in findings if finding.effect != WORKS}
-    return [
-        _without_default(finding) if finding.needs_default and not enabled else finding
-        for finding in findings
-        if finding.effect != WORKS or finding.key not in faulty
-    ]
+    return [finding for finding in findings if finding.effect != WORKS or finding.key not in faulty]
 
 
-def problems(manifest: Manifest, installed: Collection[str] = (), *, enabled: bool = True) -> list[Finding]:
+def problems(manifest: Manifest, installed: Collection[str] = ()) -> list[Finding]:
     """Return the findings of `review` that need a warning, the most severe first."""
-    findings = review(manifest, installed, enabled=enabled)
+    findings = review(manifest, installed)
     return [
         finding for effect in (CLOSED, BROKEN, IGNORED, DIFFERENT) for finding in findings if finding.effect == effect
     ]
@@ -114,7 +103,7 @@ def _keys(kind: str, metadata: Manifest) -> Iterator[Finding]:
                 if re.fullmatch(row.values, str(value).strip(), re.DOTALL):
                     if row.effect is not None:
                         problem = f"{noun} {key} {PHRASES[row.effect].format(project=project)}"
-                        yield Finding(project, row.effect, key, problem, row.remedy, row.effect != IGNORED)
+                        yield Finding(project, row.effect, key, problem, row.remedy)
                     break
 
 
@@ -129,28 +118,14 @@ def _rows(place: str, key: str) -> tuple[tuple[str, table.Key], ...]:
     )
 
 
-def _without_default(finding: Finding) -> Finding:
-    """Rewrite a finding for a cluster that has not adopted the default `k3s-compatibility`."""
-    remedy = f"run `steer cluster defaults --adopt {DEFAULT_NAME}`"
-    if finding.effect == CLOSED:
-        problem = f"{finding.key} has no effect, so requests are served without its access restrictions"
-        return finding._replace(effect=BROKEN, problem=problem, remedy=f"{finding.remedy}. To reject them, {remedy}")
-    subject = finding.key if "/" in finding.key else f"the class {finding.key}"
-    problem = f"{subject} has no effect in a cluster without the default {DEFAULT_NAME}"
-    return finding._replace(effect=IGNORED if "/" in finding.key else BROKEN, problem=problem, remedy=remedy)
-
-
 __all__ = [
     "BROKEN",
     "CLOSED",
-    "DEFAULT_NAME",
     "DIFFERENT",
-    "ENABLED",
     "IGNORED",
     "WORKS",
     "Finding",
     "installed",
-    "is_enabled",
     "problems",
     "review",
     "review_kind",

@@ -89,7 +89,7 @@ def _ingress(ingress: Manifest) -> Iterator[Finding]:
     annotations = mapping(ingress, "metadata.annotations")
     class_name = text(ingress, "spec.ingressClassName") or annotations.get(CLASS_ANNOTATION)
     if class_name == values.TRAEFIK_CLASS:
-        yield Finding(TRAEFIK, WORKS, class_name, "the class traefik works", needs_default=True)
+        yield Finding(TRAEFIK, WORKS, class_name, "the class traefik works")
         for key in annotations:
             if key.startswith(NGINX):
                 problem = f"annotation {key} is read here, although Traefik ignores it"
@@ -99,7 +99,7 @@ def _ingress(ingress: Manifest) -> Iterator[Finding]:
     if not ports.http and not ports.https:
         reason = f"the unknown entry point {ports.unknown[0][:100]!r}" if ports.unknown else "TLS on port 80"
         problem = f"annotation {key} asks for {reason}, so requests are rejected"
-        yield Finding(TRAEFIK, CLOSED, key, problem, remedy, needs_default=True)
+        yield Finding(TRAEFIK, CLOSED, key, problem, remedy)
     elif ports.unknown:
         problem = f"annotation {key} names the unknown entry point {ports.unknown[0][:100]!r}"
         yield Finding(TRAEFIK, IGNORED, key, problem, remedy)
@@ -129,10 +129,10 @@ def _requested_address(service: Manifest) -> Iterator[Finding]:
         yield Finding(METALLB, IGNORED, key, f"spec.loadBalancerIP overrides annotation {key}", "remove one of them")
     elif not canonical(addresses[0]):
         problem = f"annotation {key} has no IP address"
-        yield Finding(METALLB, BROKEN, key, problem, "write an address such as 192.0.2.10", needs_default=True)
+        yield Finding(METALLB, BROKEN, key, problem, "write an address such as 192.0.2.10")
     elif len(addresses) > 1:
         problem = f"only {addresses[0]} of annotation {key} is used"
-        yield Finding(METALLB, IGNORED, key, problem, "remove the others", needs_default=True)
+        yield Finding(METALLB, IGNORED, key, problem, "remove the others")
 
 
 def _network_policy(policy: Manifest) -> Iterator[Finding]:
@@ -205,7 +205,7 @@ def _mentions(texts: Iterable[Any]) -> Iterator[Finding]:
 
 def _claim(claim: Manifest) -> Iterator[Finding]:
     if text(claim, "spec.storageClassName") == LOCAL_PATH_CLASS:
-        yield Finding(LOCAL_PATH, WORKS, LOCAL_PATH_CLASS, "the StorageClass local-path works", needs_default=True)
+        yield Finding(LOCAL_PATH, WORKS, LOCAL_PATH_CLASS, "the StorageClass local-path works")
 
 
 def _storage_class(storage_class: Manifest) -> Iterator[Finding]:

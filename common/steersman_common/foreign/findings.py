@@ -19,7 +19,6 @@ class Finding(NamedTuple):
 
     Attributes:
         key: the annotation, label, class or kind, as the manifest spells it.
-        needs_default: the outcome applies only to clusters with the default `k3s-compatibility`.
     """
 
     project: str
@@ -27,7 +26,6 @@ class Finding(NamedTuple):
     key: str
     problem: str
     remedy: str = ""
-    needs_default: bool = False
 
     @property
     def message(self) -> str:

@@ -66,7 +66,6 @@ class View:
         changed: keys of the Services that changed since the last reconcile. Only these get events about problems.
         outdated: keys of the Services whose address this controller assigned, and that the pool no longer contains.
         on_nodes: whether Services are served at the nodes' addresses if there is no pool.
-        sharing: whether MetalLB's sharing keys apply.
         external: the Services with `externalIPs`.
         taken: keys of the Services that a node still announces, although another controller has taken them.
         released: keys of the Services that have an address from this controller, although they are switched off.
@@ -77,7 +76,6 @@ class View:
     changed: frozenset[str] = frozenset()
     outdated: frozenset[str] = frozenset()
     on_nodes: bool = False
-    sharing: bool = False
     external: tuple[Service, ...] = ()
     conflicts: Conflicts = field(default_factory=Conflicts)
     taken: frozenset[str] = frozenset()
@@ -200,7 +198,7 @@ def _assign(service: Service, view: View, allocations: Allocations, plan: Plan) 
         if not kept or request not in ("", *kept):
             try:
                 request = request or _regained(service, view, pool, allocations)
-                shared = _shared(service, pool, allocations, plan) if view.sharing and not request else ""
+                shared = "" if request else _shared(service, pool, allocations, plan)
                 kept = [shared or _choose(service, request, pool, allocations)]
                 allocations.add(kept[0], service)
             except NoAddressError as error:
@@ -411,7 +409,6 @@ class LoadBalancerController(Controller[str, View]):
             changed,
             outdated,
             is_on_nodes(self._namespaces),
-            self._metallb.enabled,
             external,
             conflicts,
             taken,

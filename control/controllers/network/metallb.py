@@ -10,7 +10,6 @@ from msgspec.structs import replace
 from control.controllers.framework.controller import ControllerContext
 from control.views.kinds import ValidatingWebhookConfiguration
 from steersman.types import KubeObject, Namespace, Service
-from steersman_common import foreign
 from steersman_common.components import services, switches
 from steersman_common.foreign import values
 
@@ -18,7 +17,7 @@ CLASS: Final = "metallb.io/metallb"  # never stored: any class but ours makes th
 
 
 class Requests:
-    """Watches whether the cluster acts on MetalLB's annotations, and whether MetalLB itself is installed."""
+    """Watches the switch servicelb, and whether MetalLB itself is installed."""
 
     def __init__(self, context: ControllerContext) -> None:
         self._namespaces = context.cache(Namespace)
@@ -34,11 +33,6 @@ class Requests:
 
         self._namespaces.subscribe(changed)
         self._webhooks.subscribe(changed)
-
-    @property
-    def enabled(self) -> bool:
-        system = self._namespaces.get("", "kube-system")
-        return system is not None and foreign.is_enabled(system.metadata.annotations)
 
     @property
     def switch(self) -> switches.Switch:
@@ -58,7 +52,7 @@ class Requests:
         annotations, spec = service.metadata.annotations, service.spec
         if services.is_switched_off(service, self.switch):
             return left_to_others(service)
-        if not any(key.startswith(values.METALLB_PREFIXES) for key in annotations) or not self.enabled:
+        if not any(key.startswith(values.METALLB_PREFIXES) for key in annotations):
             return service
         if self._webhooks.get("", values.METALLB_WEBHOOK) is not None:
             spec = replace(spec, load_balancer_class=spec.load_balancer_class or CLASS)

@@ -98,7 +98,6 @@ class View:
         enabled: the cluster has nodes but no pool, and its administrator allows the nodes' addresses.
         serving: for each Service with externalTrafficPolicy Local, the nodes with endpoints.
         taken: the ports that Services have on the nodes by other means.
-        k3s: whether ServiceLB's labels apply.
         prefers_public: whether a status with public addresses leaves out the private ones.
     """
 
@@ -107,7 +106,6 @@ class View:
     enabled: bool = True
     serving: Mapping[str, frozenset[str]] = field(default_factory=dict)
     taken: Mapping[str, PortUse] = field(default_factory=dict)
-    k3s: bool = False
     prefers_public: bool = False
     conflicts: Conflicts = field(default_factory=Conflicts)
 
@@ -211,7 +209,7 @@ def _candidates(service: Service, view: View) -> list[Host]:
         for host in view.hosts
         if (host_addresses := host.addresses_for(service)) and requested in ("", *host_addresses)
     ]
-    hosts = [host for host in hosts if _pool_of(service, view) in ("", host.pool)]
+    hosts = [host for host in hosts if service.metadata.labels.get(LB_POOL, "") in ("", host.pool)]
     if view.prefers_public:  # before readiness, so that an outage does not put private addresses into DNS
         with_pods = [host for host in hosts if host.name in view.serving.get(service.key, ())] or hosts
         public = [_without_private(host) for host in with_pods]
@@ -230,19 +228,15 @@ def _without_private(host: Host) -> Host:
     return host._replace(address=first, second_address=second)
 
 
-def _pool_of(service: Service, view: View) -> str:
-    return service.metadata.labels.get(LB_POOL, "") if view.k3s else ""
-
-
 def _no_node_message(service: Service, view: View) -> str:
     addresses = [address for host in view.hosts for address in host.addresses_for(service)]
     if view.hosts and not addresses:
         return f"no node has an {families_of(service)[0].name} address"
     if service.spec.load_balancer_ip not in ("", *addresses):
         return f"{metallb.describe_request(service)} is not the address of a node, and the cluster has no address pool"
-    if pool := _pool_of(service, view):
+    if pool := service.metadata.labels.get(LB_POOL, ""):
         return f"no eligible node has the label {LB_POOL}={pool}"
-    return f"the cluster has no node without the label {EXCLUDED}" + (f" that {ENABLE_LB} allows" if view.k3s else "")
+    return f"the cluster has no node without the label {EXCLUDED} that {ENABLE_LB} allows"
 
 
 def _serve(service: Service, view: View, owners: Mapping[str, str], now: dt.datetime, plan: Plan) -> None:
@@ -411,14 +405,11 @@ class NodeBalancerController(Controller[str, View]):
             if service.spec.external_traffic_policy == "Local"
         }
         taken = taken_ports(self._services.by_index("node_ports", key), nodes)
-        k3s = self._metallb.enabled
-        disabled = disabled_nodes({node.name: node.metadata.labels for node in nodes}) if k3s else ()
+        disabled = disabled_nodes({node.name: node.metadata.labels for node in nodes})
         hosts = tuple(host for host in filter(None, map(_host, nodes)) if host.name not in disabled)
         prefers_public = is_on(self._namespaces.get("", "kube-system"), externaladdresses.ENABLED)
         conflicts = self._conflicts.observe(services)
-        return View(
-            services, hosts, serving=serving, taken=taken, k3s=k3s, prefers_public=prefers_public, conflicts=conflicts
-        )
+        return View(services, hosts, serving=serving, taken=taken, prefers_public=prefers_public, conflicts=conflicts)
 
     def _resolve(self, service: Service) -> Service:
         if service.key == PROXY_SERVICE:

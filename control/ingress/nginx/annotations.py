@@ -99,7 +99,6 @@ CORS_HEADERS: Final = (
 )
 CORS_MAX_AGE_S: Final = 1_728_000
 CORS_ORIGIN: Final = re.compile(r"[a-z]+://(\*\.)?[-.A-Za-z0-9]+(:[0-9]+)?|\*|null")
-UNCONFIGURED: Final = (DEFAULT_SETTINGS, GlobalSettings(k3s=False))
 BURST: Final = 5  # the burst size, as a multiple of the rate limit
 IDLE_S: Final = 300.0  # the default idle timeout. nginx's default is 60 s, which also closes idle WebSockets
 SIZE_SHIFTS: Final = {"": 0, "k": 10, "m": 20, "g": 30}
@@ -162,7 +161,7 @@ def settings_of(ingress: Ingress, cluster: GlobalSettings = DEFAULT_SETTINGS) ->
     """Return an Ingress's settings, from its annotations and the cluster's global settings."""
     name = f"ingress/{ingress.key}"
     annotations = ingress.metadata.annotations
-    if cluster in UNCONFIGURED and not any(key.startswith(PREFIX) for key in annotations):
+    if cluster == DEFAULT_SETTINGS and not any(key.startswith(PREFIX) for key in annotations):
         return Settings(Route(name=name, idle_timeout=IDLE_S, merge_slashes=True))
     reader = Annotations(annotations, cluster.defaults)
     constants = {"namespace": ingress.namespace, "ingress_name": ingress.name}

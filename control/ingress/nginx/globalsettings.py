@@ -59,7 +59,6 @@ class GlobalSettings:
         hsts: whether to send Strict-Transport-Security. None: for Ingresses of the class nginx.
         blocked: CIDRs that are denied on every route.
         refused: whether a setting that restricts access is invalid, so that requests must be rejected.
-        k3s: whether Traefik's settings apply. It comes from the namespace kube-system, not from the ConfigMap.
     """
 
     defaults: Mapping[str, str] = field(default_factory=dict)
@@ -76,7 +75,6 @@ class GlobalSettings:
     default_certificate: str = ""
     refused: bool = False
     problems: tuple[str, ...] = ()
-    k3s: bool = True
 
     def hsts_for(self, ingress: Ingress) -> str:
         """Return the HSTS header's value, or "".

@@ -23,7 +23,6 @@ API_VERSIONS: Final = {
     "StorageClass": "storage.k8s.io/v1",
     "ValidatingWebhookConfiguration": "admissionregistration.k8s.io/v1",
 }
-NEW_CLUSTER: Final = {"metadata": {"annotations": {foreign.ENABLED: "true"}}}
 
 
 def of_settings(document: Document, cluster: Cluster) -> Health:
@@ -37,26 +36,19 @@ def findings(document: Document, cluster: Cluster) -> list[foreign.Finding]:
     return foreignsettings.findings(document, _admission_view(cluster))
 
 
-def is_enabled(cluster: Cluster) -> bool:
-    """Whether the cluster has the default `k3s-compatibility`."""
-    return foreignsettings.is_enabled(_admission_view(cluster))
-
-
 def settings(cluster: Cluster) -> dict[str, str]:
     """Return the annotations of kube-system."""
     return foreignsettings.cluster_settings(_admission_view(cluster))
 
 
 def is_assumed(cluster: Cluster) -> bool:
-    """Whether the reader may not see the namespace kube-system, so that a new cluster's defaults are assumed."""
+    """Whether the reader may not see the namespace kube-system, so that it is assumed to record no add-on."""
     objects = cluster.objects
     return objects.get(Namespace, "", "kube-system") is None and not objects.is_missing(Namespace, "", "kube-system")
 
 
 def _admission_view(cluster: Cluster) -> admission.View:
     def find(kind: str, namespace: str, name: str) -> Document | None:
-        if kind == "Namespace" and is_assumed(cluster):
-            return NEW_CLUSTER
         return cluster.objects.get(f"{API_VERSIONS[kind]}/{kind}", namespace, name)
 
     def objects(kind: str, namespace: str) -> Sequence[Document]:

@@ -142,7 +142,7 @@ def _backends(ingress: Ingress) -> list[IngressServiceBackend]:
 
 def _of_access(service: Service, port_name: str, cluster: Cluster) -> Health:
     """Judge whether the built-in proxies may send requests to a Service."""
-    if (finding := traefik.restriction(service)) and foreignsettings.is_enabled(cluster):
+    if finding := traefik.restriction(service):
         return wrong(Reason.UNSUPPORTED, f"Service {service.name}'s {finding.problem}", Ref.of(service))
     port = port_of(service, port_name)
     if port is not None and (blocking := policies.blocking_proxies(service, port, cluster)):

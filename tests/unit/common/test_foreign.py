@@ -36,7 +36,6 @@ T = "traefik.ingress.kubernetes.io/"
 def test_annotations(kind, annotations, effects):
     manifest = {"kind": kind, "metadata": {"annotations": annotations}, "spec": {"type": "LoadBalancer"}}
     assert [finding.effect for finding in review(manifest)] == effects
-    assert not {WORKS, CLOSED} & {finding.effect for finding in review(manifest, enabled=False)}
 
 
 @pytest.mark.parametrize(

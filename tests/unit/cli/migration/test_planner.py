@@ -21,7 +21,6 @@ from steersman_cli.migration import migrator, planner, reader, rehearsal, stoppi
 from steersman_cli.migration.inventory import Inventory, title
 from steersman_cli.migration.plan import COMPLETED, DATA_NODE, EXCLUDED, MIGRATED_FROM, Level, Options, Plan
 from steersman_cli.migration.source import MigrationError
-from steersman_common import foreign
 from steersman_common.volumes import failover, local, standardclass
 from steersman_common.volumes.builder import Settings
 from steersman_common.volumes.local import FINGERPRINT
@@ -72,9 +71,7 @@ def operator(namespace: str, group: str) -> list[Document]:
 
 READY = {"conditions": [{"type": "Ready", "status": "True"}]}
 NODES = [make(f"Node/{name}", metadata={"labels": {"disk": name}}, status=READY) for name in "ab"]
-TARGET = Inventory(
-    [make("Namespace/kube-system", metadata={"uid": "new", "annotations": {foreign.ENABLED: "true"}}), *NODES]
-)
+TARGET = Inventory([make("Namespace/kube-system", metadata={"uid": "new"}), *NODES])
 NFS = {"server": "nas", "path": "/media"}
 INGRESS = make("shop/Ingress/web", spec={"ingressClassName": "traefik"})
 MIDDLEWARE = {

@@ -15,7 +15,6 @@ from control.admission.chain import CREATE, Request, View
 from control.member.bootstrap import ingress_class
 from control.registry import REGISTRY
 from steersman.types.ingress import Ingress
-from steersman_common import foreign
 from steersman_common.components import detection, evidence, ingressclass, switches
 from tests.support import addons
 
@@ -40,7 +39,7 @@ ADDRESS_FIELDS = {"f:status": {"f:loadBalancer": {"f:ingress": {}}}}
 
 class World:
     def __init__(self) -> None:
-        self.settings = {foreign.ENABLED: "true", switches.DETECT: "true"}
+        self.settings = {switches.DETECT: "true"}
         self.parts: dict[str, dict] = {}
         self.ingresses: dict[str, dict] = {}
         self.created = 0

@@ -10,7 +10,6 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from control.admission import Config, admit
 from control.ca.identity import MEMBER_PREFIX, MEMBERS, Caller, member
 from steersman.errors import ApiError, Cause
-from steersman_common import foreign
 from steersman_common.network import tracing
 from steersman_common.volumes.local import PROVISIONED_BY, PROVISIONER
 from steersman_common.volumes.trash import PERIOD
@@ -174,17 +173,14 @@ def test_a_setting_for_another_project_is_a_warning_unless_that_project_runs():
     assert verdict(service, by=member("a")).warnings == verdict(None, old=service).warnings == []
 
 
-def test_the_class_traefik_works_only_with_the_default_for_k3s():
+def test_an_ingress_of_the_class_traefik_is_checked_unless_the_real_traefik_has_it():
     ingress = annotated(
         "Ingress", "nginx.ingress.kubernetes.io/server-snippet", "x", spec={"ingressClassName": "traefik"}
     )
-    (warning,) = verdict(ingress, cluster()).warnings
-    assert warning.startswith("the class traefik has no effect in a cluster without the default k3s-compatibility")
     own = document("IngressClass", "traefik", spec={"controller": "traefik.io/ingress-controller"})
     assert verdict(ingress, cluster(own)).warnings == []
-    adopted = cluster(annotated("Namespace", foreign.ENABLED, "true", "kube-system"))
-    assert "server-snippet is not allowed" in verdict(ingress, adopted).refusal
-    assert verdict(None, adopted, old=ingress).refusal == ""
+    assert "server-snippet is not allowed" in verdict(ingress, cluster()).refusal
+    assert verdict(None, cluster(), old=ingress).refusal == ""
 
 
 def test_an_ingress_that_is_too_large_is_refused_unless_it_was_so_before():

@@ -12,7 +12,6 @@ from control.ca.certificates import CertificateAuthority
 from control.controllers.framework.statusconflicts import UNDONE_MAX
 from control.ingress import ledger, proxyservice
 from steersman.errors import ApiError
-from steersman_common import foreign
 from steersman_common.components import switches
 from steersman_common.foreign.values import ENABLE_LB
 from steersman_common.network import externaladdresses
@@ -200,12 +199,10 @@ async def test_a_deleted_shared_service_is_recreated(cluster: IngressCluster) ->
     await cluster.wait_for_shared_service()
 
 
-async def test_the_servicelb_label_selects_nodes_only_if_foreign_names_are_enabled(cluster: IngressCluster) -> None:
+async def test_the_servicelb_label_selects_nodes(cluster: IngressCluster) -> None:
     await cluster.add_node("node-2", "192.0.2.2")
     await cluster.client.patch("nodes", "node-2", {"metadata": {"labels": {ENABLE_LB: "true"}}})
     await cluster.create_ingress("a", "a.example")
-    await cluster.wait_for_addresses("a", NODE_ADDRESS, "192.0.2.2")
-    await cluster.client.patch("namespaces", "kube-system", {"metadata": {"annotations": {foreign.ENABLED: "true"}}})
     await cluster.wait_for_addresses("a", "192.0.2.2")
 
 

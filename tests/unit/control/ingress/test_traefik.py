@@ -7,12 +7,10 @@ import yaml
 
 from control.admission import View, foreignsettings
 from control.ingress import ingresses
-from control.ingress.nginx.globalsettings import GlobalSettings
 from control.ingress.traefik import Backends
 from steersman.types import Service
 from steersman.types.ingress import Ingress
 from steersman_common.components.ingressclass import Rule
-from steersman_common.foreign import ENABLED
 from steersman_common.foreign.values import TRAEFIK_CONTROLLER, TRAEFIK_PREFIX
 from tests.unit.control.ingress.asking import Proxies, rule, service_of
 from tests.unit.control.insight.why.world import Scene
@@ -67,19 +65,8 @@ def test_a_guarded_path_is_not_served_by_a_broader_ingress(guarded):
     assert outcomes(*sites) == ["web", "web"]
 
 
-def test_an_older_cluster_keeps_serving_and_warns():
-    document = site(class_name="steersman", middlewares="auth@file", tls="true")
-    (route,) = ingresses.translate(Ingress.from_dict(document), GlobalSettings(k3s=False)).routes
-    assert (service_of(route.rule.route), len(route.tables)) == ("web", 2)
-    world = Scene()
-    world.put(document)
-    assert "served without its access restrictions" in world.why("Ingress", "web").answer
-
-
 def test_why_names_the_service_that_closes_an_ingress():
     world, annotations = Scene(), {f"{TRAEFIK_PREFIX}service.middlewares": "a@file"}
-    system = {"name": "kube-system", "annotations": {ENABLED: "true"}}
-    world.put({"apiVersion": "v1", "kind": "Namespace", "metadata": system})
     metadata, spec = {"name": "web", "annotations": annotations}, {"ports": [{"port": 80}]}
     world.put({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec})
     world.put(site())
@@ -88,8 +75,8 @@ def test_why_names_the_service_that_closes_an_ingress():
 
 def test_the_real_traefik_keeps_its_ingresses():
     ingress = Ingress.from_dict(site())
-    assert Rule({}, k3s=True).serves(ingress)
-    assert not Rule({"other": TRAEFIK_CONTROLLER}, k3s=True).serves(ingress)
+    assert Rule({}).serves(ingress)
+    assert not Rule({"other": TRAEFIK_CONTROLLER}).serves(ingress)
     real = {"metadata": {"name": "traefik"}, "spec": {"controller": TRAEFIK_CONTROLLER}}
     view = View(objects=lambda _kind, _namespace: [real])
     assert not foreignsettings.findings(site(middlewares="a"), view)

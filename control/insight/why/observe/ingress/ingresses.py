@@ -69,7 +69,7 @@ def examine(view: View, obj: Ingress) -> Iterator[Explanation]:
                 problem.behind(state, Finding(text=f"{host or '*'}{path} routes to Service {service['name']}"))
             )
         if service and is_builtin and (target := view.get(Service, namespace, service["name"])) is not None:
-            faults += foreignsettings.closed_backend(view, target)
+            faults += foreignsettings.closed_backend(target)
             faults += connections.blocks_proxies(view, target, port_name)
     faults += _basic_auth(view, obj) if is_builtin else ()
     yield from faults

@@ -21,7 +21,7 @@ STATES: Final = {
     foreign.IGNORED: (Grade.NOTE, "has an unsupported setting"),
     foreign.DIFFERENT: (Grade.PAST, "may behave differently than on k3s"),
 }
-ASSUMPTION: Final = "you may not read kube-system, so this assumes a cluster with {default} and without {project}"
+ASSUMPTION: Final = "you may not read kube-system, so this assumes a cluster without {project}"
 
 
 def examine(view: View, document: dict[str, Any]) -> Iterator[Explanation]:
@@ -29,7 +29,7 @@ def examine(view: View, document: dict[str, Any]) -> Iterator[Explanation]:
         grade, state = STATES[finding.effect]
         notes: tuple[Finding, ...] = ()
         if foreignsettings.is_assumed(cluster_of(view)):
-            notes = (Finding(text=ASSUMPTION.format(default=foreign.DEFAULT_NAME, project=finding.project)),)
+            notes = (Finding(text=ASSUMPTION.format(project=finding.project)),)
             state = "may not work as written"
         yield Explanation(
             grade=grade,
@@ -40,8 +40,8 @@ def examine(view: View, document: dict[str, Any]) -> Iterator[Explanation]:
         )
 
 
-def closed_backend(view: View, service: Service) -> Iterator[Explanation]:
+def closed_backend(service: Service) -> Iterator[Explanation]:
     """Explain an Ingress that returns 503 because its Service has an unsupported access restriction."""
-    if (finding := traefik.restriction(service)) and foreignsettings.is_enabled(cluster_of(view)):
+    if finding := traefik.restriction(service):
         cause = Cause("unsupported-setting", "{object}'s {problem}", object=Ref.of(service), problem=finding.problem)
         yield wrong("answers 503", cause, finding.remedy)

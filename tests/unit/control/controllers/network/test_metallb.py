@@ -10,18 +10,17 @@ from control.controllers.network.loadbalancer import View, reconcile
 from control.controllers.network.metallb import Requests
 from steersman._reconciliation.intents import Patch
 from steersman.types import Namespace
-from steersman_common import foreign
 from steersman_common.foreign.values import LB_POOL, METALLB_PREFIXES, METALLB_WEBHOOK
 from tests.unit.control.controllers.network.balancers import NOW, POOL, A, B, patched, served, service, settled
 
 
-def assigned(*services, enabled="true", webhook=None):
+def assigned(*services, webhook=None):
     """The last digit of each Service's new address."""
-    system = Namespace.from_dict({"metadata": {"annotations": {foreign.ENABLED: enabled}}})
+    system = Namespace()
     context = Mock()
     context.cache().get = lambda _namespace, name: {"kube-system": system, METALLB_WEBHOOK: webhook}[name]
     requests = Requests(context)
-    intents = reconcile(View(tuple(map(requests.resolve, services)), POOL, sharing=requests.enabled), NOW).intents
+    intents = reconcile(View(tuple(map(requests.resolve, services)), POOL), NOW).intents
     patches = (intent for intent in intents if isinstance(intent, Patch))
     return {patch.name: int(patch.patch["status"]["loadBalancer"]["ingress"][0]["ip"][-1]) for patch in patches}
 
@@ -30,7 +29,6 @@ def assigned(*services, enabled="true", webhook=None):
 def test_a_fixed_address(prefix):
     services = service("a"), service("b", annotations={f"{prefix}loadBalancerIPs": "192.0.2.1"})
     assert assigned(*services) == {"a": 2, "b": 1}
-    assert assigned(*services, enabled="") == {"a": 1, "b": 2}
     assert assigned(*services, webhook=object()) == {"a": 1}
 
 
@@ -43,4 +41,4 @@ def test_services_with_one_sharing_key_share_an_address_unless_their_ports_confl
 @pytest.mark.parametrize(("pool", "addresses"), [("lan", [B.address]), ("other", [])])
 def test_only_the_nodes_of_its_pool_serve_a_service(pool, addresses):
     web = patched(service("web"), metadata={"labels": {LB_POOL: pool}})
-    assert list(served(*settled(web, hosts=(A, B._replace(pool="lan")), k3s=True))) == addresses
+    assert list(served(*settled(web, hosts=(A, B._replace(pool="lan"))))) == addresses
