@@ -30,9 +30,8 @@ def admit(request: Request, view: View) -> ApiError | None:
 
 
 def _is_switched_off(view: View) -> bool:
-    settings = cluster_settings(view)
-    switch = switches.read(switches.INGRESS, settings)
-    if switch.choice or switch.detection is not None or settings.get(switches.DETECT) != "true":
+    switch = switches.read(switches.INGRESS, cluster_settings(view))
+    if switch.choice or switch.detection is not None:
         return not switch.takes_new_objects
     # One `apply` can create Traefik and an Ingress faster than the leader records Traefik.
     return switches.INGRESS in evidence.find([*view.objects("IngressClass", ""), *view.objects("ClusterRole", "")])

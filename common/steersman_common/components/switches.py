@@ -6,9 +6,6 @@ A component is named as in k3s's `--disable`. It always serves the objects that 
     the owner has disabled it     it serves none
     an add-on was detected        it serves those that it served then. This lasts after the add-on's removal.
     otherwise                     it serves them
-
-Without the default `detect-add-ons`, Steersman yields only to an IngressClass and for Services with a MetalLB
-annotation, and only while the add-on is installed.
 """
 
 from __future__ import annotations
@@ -25,7 +22,6 @@ COMPONENTS: Final = (INGRESS, BALANCER)
 ENABLED, DISABLED = "enabled", "disabled"
 CHOICES: Final = {INGRESS: "steersman.io/component-traefik", BALANCER: "steersman.io/component-servicelb"}
 DETECTIONS: Final = {INGRESS: "steersman.io/detected-traefik", BALANCER: "steersman.io/detected-servicelb"}
-DETECT: Final = "steersman.io/detect-add-ons"  # "true" in clusters with the default of that name
 SINCE: Final = "0.8.0"  # older members ignore all these annotations
 ONLY_NEW_CLUSTERS: Final = "the flag applies only to a new cluster. Use `steer cluster components` for an existing one"
 UID_LENGTH: Final = 8  # characters. With whole UIDs, the annotations would be full at 6,000 objects.

@@ -21,7 +21,6 @@ from steersman.types import KubeObject, Namespace
 from steersman_common.components import detection, evidence, switches
 from steersman_common.components.evidence import Evidence
 from steersman_common.components.switches import BALANCER, INGRESS
-from steersman_common.newdefaults import is_on
 from steersman_common.notfound import ignoring, or_none
 from steersman_common.wellknown import APP_NAME_LABEL
 
@@ -123,7 +122,7 @@ class AddOnDetector(Controller[str, View]):
     async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
         self._first_revision = self._first_revision or self._namespaces.revision
         system = self._namespaces.get("", SYSTEM)
-        if system is None or not is_on(system, switches.DETECT):
+        if system is None:
             return None
         classes = await self._documents("IngressClass")
         candidates = [*classes, *await self._candidates()]

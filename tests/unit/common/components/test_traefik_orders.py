@@ -39,7 +39,7 @@ ADDRESS_FIELDS = {"f:status": {"f:loadBalancer": {"f:ingress": {}}}}
 
 class World:
     def __init__(self) -> None:
-        self.settings = {switches.DETECT: "true"}
+        self.settings = {}
         self.parts: dict[str, dict] = {}
         self.ingresses: dict[str, dict] = {}
         self.created = 0

@@ -130,7 +130,7 @@ def test_a_claim_without_a_class_takes_the_newest_default_one() -> None:
 
 def test_an_ingress_without_a_class_takes_the_default_one() -> None:
     default = {"name": "d", "annotations": {defaultingressclass.DEFAULT: "true"}}
-    known = view(IngressClass=[{"metadata": {"name": "a"}}, {"metadata": default}])
+    known = view(IngressClass=[{"kind": "IngressClass", "metadata": metadata} for metadata in ({"name": "a"}, default)])
     kind = REGISTRY.find(kind="Ingress")
     plain = Request(CREATE, kind, {"metadata": {"name": "i", "namespace": "ka"}, "spec": {}})
     named = Request(CREATE, kind, {"metadata": {"name": "i", "namespace": "ka"}, "spec": {"ingressClassName": "a"}})
