@@ -56,6 +56,8 @@ class Margin:
         self.plan: Plan | None = None
         self.error: str | None = None
         self.host_type = mounts.type_at(layout.image.parent)
+        self.device = layout.image.parent.stat().st_dev
+        self.dispensable = 0  # the bytes that it would give back to a disk at its floor
         self.peak = 0  # the highest use since the last compaction began
         self.discards: bool | None = None  # the mount option, if it is known
         self._identity: tuple[str, int] | None = None
@@ -119,6 +121,7 @@ class Margin:
                 if error.errno != errno.ENOSPC or failures == ATTEMPTS:
                     raise
             else:
+                self.dispensable = planning.dispensable(facts, plan)
                 return plan
 
     def _measure(self, file_system: FileSystem, image: int, terms: Terms) -> Facts:
@@ -214,6 +217,11 @@ def of(layout: BtrfsImage) -> Margin:
 def known(path: Path) -> Margin | None:
     """Return the margin of the volume at a path, if this agent has looked at it."""
     return _margins.get(path)
+
+
+def dispensable_on(device: int) -> int:
+    """Return how many bytes the margins on a disk could give back."""
+    return sum(margin.dispensable for margin in list(_margins.values()) if margin.device == device)
 
 
 def forget(path: Path) -> None:

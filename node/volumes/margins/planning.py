@@ -92,6 +92,14 @@ def plan(facts: Facts) -> Plan:
     return Plan(allocated, size, is_shrunk, is_full=is_shrunk and size - facts.used < STEP)
 
 
+def dispensable(facts: Facts, planned: Plan) -> int:
+    """Return how much of a plan is only margin."""
+    if planned.allocated is None or facts.is_reserved:
+        return 0
+    kept = max(least_size(facts.top, facts.image_size), _needed(facts, is_below_floor=False) + STEP)
+    return max(0, planned.allocated - kept)
+
+
 def least_size(top: int, image_size: int) -> int:
     """Return the smallest size that a file system can get without moving a chunk."""
     return min(image_size, max(MIN_RESIZE_BYTES, _round_up(top, MEBIBYTE)))

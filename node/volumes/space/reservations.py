@@ -25,6 +25,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes.diskimages import diskimage
 from node.volumes.files import extents
 from node.volumes.layouts import DiskImage
+from node.volumes.margins import margin
 from node.volumes.records import provisioned
 from node.volumes.space import trashfiles
 from node.volumes.space.room import Room
@@ -168,11 +169,16 @@ class Reservations:
         margins = NEW_VOLUME_MARGINS if is_new else 1
         free = shutil.disk_usage(image).free
         lacking = needed + max(floor, margins * levels.margin.size) - free
+        # Margins protect writers, so they give way only if that lets this volume start.
+        would_fit = 0 < lacking <= margin.dispensable_on(image.stat().st_dev)
+        self._room.want(image, max(0, free + lacking - levels.floor.size) if would_fit else 0)
         if lacking <= 0:
             return ""
         trash = self._room.trash_on(image.parent)
         sizes = self._measure(image.stat().st_dev, trash)
         demand = f"the volume must reserve {mebibytes(needed)} MiB"
+        if would_fit and (trash or (is_new and needed + floor > free)):
+            return f"{demand}, and waits for replicated volumes to give back space that they do not use"
         if trash and needed + floor <= free + sum(sizes.values()):  # nobody should erase trash in vain
             return f"{demand}, {IN_THE_WAY}. {_advice(volume, trash, sizes, lacking)}"
         if is_new and needed + floor > free:

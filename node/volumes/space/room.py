@@ -35,6 +35,7 @@ MARGIN_MAX: Final = Space(size=1 << 30, inodes=50_000)
 SLACK_SHARE: Final = 0.25  # of the margin: left free in addition, so that a pod's next write costs nothing
 FREEING_S: Final = 2.0  # some file systems free blocks in the background
 STALLED_S: Final = 120.0  # after this long without progress, nothing waits for a writer or for the trash
+WANTED_S: Final = 300.0  # longer than a waiting pod's pause between two attempts
 NAMED_VOLUMES: Final = 5  # how many trashed volumes an error names
 
 Thresholds = Callable[[int], tuple[int, int]]  # by device: the free bytes and inodes below which pods are evicted
@@ -113,6 +114,7 @@ class Room:
         self._clock = clock
         self._allowances: set[Allowance] = set()
         self._ended_at: dict[tuple[int, bool], float] = {}  # by device and `is_pull`: when the last allowance ended
+        self._wanted: dict[Path, tuple[int, int, float]] = {}  # by image: the device, the bytes, and when it last asked
 
     def levels(self, directory: Path) -> Levels:
         """Return the levels of a directory's disk. Raises OSError."""
@@ -125,6 +127,18 @@ class Room:
     def keep_free(self, directory: Path) -> int:
         """Return the bytes that optional writes leave free. Raises OSError."""
         return self.levels(directory).floor.size
+
+    def want(self, image: Path, size: int) -> None:
+        """Ask the margins of replicated volumes to leave this many bytes above the floor, for a while. Raises OSError."""
+        if size:
+            self._wanted[image] = (image.stat().st_dev, size, self._clock.monotonic())
+        else:
+            self._wanted.pop(image, None)
+
+    def wanted(self, directory: Path) -> int:
+        """Return the bytes that reservations wait for on a directory's disk. Raises OSError."""
+        device, since = directory.stat().st_dev, self._clock.monotonic() - WANTED_S
+        return sum(size for on, size, asked_at in list(self._wanted.values()) if on == device and asked_at > since)
 
     def spare(self, directory: Path) -> Space:
         """Return how much an allowance could write to a directory. It can be negative. Raises OSError."""

@@ -82,7 +82,8 @@ class MarginKeeper:
             levels = self._room.levels(path.parent)
             trash_level = levels.lower_floor.size if self._room.trash_on(path.parent) else 0
             is_reserved = provisioned.requires_reservation(volume)
-            own.renew(path, margin.Terms(levels.floor.size, trash_level, is_reserved, began))
+            floor = levels.floor.size + self._room.wanted(path.parent)
+            own.renew(path, margin.Terms(floor, trash_level, is_reserved, began))
         if own.plan is not None and own.plan.allocated is None:
             return max(TICK_S, IDLE_FACTOR * (self._clock.monotonic() - began))
         return SHRUNK_TICK_S if own.is_shrunk else TICK_S

@@ -7,22 +7,27 @@ import errno
 import json
 import os
 import shutil
+from functools import partial
 from itertools import count
 from pathlib import Path
 
 import pytest
 
 from node.host.commands import run
+from node.state.persistentvolumes import PersistentVolume
 from node.volumes.diskimages import btrfs, btrfschunks, diskimage
 from node.volumes.failover import snapshots
 from node.volumes.failover.protocol import Question
 from node.volumes.margins import holes, margin
 from node.volumes.records.lineage import Stage
 from node.volumes.space import trashfiles
+from node.volumes.space.reservations import Reservations
+from node.volumes.upkeep import preparation
 from node.volumes.upkeep.marginkeeper import MarginKeeper
 from node.volumes.upkeep.trimming import OrphanTrimmer
 from steersman.clock import SystemClock
-from steersman_common.volumes import local
+from steersman_common.kubelet.sources import ConfigError
+from steersman_common.volumes import failover, local
 from steersman_common.volumes.trash import TrashedVolume
 from tests.integration.volumes.conftest import MIB, Disk, ext4_disk, fill_at_once, free, small_disk
 from tests.integration.volumes.failoverhosts import needs_btrfs
@@ -138,6 +143,34 @@ def test_margins_leave_the_floor_and_give_way_to_other_data(disk: Disk) -> None:
         node.check()
         assert free(node.parent) >= node.floor
     assert [claim.problem for claim in claims] == [None] * 4
+
+
+@pytest.mark.parametrize(("size", "can_fit"), [("700Mi", True), ("1200Mi", False)])
+def test_margins_give_way_to_a_reservation_only_if_it_then_fits(
+    disk: Disk, size: str, can_fit: bool, monkeypatch
+) -> None:
+    monkeypatch.setattr("node.volumes.margins.margin._margins", {})  # earlier tests' disks had the same device
+    node = Node(ext4_disk(disk, 1600), threshold=200 * MIB)
+    claim = node.claim()
+    with_margin = claim.allocated
+    document = node.assign(2, size).volume.to_dict()
+    del node.volumes[document["metadata"]["name"]], document["metadata"]["annotations"][failover.REPLICATED]
+    document["metadata"]["annotations"][local.SIZE] = "reserved"
+    reserved = partial(
+        preparation.prepare,
+        PersistentVolume.from_dict(document),
+        node.notes,
+        node.room.keep_free,
+        Reservations(node.room).obstacle,
+    )
+    with pytest.raises(ConfigError, match="must reserve"):
+        reserved()
+    node.check()
+    assert (claim.allocated < with_margin) == can_fit
+    if can_fit:
+        reserved()
+        assert free(node.parent) >= node.floor
+    assert claim.write(5) is None
 
 
 def test_a_shrunk_volume_keeps_its_capacity_and_its_snapshots_and_can_be_expanded(disk: Disk) -> None:
