@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from control.admission.podsecuritystandards.policy import PodSecurityConfig
+from control.admission.podsecuritylevels import PodSecurityConfig
 from control.ca.identity import Caller
 from control.registry import Resource
 from steersman.document import Document

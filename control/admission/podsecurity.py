@@ -13,16 +13,16 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from control.admission.chain import CREATE, DELETE, UPDATE, Request, View
-from control.admission.podsecuritystandards.policy import (
+from control.admission.podsecuritylevels import (
     PREFIX,
     LevelVersion,
     PodSecurityConfig,
     PodSecurityLevels,
     policy_of,
 )
-from control.admission.podsecuritystandards.standards import PRIVILEGED, violations
 from control.registry.fielderrors import ErrorList, keyed
 from steersman.errors import ApiError, invalid
+from steersman_common.pods.securitystandards import PRIVILEGED, violations
 
 MAX_PODS: Final = 3_000  # pods checked when a namespace's labels change: a few tens of milliseconds
 # Where a workload's pod template is.

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from control.admission.podsecuritystandards.policy import LevelVersion, PodSecurityConfig, PodSecurityLevels
-from control.admission.podsecuritystandards.standards import BASELINE
+from control.admission.podsecuritylevels import LevelVersion, PodSecurityConfig, PodSecurityLevels
+from steersman_common.pods.securitystandards import BASELINE
 
 DEFAULT, HARDENED = "default", "hardened"
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from control.admission.podsecuritystandards.policy import PodSecurityConfig, read_config
+from control.admission.podsecuritylevels import PodSecurityConfig, read_config
 from control.api.audit import AuditLog, Auditor, Rotation, read_policy
 from control.api.audit.policy import EVERYTHING_BRIEFLY
 from control.ca.certificates import CertificateError

@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 
 from installer.host import DEFAULT_TIMEOUT_S
-from installer.upgradecheck import hosts, state
+from installer.upgradecheck import access, hosts, state
 from installer.upgradecheck.table import CHECKS, KINDS
 from steersman.client import AsyncClient
 from steersman.clock import parse_time, rfc3339
@@ -142,6 +142,7 @@ async def examine(
         return Report(not_checked={f"cannot read the cluster: {error}": ["all"]})
     addresses = cluster.members | {node.name: node.internal_ip for node in cluster.nodes}
     cluster.hosts = await asyncio.to_thread(hosts.read_over_ssh, addresses, ssh, timeout_s) if ssh else dict(facts)
+    cluster.enforcing_namespaces = await access.enforcing_namespaces(client, cluster)
     report = judge(cluster, ignored)
     report.in_progress = _is_in_progress(cluster, now)
     if start and not report.stops_upgrade:

@@ -35,6 +35,7 @@ class Cluster:
         member_version: the version of the member that answered.
         members: the address of each member, by name.
         documents: the objects by the plural name of their kind, or why they could not be listed.
+        enforcing_namespaces: see `access.enforcing_namespaces`.
         gaps: a message for each piece of data that the current check could not get.
     """
 
@@ -43,6 +44,7 @@ class Cluster:
     documents: dict[str, list[Document] | str]
     hosts: dict[str, HostFacts] = field(default_factory=dict)
     gaps: set[str] = field(default_factory=set)
+    enforcing_namespaces: set[str] = field(default_factory=set)
 
     def all(self, plural: str) -> list[Document]:
         documents = self.documents[plural]

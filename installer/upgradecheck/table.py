@@ -34,6 +34,12 @@ class Check(NamedTuple):
 
 CHECKS: Final[tuple[Check, ...]] = (
     Check(
+        access.unconfined_users,
+        "A user of one namespace must stay in it. These users can run pods that read every volume of a node",
+        "run one of the commands for each namespace. Trusted users can become root on the nodes",
+        serves="0.9.0",
+    ),
+    Check(
         access.disabled_policies,
         "A PythonPolicy that fails refuses the request, and is never turned off. These disabled policies would run again",
         "save and delete each policy with its command. To keep one, correct the file and use `steer policy apply`",

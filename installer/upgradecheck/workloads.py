@@ -11,17 +11,9 @@ from control.registry.kinds.pods import lifecycle
 from installer.upgradecheck.state import Cluster, label
 from steersman.document import Document
 from steersman.types import KubeObject, Pod
+from steersman_common.pods.confinement import WORKLOADS, is_finished
 
-KINDS: Final = (
-    "pods",
-    "replicationcontrollers",
-    "jobs.batch",
-    "cronjobs.batch",
-    "deployments.apps",
-    "replicasets.apps",
-    "statefulsets.apps",
-    "daemonsets.apps",
-)
+KINDS: Final = WORKLOADS
 
 
 class Workload(NamedTuple):
@@ -35,15 +27,9 @@ class Workload(NamedTuple):
     nodes: set[str]
 
 
-def _is_finished(document: Document) -> bool:
-    status = document.get("status", {})
-    conditions = {condition["type"] for condition in status.get("conditions") or () if condition["status"] == "True"}
-    return status.get("phase") in ("Succeeded", "Failed") or bool(conditions & {"Complete", "Failed"})
-
-
 def running_pods(cluster: Cluster) -> list[Pod]:
     """Return the pods that are bound to a node and have not finished."""
-    return [Pod.from_dict(pod) for pod in cluster.all("pods") if pod["spec"].get("nodeName") and not _is_finished(pod)]
+    return [Pod.from_dict(pod) for pod in cluster.all("pods") if pod["spec"].get("nodeName") and not is_finished(pod)]
 
 
 def workloads(cluster: Cluster) -> Iterator[Workload]:
@@ -64,7 +50,7 @@ def workloads(cluster: Cluster) -> Iterator[Workload]:
         top_level = owners.get(parent, parent)
         nodes[top_level].add(pod.spec.node_name)
     for uid, document in documents.items():
-        if uid not in owners and not _is_finished(document):
+        if uid not in owners and not is_finished(document):
             yield Workload(label(document["kind"], objects[uid]), _pod_of(document), nodes[uid])
 
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from control.admission.podsecuritystandards.policy import read_config
+from control.admission.podsecuritylevels import read_config
 from control.api.audit.policy import read_policy
 from control.api.authentication.tokens import parse
 from control.autoscale.prometheus.rules import CustomRule, ExternalRule, read_configuration

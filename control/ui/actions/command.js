@@ -59,7 +59,7 @@ function CommandSteps({
         <${Problem} text=${error || (exitCode ? `The command failed with exit code ${exitCode}.` : '')} />
       </div>
       <footer key=${isRunning}>
-        ${saveAs && exitCode === 0 && html`<button type="button" class="primary" onClick=${() => save(saveAs(parameters), stdout)}>Download ${saveAs(parameters)}</button>`}
+        ${saveAs && stdout && exitCode === 0 && html`<button type="button" class="primary" onClick=${() => save(saveAs(parameters), stdout)}>Download ${saveAs(parameters)}</button>`}
         ${
           isRunning
             ? html`<button type="button" disabled=${!run} onClick=${() => local('output', { run, interrupt: true })}>Interrupt</button>`

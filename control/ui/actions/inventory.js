@@ -156,7 +156,7 @@ export const addUser = () => ({
     role: { label: 'Role', options: ['view', 'edit', 'admin'].map((role) => [role, role]) },
   },
   saveAs: ({ name }) => `${name}.kubeconfig`,
-  caveat: "Download the kubeconfig in the next step. It contains the user's private key, and the cluster keeps no copy.",
+  caveat: "Download a new user's kubeconfig in the next step. It contains the user's private key, and the cluster keeps no copy. With edit or admin, a namespace without a Pod Security level gets the level baseline.",
 })
 
 export const userActions = ({ name, status }) => [

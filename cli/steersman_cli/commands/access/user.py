@@ -17,6 +17,7 @@ from steersman.clock import SystemClock, rfc3339
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
+from steersman_cli.commands.access.confinement import confine
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.output import (
     DATA_FORMATS,
@@ -30,10 +31,9 @@ from steersman_cli.framework.output import (
 from steersman_cli.framework.session import Session, label_of
 from steersman_cli.framework.units import duration_option
 from steersman_common.notfound import ignoring
-from steersman_common.wellknown import MANAGED_BY_LABEL
+from steersman_common.pods.confinement import USER_BINDING_LABELS
 
 RBAC: Final = "rbac.authorization.k8s.io"
-MANAGED_BY: Final = {MANAGED_BY_LABEL: "steer-user"}  # the label of bindings that `revoke` deletes
 PEM_FILE: Final = click.Path(path_type=Path, exists=True, dir_okay=False)
 
 
@@ -81,8 +81,11 @@ def add(
 ) -> None:
     """Issue a certificate, grant roles, and print a kubeconfig for kubectl and steer.
 
-    The kubeconfig contains the user's private key. The cluster keeps no copy. Adding a user again issues another
-    certificate, and keeps the earlier certificates and roles.
+    The kubeconfig contains the user's private key. The cluster keeps no copy. A user who has a valid certificate
+    gets a further role without a new key, unless you pass an option for the certificate, such as --file. Otherwise,
+    adding a user again issues another certificate. Earlier certificates and roles stay.
+
+    If a role can create pods, and no Pod Security level applies to --namespace, the namespace gets the level baseline.
 
     \b
     Examples:
@@ -94,7 +97,8 @@ def add(
         raise click.UsageError("--role needs either --namespace or --cluster-wide")
     if cluster_wide and not roles:
         raise click.UsageError("--cluster-wide needs --role")
-    if no_certificate and (groups or path or server or ttl is not None):
+    wants_certificate = bool(groups or path or server or ttl is not None)
+    if no_certificate and wants_certificate:
         raise click.UsageError("--no-certificate cannot be combined with --group, --ttl, --file or --server")
     if ttl is not None and not 1 <= ttl < 2**32:
         raise click.UsageError("--ttl must be between one second and one year")
@@ -105,20 +109,27 @@ def add(
     namespace = session.namespace  # empty unless --namespace was passed
     request = pb.AddUserRequest(name=name, groups=groups, ttl_seconds=int(ttl or 0), without_certificate=no_certificate)
 
-    async def work(client: AsyncClient) -> tuple[pb.AddUserResponse, list[Document], list[Document]]:
-        bindings = [_binding(name, await _role_kind(client, role, namespace), role, namespace) for role in roles]
+    async def work(client: AsyncClient) -> tuple[pb.AddUserResponse, list[Document], bool]:
+        granted = [await _role(client, role, namespace) for role in roles]
+        bindings = [_binding(name, role["kind"], role["metadata"]["name"], namespace) for role in granted]
+        is_new_role = False
         if bindings:
-            await client.apply(bindings, dry_run=True, check=True)  # fail before anything is issued
-        issued = await client.transport.unary("Cluster", "AddUser", request, idempotent=no_certificate)
+            results = await client.apply(bindings, dry_run=True, check=True)  # fail before anything is issued
+            is_new_role = any(result.outcome == "CREATED" for result in results)
+        if namespace:
+            await confine(client, namespace, granted)
+        keeps_key = is_new_role and not wants_certificate and await _has_certificate(client, name)
+        request.without_certificate = no_certificate or keeps_key
+        issued = await client.transport.unary("Cluster", "AddUser", request, idempotent=request.without_certificate)
         if bindings:
             await client.apply(bindings, check=True)
-        return issued, bindings, await _bindings_if_allowed(client)
+        return issued, [*bindings, *_granted(await _bindings_if_allowed(client), name, groups)], keeps_key
 
-    issued, bindings, all_bindings = session.run(work)
-    all_roles = list(dict.fromkeys(map(_role_of, [*bindings, *_granted(all_bindings, name, groups)])))
-    if no_certificate and output == "json":
+    issued, bindings, keeps_key = session.run(work)
+    all_roles = list(dict.fromkeys(map(_role_of, bindings)))
+    if request.without_certificate and output == "json":
         print_data(output, {"name": name, "roles": all_roles})
-    elif not no_certificate:
+    elif not request.without_certificate:
         cluster = configuration.load(session.config, session.cluster)
         content = kubeconfig.for_user(
             cluster.name, name, issued, server or kubeconfig.server_of(cluster), namespace or "default"
@@ -131,6 +142,18 @@ def add(
             print_data(output, {"name": name, "roles": all_roles, "expires": issued.expires, "file": str(path)})
     until = f" until {issued.expires}" if issued.expires else ""
     click.echo(f"user/{name} added{until}, with roles: {', '.join(all_roles) or 'none'}", err=True)
+    if keeps_key and not no_certificate:
+        click.echo("The user's kubeconfig stays valid. To get a new one, repeat this command.", err=True)
+
+
+async def _has_certificate(client: AsyncClient, name: str) -> bool:
+    """Return whether a user is known to have a valid certificate."""
+    now = rfc3339(SystemClock().now())
+    with ignoring("Forbidden"):
+        for record in (await client.transport.unary("Cluster", "ListUsers", pb.ListUsersRequest())).users:
+            if record.name == name:
+                return bool(_summary(record, (), now)["status"] == "Active")
+    return False
 
 
 @user.command("list")
@@ -246,15 +269,14 @@ def _summary(record: pb.User, bindings: Sequence[Document], now: str) -> Documen
 # --- role bindings ---
 
 
-async def _role_kind(client: AsyncClient, role: str, namespace: str) -> str:
-    """Return the kind of `role`: ClusterRole or Role.
+async def _role(client: AsyncClient, role: str, namespace: str) -> Document:
+    """Return the ClusterRole or Role with a name.
 
     A missing role is an error, because a binding to it would silently grant nothing.
     """
     for kind in ("ClusterRole", "Role") if namespace else ("ClusterRole",):
         with ignoring("NotFound"):
-            await client.get(f"{RBAC}/v1/{kind}", role, namespace if kind == "Role" else "")
-            return kind
+            return await client.get(f"{RBAC}/v1/{kind}", role, namespace if kind == "Role" else "")
     raise click.ClickException(
         f'role "{role}" not found: use view, edit, admin, or another of `steer get clusterroles`'
     )
@@ -264,7 +286,7 @@ def _binding(name: str, role_kind: str, role: str, namespace: str) -> Document:
     safe_name = re.sub(r"[^\w.@-]", "-", name, flags=re.ASCII)[:100]
     if safe_name != name:  # different users must not share a binding
         safe_name += "-" + hashlib.sha256(name.encode()).hexdigest()[:8]
-    metadata = {"name": f"user:{safe_name}:{role}", "labels": MANAGED_BY}
+    metadata = {"name": f"user:{safe_name}:{role}", "labels": USER_BINDING_LABELS}
     return {
         "apiVersion": f"{RBAC}/v1",
         "kind": "RoleBinding" if namespace else "ClusterRoleBinding",
@@ -300,7 +322,7 @@ def _granted(bindings: Sequence[Document], name: str, groups: Sequence[str]) -> 
 async def _delete_if_managed(client: AsyncClient, binding: Document) -> bool:
     """Delete a binding that `add` created, unless it has been given more subjects."""
     metadata = binding["metadata"]
-    if not MANAGED_BY.items() <= (metadata.get("labels") or {}).items() or len(binding["subjects"]) > 1:
+    if not USER_BINDING_LABELS.items() <= (metadata.get("labels") or {}).items() or len(binding["subjects"]) > 1:
         return False
     kind = f"{RBAC}/v1/{binding['kind']}"
     await client.delete(kind, metadata["name"], metadata.get("namespace", ""), uid=metadata["uid"])

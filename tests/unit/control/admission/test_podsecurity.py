@@ -8,7 +8,7 @@ import pytest
 
 from control.admission import CREATE, UPDATE, Config, Request, View
 from control.admission.podsecurity import admit
-from control.admission.podsecuritystandards.policy import (
+from control.admission.podsecuritylevels import (
     PREFIX,
     LevelVersion,
     PodSecurityConfig,
@@ -16,9 +16,9 @@ from control.admission.podsecuritystandards.policy import (
     policy_of,
     read_config,
 )
-from control.admission.podsecuritystandards.standards import BASELINE, LATEST, RESTRICTED, violations
 from control.ca.identity import Caller
 from control.registry import REGISTRY
+from steersman_common.pods.securitystandards import BASELINE, LATEST, RESTRICTED, violations
 
 GOOD_SECURITY = {
     "allowPrivilegeEscalation": False,

@@ -3,16 +3,16 @@
 import pytest
 
 from control.admission import UPDATE, Config, Request, podsecurity
-from control.admission.podsecuritystandards.policy import (
+from control.admission.podsecuritylevels import (
     PREFIX,
     PodSecurityConfig,
     PodSecurityLevels,
     policy_of,
     read_config,
 )
-from control.admission.podsecuritystandards.standards import BASELINE, LATEST, RESTRICTED, violations
 from control.ca.identity import Caller
 from control.registry import REGISTRY
+from steersman_common.pods.securitystandards import BASELINE, LATEST, RESTRICTED, violations
 from tests.unit.control.admission.conftest import cluster, document, verdict
 
 APPARMOR = "container.apparmor.security.beta.kubernetes.io/"

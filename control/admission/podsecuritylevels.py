@@ -12,8 +12,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from control.admission.podsecuritystandards.standards import BASELINE, LATEST, PRIVILEGED, RESTRICTED
 from steersman import goyaml
+from steersman_common.pods.securitystandards import BASELINE, LATEST, PRIVILEGED, RESTRICTED
 
 PREFIX: Final = "pod-security.kubernetes.io/"
 MODES: Final = ("enforce", "audit", "warn")

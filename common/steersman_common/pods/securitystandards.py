@@ -8,6 +8,8 @@ skipped (`since`), and the others behave as they did then (`version`).
 
 Containers are checked in this order: init, regular, ephemeral. Root in a pod's own user namespace (hostUsers: false) has
 no privileges on the host, so some checks do not apply to such a pod (`relaxed`).
+
+Source: Kubernetes' Pod Security Standards and Pod Security Admission (KEP-2579), messages included.
 """
 
 from __future__ import annotations
