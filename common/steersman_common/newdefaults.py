@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from steersman.types import Namespace
-
-STRICT_COMPOSE: Final = "steersman.io/strict-compose"
 
 
 def is_on(system: Namespace | None, annotation: str) -> bool:

@@ -35,7 +35,6 @@ from steersman_common.kubelet.events import EventRecorder
 from steersman_common.kubelet.hostports import HostPorts
 from steersman_common.kubelet.rejections import Rejections
 from steersman_common.kubelet.state import Waiting
-from steersman_common.newdefaults import is_on
 
 
 class Network(Protocol):
@@ -134,10 +133,6 @@ class PodHost:
     suspected_pressure: set[str] = field(default_factory=set)  # conditions that are reported, but reject no pod
     held_volumes: Mapping[str, Waiting] = field(default_factory=dict)  # by name: what their containers show
     shutting_down: bool = False
-
-    def has_default(self, annotation: str) -> bool:
-        """Whether the cluster has one of the defaults that only new clusters get."""
-        return is_on(self.assignments.objects["Namespace"].get("kube-system"), annotation)
 
     def surroundings(self, ip: str, uid: str = "", second_ip: str = "") -> Surroundings:
         """Return the objects and values that a pod's spec may refer to. With `uid`, include the pod's tokens."""

@@ -22,7 +22,6 @@ from steersman_common.kubelet.hostnames import kernel_name
 from steersman_common.kubelet.resolution import NodeInputs, Notice, ResolvedContainer, resolve
 from steersman_common.kubelet.sources import CreateError
 from steersman_common.kubelet.state import PodLocal
-from steersman_common.newdefaults import STRICT_COMPOSE
 from steersman_common.pods.containeroptions import NO_OPTIONS, TUN_DEVICE
 
 OPEN_FILES: Final = 1 << 20  # enough for any server, and few enough for programs that allocate memory for each
@@ -70,7 +69,6 @@ def container_spec(
         device_variables=device_environment(devices),
         volume_groups=host.volumes.groups(pod),
         confine_by_default=host.cluster.confine_by_default,
-        strict_compose=host.has_default(STRICT_COMPOSE),
     )
     try:
         resolved = resolve(pod, container, image, surroundings, inputs)

@@ -9,28 +9,13 @@ from fnmatch import fnmatchcase
 from steersman.client import AsyncClient
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
-from steersman.types import KubeObject, Namespace, Node
-from steersman_cli.compose import _states
+from steersman.types import KubeObject, Node
 from steersman_cli.compose.convert import Conversion
 from steersman_cli.compose.notes import Finding
 from steersman_common.cluster import versions
-from steersman_common.newdefaults import STRICT_COMPOSE, is_on
-from steersman_common.notfound import ignoring, or_none
+from steersman_common.notfound import ignoring
 from steersman_common.pods.containeroptions import RECENT_SINCE, valid_options_of
 from steersman_storage.images.cluster_registry import ClusterRegistry
-
-
-async def is_strict(client: AsyncClient, namespace: str, project: str) -> bool:
-    """Whether the cluster has the default `strict-compose`.
-
-    For a user who may not read the cluster's settings, a project is strict unless it already runs without the default.
-    """
-    with ignoring("Forbidden"):
-        return is_on(await or_none(client.get(Namespace, "kube-system")), STRICT_COMPOSE)
-    services = (await _states.services(client, namespace, project)).values()
-    return not services or any(
-        STRICT_COMPOSE in service.workload["metadata"].get("annotations", {}) for service in services
-    )
 
 
 async def ignored_by_agents(client: AsyncClient, conversion: Conversion) -> list[Finding]:

@@ -1,7 +1,7 @@
 """Converts a project's networks to NetworkPolicies.
 
-With `strict`, a project is also isolated from other Compose projects, as with Docker. If all its services are on the
-same networks, pods that Compose did not create can still connect, as Docker's host can. That includes Ingresses.
+A project is also isolated from other Compose projects, as with Docker. If all its services are on the same networks,
+pods that Compose did not create can still connect, as Docker's host can. That includes Ingresses.
 """
 
 from __future__ import annotations
@@ -75,16 +75,13 @@ def with_bridge_network(service: Document) -> Document:
     return service | {"networks": {"docker-bridge": None}} if is_on_bridge else service
 
 
-def policies(project: Document, labelled: Labelled, *, strict: bool = False) -> list[Document]:
-    """The NetworkPolicies that isolate networks from each other.
-
-    Without `strict`, there are none if all services share the same networks.
-    """
-    own = {PROJECT: project.get("name", "")} if strict else {}
+def policies(project: Document, labelled: Labelled) -> list[Document]:
+    """The NetworkPolicies that isolate networks from each other."""
+    own = {PROJECT: project.get("name", "")}
 
     def policy(name: str, selector: Document, **rules: list[Document]) -> Document:
-        if strict:  # several projects can share a namespace
-            name = f"{object_name(name)[:55]}-{_binds.digest(f'{own[PROJECT]}/{name}')}"
+        # Several projects can share a namespace.
+        name = f"{object_name(name)[:55]}-{_binds.digest(f'{own[PROJECT]}/{name}')}"
         spec = {"podSelector": selector, "policyTypes": [direction.title() for direction in rules], **rules}
         return labelled("networking.k8s.io/v1", "NetworkPolicy", object_name(name)) | {"spec": spec}
 
@@ -96,8 +93,6 @@ def policies(project: Document, labelled: Labelled, *, strict: bool = False) -> 
     used = {network for networks in memberships for network in networks}
     internal = internal_networks(project, used)
     is_flat = len(memberships) < 2 and not internal
-    if is_flat and not strict:
-        return documents
     # A service that is also on an ordinary network has a route to the outside.
     only_internal = [{"key": _label(NETWORK, name), "operator": "DoesNotExist"} for name in sorted(used - internal)]
     for network in sorted(used):
@@ -112,11 +107,3 @@ def policies(project: Document, labelled: Labelled, *, strict: bool = False) -> 
             documents.append(policy(f"internal-{network}", confined, egress=[{"to": peers}, _CLUSTER_DNS]))
             documents[-1]["metadata"]["annotations"] = {INTERNAL_NETWORK: "true"}
     return documents
-
-
-def isolates_networks(documents: Iterable[Document]) -> bool:
-    """Whether a project's objects restrict who can connect to the services on its networks."""
-    return any(
-        document["kind"] == "NetworkPolicy" and document["metadata"]["name"].startswith("network-")
-        for document in documents
-    )

@@ -13,7 +13,7 @@ from dataclasses import replace
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.types import Pod
-from steersman_cli.compose import _binds, _isolation
+from steersman_cli.compose import _binds
 from steersman_cli.compose._states import ONE_OFF, POLL_S, Container
 from steersman_cli.compose.convert import SERVICE, Conversion, published_ports
 from steersman_cli.compose.project import Project
@@ -66,8 +66,6 @@ async def create(client: AsyncClient, conversion: Conversion, service: str, pod:
         {ONE_OFF: service},
         owned,
         local=local,
-        isolated=_isolation.isolates_networks(conversion.shared),
-        strict=conversion.strict,
     )
     await client.apply(ports, namespace=conversion.namespace, check=True)
     return str(metadata["name"])

@@ -166,6 +166,5 @@ def _references(spec: Document) -> Iterator[tuple[str, Document, str]]:
 
 
 def _is_unchanged(old: _states.Service, workload: Document) -> bool:
-    """Whether a service keeps its pods. A Job runs again at every `up`. `_legacy` compares a service without a hash."""
-    before = _states.config_hash(old.workload)
-    return before is None or (before == _states.config_hash(workload) and old.kind != "jobs")
+    """Whether a service keeps its pods. A Job runs again at every `up`."""
+    return _states.config_hash(old.workload) == _states.config_hash(workload) and old.kind != "jobs"

@@ -4,16 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 
-from steersman_cli.compose import _legacy, _states
+from steersman_cli.compose import _states
 from steersman_cli.compose.convert import Conversion
 from steersman_cli.compose.project import Project
 
 
-def is_unchanged(old: _states.Service, conversion: Conversion, project: Project, name: str) -> bool:
+def is_unchanged(old: _states.Service, conversion: Conversion, name: str) -> bool:
     """Whether a service's conversion yields the containers that it already has."""
     before, new = _states.config_hash(old.workload), conversion.services[name][-1]
-    if before is None:
-        return _legacy.is_unchanged(old.workload, conversion, name, project.services[name])
     if old.kind == "jobs" and old.workload["spec"]["parallelism"] != new["spec"].get("parallelism"):
         return False
     return before == _states.config_hash(new) and old.workload["kind"] == new["kind"]
@@ -43,7 +41,7 @@ def replaced(
         if no_recreate:
             is_replaced = old.kind == "jobs" and follows_dependency
         else:
-            is_replaced = name in forced or follows_dependency or not is_unchanged(old, conversion, project, name)
+            is_replaced = name in forced or follows_dependency or not is_unchanged(old, conversion, name)
         if is_replaced or follows_owner or (old.kind == "jobs" and has_exits):
             stopped.add(name)
         if name in stopped or (has_exits and not no_recreate):

@@ -77,7 +77,6 @@ class Conversion:
         obstacles: by service, why it cannot start in this cluster.
         findings: the keys that have no effect, or work differently than with Docker.
         definitions: by service, the keys that were converted.
-        strict: see `convert`.
         image_volumes: see `convert`.
         publish: see `convert`.
     """
@@ -92,7 +91,6 @@ class Conversion:
     obstacles: dict[str, str] = field(default_factory=dict)
     findings: tuple[Finding, ...] = ()
     definitions: dict[str, Document] = field(default_factory=dict)
-    strict: bool = False
     image_volumes: Mapping[str, Sequence[str]] = field(default_factory=dict)
     publish: bool = False
 
@@ -110,7 +108,6 @@ def convert(
     built: dict[str, str] | None = None,
     claims: Mapping[str, str] | None = None,
     known: _claims.Claims | None = None,
-    strict: bool = False,
     allowed_sysctls: Collection[str] = (),
     image_volumes: Mapping[str, Sequence[str]] | None = None,
     publish: bool = False,
@@ -124,7 +121,6 @@ def convert(
         built: the digests of the images in the cluster's registry, by service.
         claims: the namespace's existing claims, each with its node or "".
         known: decides which claim each volume gets. By default, each is named after its key.
-        strict: add the confinement that Docker implies, such as a seccomp profile and isolation from other projects.
         allowed_sysctls: the unsafe sysctls that the nodes allow.
         image_volumes: the VOLUME directories of the images, by service. They become anonymous volumes.
         publish: make the hosts in `x-ports` public.
@@ -141,7 +137,7 @@ def convert(
     notes = {name: Notes(name) for name in project.services}
     sharing = _sharing.plan(project)
     hosts = _hosts.plan(project, notes, confirmed=publish)
-    project = _definitions.effective(project, sharing, notes, strict=strict)
+    project = _definitions.effective(project, sharing, notes)
 
     storage = Storage(
         project.document,
@@ -150,7 +146,6 @@ def convert(
         directory=project.files[0].absolute().parent if project.files else None,
         existing=claims or {},
         known=known or _claims.Claims(project.name),
-        strict=strict,
         image_volumes=image_volumes,
     )
     storage.claims()
@@ -159,7 +154,7 @@ def convert(
     for name, service in project.services.items():
         _resolver.check(service, project.document.get("configs") or {}, namespace, notes[name])
     obstacles = _colocation.colocate(project, storage, mounted, sharing, claims or {})
-    policies = _isolation.policies(project.document | {"services": project.all_services}, labelled, strict=strict)
+    policies = _isolation.policies(project.document | {"services": project.all_services}, labelled)
 
     converter = _ServiceConverter(
         project=project,
@@ -169,8 +164,6 @@ def convert(
         hosts=hosts,
         allowed_sysctls=allowed_sysctls,
         local=local,
-        strict=strict,
-        isolated=_isolation.isolates_networks(policies),
     )
     services = {name: converter.objects(name, mounted[name], sharing[name], notes[name]) for name in project.services}
 
@@ -188,7 +181,6 @@ def convert(
         obstacles=obstacles,
         findings=tuple(findings),
         definitions=project.services,
-        strict=strict,
         image_volumes=dict(image_volumes or {}),
         publish=publish,
     )
@@ -201,18 +193,16 @@ def published_ports(
     labelled: networking.Labelled,
     *,
     local: bool,
-    isolated: bool,
-    strict: bool = False,
 ) -> list[Document]:
-    """The Service for a service's published ports and, if policies isolate the service, the policy that opens them."""
+    """The Service for a service's published ports and, if the service is on a network, the policy that opens them."""
     balancer = networking.published(name, service, selector, labelled, local=local)
     if balancer is None:
         return []
     ports = [{"target": port["targetPort"], "protocol": port["protocol"]} for port in balancer["spec"]["ports"]]
     policy = networking.published_ports_policy(name, {"ports": ports}, selector, labelled)
-    if policy is None or not isolated or not service.get("networks"):
+    if policy is None or not service.get("networks"):
         return [balancer]
-    if local and strict:
+    if local:
         policy["spec"]["ingress"][0]["from"] = list(_isolation.LAB_CLIENTS)
     return [balancer, policy]
 
@@ -259,7 +249,6 @@ class _ServiceConverter:
         storage_objects: the project's claims, ConfigMaps and Secrets.
         digests: those of the images in the cluster's registry, by service.
         hosts: the public host names, by service.
-        isolated: whether NetworkPolicies restrict who can connect to the services.
     """
 
     project: Project
@@ -269,8 +258,6 @@ class _ServiceConverter:
     hosts: Mapping[str, list[_hosts.Host]]
     allowed_sysctls: Collection[str]
     local: bool
-    strict: bool
-    isolated: bool
 
     def objects(self, name: str, storage: PodStorage, sharing: _sharing.Sharing, notes: Notes) -> tuple[Document, ...]:
         """Return the Services, policies and Ingresses of a service, and its workload last."""
@@ -284,15 +271,15 @@ class _ServiceConverter:
             _selector(self.project, name),
             self.labelled,
             local=self.local,
-            isolated=self.isolated,
-            strict=self.strict,
         )
         if ports and workload["spec"].get("strategy", {}).get("type") != "RollingUpdate":
             ports[0]["spec"]["publishNotReadyAddresses"] = True  # as with Docker, an unhealthy container still answers
         if "network" in sharing.joins:  # as with Docker, it is reached by the name of the network's owner
             return (*ports, workload)
         selector = _selector(self.project, name)
-        hosts = _hosts.objects(name, self.hosts.get(name, []), selector, self.labelled, isolated=self.isolated)
+        hosts = _hosts.objects(
+            name, self.hosts.get(name, []), selector, self.labelled, isolated=bool(service.get("networks"))
+        )
         return (*self._headless_services(name), *ports, *hosts, workload)
 
     # --- names ---

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -35,9 +35,10 @@ from steersman_cli.compose._states import POLL_S
 from steersman_cli.compose._waiting import StartError as StartError  # noqa: PLC0414 - a released name here
 from steersman_cli.compose.convert import PROJECT, SERVICE, Conversion
 from steersman_cli.compose.project import Project
-from steersman_common import newdefaults, notfound
+from steersman_common import notfound
 from steersman_common.annotations import DNS_GROUP
 from steersman_common.backups import savedobjects
+from steersman_common.cluster.settings import STRICT_COMPOSE
 from steersman_common.pods import compose, exits
 from steersman_common.text import shell
 
@@ -101,19 +102,12 @@ class ProjectRunner:
             and _states.config_hash(existing[name].workload) is None
             and not (options.only_dependencies and name in named)
         ]
-        dependency_options = replace(options, force_recreate=False, renew_anonymous_volumes=False)
-        retained = {
-            name: existing[name]
-            for name in legacy
-            if await self._keeps_legacy(
-                conversion, project, name, existing[name], options if name in named else dependency_options
-            )
-        }
+        retained = {name for name in legacy if await self._keeps_legacy(conversion, name, existing[name], options)}
         started = [name for name in order if not (options.only_dependencies and name in named)]
         await self._check_unsaved(conversion, project, started, named, existing, options)
         if not options.no_recreate:
             for name in legacy:
-                if name not in retained and _legacy.loses_restarts(existing[name].workload, project.services[name]):
+                if _legacy.loses_restarts(existing[name].workload, project.services[name]):
                     self._say(
                         f"Warning: service {name} is no longer restarted when it exits, as with Docker. "
                         "Add `restart: unless-stopped` to keep restarting it"
@@ -161,7 +155,7 @@ class ProjectRunner:
         project: Project,
         order: Sequence[str],
         named: Sequence[str],
-        retained: Mapping[str, _states.Service],
+        retained: set[str],
         existing: dict[str, _states.Service],
         options: UpOptions,
     ) -> None:
@@ -176,7 +170,7 @@ class ProjectRunner:
                 if options.only_dependencies and name in named:
                     continue
                 if name in retained:
-                    await self._update_legacy(conversion, name, retained[name], update=not options.no_recreate)
+                    self._report_legacy(name)
                     continue
                 if name in existing and replaced.intersection(project.owners(name).values()):
                     # Its container is in its owner's old namespaces.
@@ -250,34 +244,21 @@ class ProjectRunner:
             if _claims.project_of(known.existing[name]) == self._project:
                 await self._client.patch(VOLUMES, name, {"metadata": {"labels": {PROJECT: None}}}, self._namespace)
 
-    async def _keeps_legacy(
-        self, conversion: Conversion, project: Project, name: str, old: _states.Service, options: UpOptions
-    ) -> bool:
+    async def _keeps_legacy(self, conversion: Conversion, name: str, old: _states.Service, options: UpOptions) -> bool:
         """Whether a service that 0.2.0 started keeps its containers. Raises StartError if replacing them loses data."""
         if old.is_stopped or all(container.state == "exited" or container.start_error for container in old.current):
             return False
-        forced = options.force_recreate or options.renew_anonymous_volumes
-        if options.no_recreate or (
-            not forced and _legacy.is_unchanged(old.workload, conversion, name, project.services[name])
-        ):
+        if options.no_recreate:
             return True
         if paths := await _legacy.paths_at_risk(self._client, old, conversion, name):
             raise _refusal({name: paths})
         return False
 
-    async def _update_legacy(self, conversion: Conversion, name: str, old: _states.Service, *, update: bool) -> None:
-        """Update the names, ports and replicas of a service that 0.2.0 started, and leave its containers running."""
-        *others, workload = conversion.services[name]
-        if update:
-            await self._remover.prune([name], others)
-            await self._apply(others)
-            if old.kind == "deployments":
-                patch = {"spec": {"replicas": workload["spec"]["replicas"]}}
-                await self._client.patch(old.kind, old.name, patch, self._namespace)
+    def _report_legacy(self, name: str) -> None:
         self._say(
             f"Warning: service {name} keeps the container that an earlier version of steer started. Keys that the "
             "earlier version ignored, such as user names and hooks, and changed configs take effect after "
-            f"`{shell.shell_command('steer compose up --force-recreate {}', name)}`"
+            f"`{shell.shell_command('steer compose up {}', name)}`"
         )
 
     def _may_start(
@@ -354,8 +335,8 @@ class ProjectRunner:
         recorded[exits.KEEP_EXITED] = "true"
         if name in conversion.image_volumes:
             recorded[_imagevolumes.RECORD] = _imagevolumes.record(conversion.image_volumes[name])
-        if conversion.strict:
-            recorded[newdefaults.STRICT_COMPOSE] = "true"
+        # Serves 0.9.0: for a user who may not read kube-system, its `steer` would otherwise drop the confinement.
+        recorded[STRICT_COMPOSE] = "true"
         annotated = _with_confirmation(_annotated(workload, recorded), conversion)
         await self._apply([*others, annotated] if old is None or old.kind != "jobs" else others)
         if old is not None:

@@ -60,7 +60,6 @@ class Storage:
         directory: the project's directory.
         existing: the claims that the namespace already has.
         known: decides which claim each volume gets.
-        strict: also protect the files of bind mounts in the ways that no key asks for.
         image_volumes: the VOLUME directories of the images, by service.
     """
 
@@ -73,11 +72,9 @@ class Storage:
         directory: Path | None = None,
         existing: Collection[str] = (),
         known: _claims.Claims | None = None,
-        strict: bool = False,
         image_volumes: Mapping[str, Sequence[str]] | None = None,
     ) -> None:
         self._image_volumes = image_volumes or {}
-        self._strict = strict
         self._known = known or _claims.Claims(project.get("name", ""))
         self._directory = directory or Path.cwd()
         self._bind_claims: dict[str, str] = {}  # by source directory
@@ -260,7 +257,7 @@ class Storage:
             )
         elif self._local:
             pod.sources[source] = mount.get("bind", {"create_host_path": False}).get("create_host_path", True)
-            depth = {"readonly": "Enabled", "writable": ""}.get(recursive, "IfPossible" if self._strict else "")
+            depth = {"readonly": "Enabled", "writable": ""}.get(recursive, "IfPossible")
             pod.add(
                 volume,
                 {"hostPath": {"path": source}},
@@ -294,7 +291,7 @@ class Storage:
     def _copy(self, path: Path, name: str) -> Document:
         """Copy a file to the cluster, and return its volume source. A file that others cannot read becomes a Secret."""
         permissions = path.stat().st_mode
-        kind = "Secret" if self._strict and not permissions & stat.S_IROTH else "ConfigMap"
+        kind = "ConfigMap" if permissions & stat.S_IROTH else "Secret"
         self.objects.append(self._labelled("v1", kind, name) | _data(kind, path.read_bytes()))
         mode = {"defaultMode": 0o755} if permissions & stat.S_IXUSR else {}
         return {"secret": {"secretName": name, **mode}} if kind == "Secret" else {"configMap": {"name": name, **mode}}

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 
 API_OVER_IPV6: Final = "steersman.io/api-over-ipv6"
 
+STRICT_COMPOSE: Final = "steersman.io/strict-compose"  # Serves 0.9.0: its `steer` also reads this on workloads
 # Serves 0.9.0: it reads a missing switch as off, so the leader writes each of these as "true".
 RETIRED_SWITCHES: Final = (
     "steersman.io/check-source-addresses",
@@ -27,7 +28,7 @@ RETIRED_SWITCHES: Final = (
     "steersman.io/kubelet-rules",
     "steersman.io/mountable-secrets",
     "steersman.io/request-counts",
-    "steersman.io/strict-compose",
+    STRICT_COMPOSE,
     "steersman.io/strict-mesh-fails-closed",
     "steersman.io/wait-for-lost-nodes",
     "steersman.io/wait-for-unsupported-features",

@@ -47,7 +47,6 @@ class NodeInputs:
     device_variables: Mapping[str, str] = field(default_factory=dict)  # the container's own variables override them
     volume_groups: tuple[int, ...] = ()  # the groups that the pod's PersistentVolumes give it
     confine_by_default: bool = False
-    strict_compose: bool = False
 
 
 class EtcFile(NamedTuple):
@@ -108,7 +107,7 @@ def resolve(
         argv = arguments(image, argv, args, clear_entrypoint=options.clear_entrypoint)
         env = image_variables(image) | variables
         working_dir = working_dir or image.working_dir
-    is_docker = options is not NO_OPTIONS and inputs.strict_compose
+    is_docker = options is not NO_OPTIONS
     return ResolvedContainer(
         argv=argv,
         env=env,

@@ -45,7 +45,7 @@ class Project:
         project = projects.load([self.file], name=self.name)
         built = digests(project, config.load(self.lab.config))
         self.lab.steer("create", "namespace", self.name)
-        self.lab.apply(*convert(project, local=True, built=built, strict=True).documents, namespace=self.name)
+        self.lab.apply(*convert(project, local=True, built=built).documents, namespace=self.name)
         eventually(lambda: set(self.statuses().values()) == {"running"}, "the services run")
 
 

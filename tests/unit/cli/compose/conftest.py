@@ -7,12 +7,12 @@ from steersman_cli.compose.project import Project
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
 
 
-def converted(services, local=True, strict=False, **more):
+def converted(services, local=True, **more):
     full = {name: {"image": "x", **service} for name, service in services.items()}
     for service in full.values():
         if "network_mode" not in service:
             service.setdefault("networks", {"default": None})
-    return convert(Project("shop", {"name": "shop", "services": full, **more}, ()), local=local, strict=strict)
+    return convert(Project("shop", {"name": "shop", "services": full, **more}, ()), local=local)
 
 
 def one(kind, made, name=None):

@@ -1,4 +1,4 @@
-# test_legacy.py compares this project with legacy.json, which holds the workloads that 0.2.0 made of it, for a lab and for machines.
+# legacy.json holds the workloads that 0.2.0 made of this project, for a lab and for machines.
 name: legacy
 services:
   db:

@@ -1,35 +1,32 @@
 """A service gets no more access than Docker would give it."""
 
-from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pytest
 
-from steersman.errors import ApiError
-from steersman.types import Namespace, Node
+from steersman.types import Node
 from steersman.types.networking import NetworkPolicy
 from steersman.version import VERSION
 from steersman_cli.compose import _cluster
 from steersman_cli.compose.convert import PROJECT
 from steersman_common.network.networkpolicies import read
-from steersman_common.newdefaults import STRICT_COMPOSE
 from tests.unit.cli.compose.conftest import container_of, converted, one, options_of, pod_of, template_of
 
 PORT = {"target": 80, "published": "8080"}
+INTERNAL_POLICY = "internal-default-8f4536"
 
 
 @pytest.mark.parametrize(
-    ("service", "strict", "profile"),
+    ("service", "profile"),
     [
-        ({}, True, "RuntimeDefault"),
-        ({}, False, None),
-        ({"privileged": True}, True, None),
-        ({"security_opt": ["seccomp:unconfined"]}, True, "Unconfined"),
-        ({"security_opt": ["seccomp=own.json"]}, True, "RuntimeDefault"),
+        ({}, "RuntimeDefault"),
+        ({"privileged": True}, None),
+        ({"security_opt": ["seccomp:unconfined"]}, "Unconfined"),
+        ({"security_opt": ["seccomp=own.json"]}, "RuntimeDefault"),
     ],
 )
-def test_dockers_default_seccomp_profile_applies(service, strict, profile):
-    context = container_of(service, strict=strict).get("securityContext", {})
+def test_dockers_default_seccomp_profile_applies(service, profile):
+    context = container_of(service).get("securityContext", {})
     assert context.get("seccompProfile", {}).get("type") == profile
 
 
@@ -63,36 +60,36 @@ def test_a_cpu_quota_is_a_limit():
 
 
 def test_other_projects_cannot_connect():
-    (rule,) = one("NetworkPolicy", converted({"web": {}}, strict=True))["spec"]["ingress"]
+    (rule,) = one("NetworkPolicy", converted({"web": {}}))["spec"]["ingress"]
     own, others = rule["from"]
     assert own["podSelector"]["matchLabels"][PROJECT] == "shop"
     assert others["podSelector"] == {"matchExpressions": [{"key": PROJECT, "operator": "DoesNotExist"}]}
 
 
 def test_dockers_default_bridge_is_apart_from_the_projects_networks():
-    made = converted({"web": {"network_mode": "bridge"}, "db": {}}, strict=True)
+    made = converted({"web": {"network_mode": "bridge"}, "db": {}})
     assert len(made.shared) == 2
 
 
 def test_a_port_on_an_internal_network_is_not_published():
-    made = converted({"db": {"ports": [PORT]}}, strict=True, networks={"default": {"internal": True}})
+    made = converted({"db": {"ports": [PORT]}}, networks={"default": {"internal": True}})
     assert "LoadBalancer" not in str(made.documents)
 
 
 def test_an_internal_network_has_no_rule_for_all_destinations():
-    policy = one("NetworkPolicy", converted({"db": {}}, networks={"default": {"internal": True}}), "internal-default")
+    policy = one("NetworkPolicy", converted({"db": {}}, networks={"default": {"internal": True}}), INTERNAL_POLICY)
     assert all(rule.get("to") for rule in policy["spec"]["egress"])
 
 
 def test_only_the_policy_of_an_internal_network_closes_the_node_and_outside_names():
     made = converted({"db": {}, "web": {"networks": {"front": None}}}, networks={"default": {"internal": True}})
     policies = [NetworkPolicy.from_dict(document) for document in made.shared]
-    assert [policy.name for policy in policies if read(policy).is_internal] == ["internal-default"]
+    assert [policy.name for policy in policies if read(policy).is_internal] == [INTERNAL_POLICY]
 
 
 def test_a_port_on_localhost_is_not_opened_to_other_networks():
     ports = [PORT, {"host_ip": "127.0.0.1", "target": 5432, "published": "5432"}]
-    policy = one("NetworkPolicy", converted({"db": {"ports": ports}}, local=False, strict=True), "db-published")
+    policy = one("NetworkPolicy", converted({"db": {"ports": ports}}, local=False), "db-published")
     assert policy["spec"]["ingress"] == [{"ports": [{"port": 80, "protocol": "TCP"}]}]
 
 
@@ -104,31 +101,15 @@ def test_only_the_subpath_of_a_bound_volume_is_mounted():
 
 def test_a_read_only_bind_mount_includes_the_mounts_below_it():
     mount = {"type": "bind", "source": "/", "target": "/host", "read_only": True}
-    assert container_of({"volumes": [mount]}, strict=True)["volumeMounts"][0]["recursiveReadOnly"] == "IfPossible"
+    assert container_of({"volumes": [mount]})["volumeMounts"][0]["recursiveReadOnly"] == "IfPossible"
 
 
 def test_a_private_file_is_copied_to_a_secret(tmp_path):
     (tmp_path / "key").touch(mode=0o600)
     mount = {"type": "bind", "source": str(tmp_path / "key"), "target": "/key", "read_only": True}
-    made = converted({"web": {"volumes": [mount]}}, local=False, strict=True)
+    made = converted({"web": {"volumes": [mount]}}, local=False)
     (volume,) = template_of(made, "web")["spec"]["volumes"]
     assert volume["secret"]["secretName"] == one("Secret", made)["metadata"]["name"]
-
-
-@pytest.mark.parametrize(("annotations", "strict"), [({STRICT_COMPOSE: "true"}, True), ({}, False)])
-async def test_the_cluster_decides_whether_compose_is_strict(annotations, strict):
-    client = AsyncMock()
-    client.get.return_value = Namespace.from_dict({"metadata": {"annotations": annotations}})
-    assert await _cluster.is_strict(client, "shop", "shop") == strict
-
-
-@pytest.mark.parametrize("runs", [False, True])
-async def test_without_access_to_the_settings_only_a_running_project_stays_lenient(runs):
-    existing = {"deployments": [converted({"web": {}}).services["web"][-1]] if runs else []}
-    client = AsyncMock()
-    client.get.side_effect = ApiError("Forbidden", "forbidden")
-    client.list.side_effect = lambda kind, *_, **__: SimpleNamespace(items=existing.get(kind, []))
-    assert await _cluster.is_strict(client, "shop", "shop") is not runs
 
 
 @pytest.mark.parametrize(("version", "keys"), [("0.5.0", ["network_mode", "pids_limit"]), (VERSION, [])])

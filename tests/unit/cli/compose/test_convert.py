@@ -147,7 +147,8 @@ def test_the_claim_of_a_bind_mount_is_the_same_in_every_checkout(tmp_path):
 
 def test_an_anonymous_volume_with_data_outlives_its_container():
     mounts = [{"type": "volume", "target": target} for target in ("/data/db", "/app/node_modules")]
-    data, modules = converted({"web": {"volumes": mounts}}).shared
+    shared = converted({"web": {"volumes": mounts}}).shared
+    data, modules = (document for document in shared if document["kind"] == "PersistentVolumeClaim")
     assert DISPOSABLE not in data["metadata"]["annotations"]
     assert DISPOSABLE in modules["metadata"]["annotations"]
 
@@ -178,10 +179,9 @@ def test_services_without_a_common_network_are_kept_apart():
         "api": {"networks": {"front": None, "back": None}},
     }
     policies = [document for document in converted(apart).documents if document["kind"] == "NetworkPolicy"]
-    assert {policy["metadata"]["name"] for policy in policies} == {"network-front", "network-back"}
-    assert not [
-        document for document in converted({"web": {}, "db": {}}).documents if document["kind"] == "NetworkPolicy"
-    ]
+    assert {policy["metadata"]["name"] for policy in policies} == {"network-front-fb2846", "network-back-43d147"}
+    for policy in policies:
+        assert policy["spec"]["ingress"] == [{"from": [{"podSelector": policy["spec"]["podSelector"]}]}]
 
 
 def test_swarms_placement_becomes_affinity():

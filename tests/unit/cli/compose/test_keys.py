@@ -56,7 +56,7 @@ def test_secrets_and_configs_from_variables_are_not_refused(tmp_path, monkeypatc
     file.write_text(
         f"services: {{s: {{image: x, secrets: [a], configs: [a]}}}}\nsecrets: {source}\nconfigs: {source}\n"
     )
-    assert convert(load([file]), local=False, strict=True).left_out == ()
+    assert convert(load([file]), local=False).left_out == ()
 
 
 # The keys of a service, and the key that is refused.
@@ -113,7 +113,7 @@ def refused(tmp_path_factory):
     )
     file = tmp_path_factory.mktemp("keys") / "compose.yaml"
     file.write_text(f"services:\n{services}secrets: {{key: {{file: compose.yaml}}}}\n")
-    keys = unsafe_keys(convert(load([file]), local=False, strict=True))
+    keys = unsafe_keys(convert(load([file]), local=False))
     return {
         example: [key.split(".", 2)[2] for key in keys if key.startswith(f"services.s{number}.")]
         for number, example in enumerate(examples)
@@ -156,29 +156,30 @@ def test_a_key_of_a_newer_specification_is_refused():
     ]
 
 
-def enforce(services, **mode):
+def enforce(services, *, allowed):
     mount = {"type": "volume", "source": "remote", "target": "/x"}
     document = {
         "services": {"web": {"image": "x"}, "db": {"image": "x", "volumes": [mount]}},
         "volumes": {"remote": {"driver": "rclone"}},
     }
     project = Project("p", document, ())
-    findings.enforce(project, findings.concerning(project, convert(project, local=True).findings, services), **mode)
+    findings.enforce(
+        project, findings.concerning(project, convert(project, local=True).findings, services), allowed=allowed
+    )
 
 
-def test_a_strict_cluster_names_the_key_and_the_flag():
+def test_a_refusal_names_the_key_and_the_flag():
     with pytest.raises(click.ClickException, match=r"(?s)volumes\.remote\.driver.*--allow-unsupported"):
-        enforce(["db"], strict=True, allowed=False)
+        enforce(["db"], allowed=False)
 
 
-@pytest.mark.parametrize("mode", [{"strict": True, "allowed": True}, {"strict": False, "allowed": False}])
-def test_with_the_flag_or_in_an_older_cluster_the_key_is_a_warning(capsys, mode):
-    enforce(["db"], **mode)
+def test_with_the_flag_the_key_is_a_warning(capsys):
+    enforce(["db"], allowed=True)
     assert "Warning: volumes.remote.driver has no effect" in capsys.readouterr().err
 
 
 def test_keys_that_the_started_services_do_not_use_are_not_reported(capsys):
-    enforce(["web"], strict=True, allowed=False)
+    enforce(["web"], allowed=False)
     assert not capsys.readouterr().err
 
 
@@ -186,7 +187,7 @@ def refusal(tmp_path, text):
     (tmp_path / "compose.yaml").write_text(text)
     project = Project("p", yaml.safe_load(text), (tmp_path / "compose.yaml",))
     with pytest.raises(click.ClickException) as refused:
-        findings.enforce(project, convert(project, local=True).findings, strict=True, allowed=False)
+        findings.enforce(project, convert(project, local=True).findings, allowed=False)
     return refused.value.message
 
 

@@ -9,7 +9,6 @@ import pytest
 
 from steersman import streams
 from steersman.types import Pod
-from steersman_cli.compose import _legacy
 from steersman_cli.compose.convert import convert
 from steersman_cli.compose.project import load
 from steersman_cli.compose.running import ProjectRunner, StartError, UpOptions
@@ -27,8 +26,8 @@ def project():
     return load([FILE])
 
 
-def stored(name, cluster="machines"):
-    workload = json.loads(FILE.with_suffix(".json").read_text())[cluster][name]
+def stored(name):
+    workload = json.loads(FILE.with_suffix(".json").read_text())["machines"][name]
     workload["metadata"]["annotations"] = {LAST_APPLIED: json.dumps(workload)}
     return workload
 
@@ -55,41 +54,15 @@ async def up(client, project, **options):
     await runner.up(convert(project, local=False), project, ("db", "worker"), 60, UpOptions(wait=False, **options))
 
 
-@pytest.mark.parametrize("cluster", ["lab", "machines"])
-def test_an_unchanged_file_is_recognized(project, cluster):
-    conversion = convert(project, local=cluster == "lab")
-    for name, service in project.services.items():
-        assert _legacy.is_unchanged(stored(name, cluster), conversion, name, service), name
-
-
-@pytest.mark.parametrize(
-    "keys",
-    [
-        {"image": "postgres:17"},
-        {"environment": {"PASSWORD": "pa$word $(date)"}},
-        {"command": ["postgres"]},
-        {"user": "0"},
-        {"mem_limit": "1000000000"},
-        {"restart": "no"},
-        {"networks": {"front": None}},
-        {"volumes": [{"type": "volume", "source": "files", "target": "/files"}]},
-    ],
-)
-def test_a_changed_definition_is_recognized(project, keys):
-    changed = project.with_service("db", **keys)
-    assert not _legacy.is_unchanged(stored("db"), convert(changed, local=False), "db", changed.services["db"])
-
-
-@pytest.mark.parametrize("no_recreate", [False, True])
-async def test_unchanged_services_keep_their_containers(project, client, capsys, no_recreate):
-    await up(client, project, no_recreate=no_recreate)
+async def test_no_recreate_keeps_the_containers(project, client, capsys):
+    await up(client, project, no_recreate=True)
     applied = {document["kind"] for call in client.apply.call_args_list for document in call.args[0]}
     assert not applied & {"Deployment", "Job"}
     client.delete.assert_not_called()
     assert "service db keeps the container" in capsys.readouterr().out
 
 
-@pytest.mark.parametrize(("keys", "force"), [({"image": "postgres:17"}, False), ({}, True)])
+@pytest.mark.parametrize(("keys", "force"), [({"image": "postgres:17"}, False), ({}, False), ({}, True)])
 async def test_a_container_with_data_in_a_volume_of_its_image_is_not_replaced(project, client, keys, force):
     with pytest.raises(StartError, match="db keeps /var/lib/postgresql/data inside its container"):
         await up(client, project.with_service("db", **keys), force_recreate=force)

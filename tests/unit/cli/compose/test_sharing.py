@@ -34,7 +34,7 @@ def test_a_private_ipc_namespace_is_not_shared():
 
 def test_a_client_is_isolated_where_the_container_options_are_ignored():
     made = converted({"client": CLIENT, "vpn": {}})
-    (policy,) = made.shared
+    (policy,) = (policy for policy in made.shared if policy["metadata"]["name"].startswith("no-network"))
     assert (
         policy["spec"]["podSelector"]["matchLabels"].items()
         <= template_of(made, "client")["metadata"]["labels"].items()
@@ -44,7 +44,10 @@ def test_a_client_is_isolated_where_the_container_options_are_ignored():
 
 def test_the_published_ports_of_a_vpn_do_not_close_its_other_ports():
     made = converted({"client": CLIENT, "vpn": {"ports": [{"target": 80, "published": "80"}]}})
-    assert "NetworkPolicy" not in [document["kind"] for document in made.services["vpn"]]
+    labels = template_of(made, "vpn")["metadata"]["labels"]
+    specs = [policy["spec"] for policy in made.shared]
+    (spec,) = (spec for spec in specs if spec["podSelector"]["matchLabels"].items() <= labels.items())
+    assert ["ports" in rule for rule in spec["ingress"]] == [False]
 
 
 def test_a_client_awaits_its_owners_health_at_every_start():

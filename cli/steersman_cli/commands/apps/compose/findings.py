@@ -13,8 +13,6 @@ from steersman_cli.framework.output import print_warnings
 from steersman_common.text.shell import shell_command
 from steersman_common.text.terminal import printable
 
-_RISK = "can expose or lose something, or keep a service from working"
-
 
 def concerning(project: Project, findings: Iterable[Finding], services: Collection[str]) -> list[Finding]:
     """Return the findings about these services, and about the networks, volumes and files that they use."""
@@ -37,22 +35,18 @@ def warn(project: Project, findings: Collection[Finding]) -> None:
     print_warnings([*_lines(project, findings), *_remedies(findings)])
 
 
-def enforce(project: Project, findings: Collection[Finding], *, strict: bool, allowed: bool) -> None:
-    """Print the findings. Raises click.ClickException for unsafe ones if the cluster is `strict`, unless `allowed`."""
+def enforce(project: Project, findings: Collection[Finding], *, allowed: bool) -> None:
+    """Print the findings. Raises click.ClickException for unsafe ones, unless `allowed`."""
     unsafe = [finding for finding in findings if finding.unsafe]
-    if unsafe and strict and not allowed:
+    if unsafe and not allowed:
         lines = "".join(f"\n  {printable(line)}" for line in _lines(project, unsafe))
         lines += "".join(f"\n{printable(remedy)}" for remedy in _remedies(unsafe))
         raise click.ClickException(
-            f"nothing was changed, because ignoring these keys {_RISK}:{lines}\n"
+            f"nothing was changed, because ignoring these keys can expose or lose something, or keep a service from "
+            f"working:{lines}\n"
             "Change the file, or add --allow-unsupported to continue anyway"
         )
     warn(project, findings)
-    if unsafe and not allowed:
-        keys = ", ".join(dict.fromkeys(".".join(finding.path) for finding in unsafe))
-        print_warnings(
-            [f"ignoring {keys} {_RISK}. This is an error after `steer cluster defaults --adopt strict-compose`"]
-        )
 
 
 def _remedies(findings: Iterable[Finding]) -> list[str]:

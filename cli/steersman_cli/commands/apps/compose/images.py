@@ -51,7 +51,7 @@ def build(invocation: Invocation, services: tuple[str, ...], no_cache: bool, pul
     selected = invocation.select(services)
     found = findings.concerning(invocation.project, _keys.review(invocation.project.document), selected)
     if found := [finding for finding in found if finding.path[2:3] == ("build",)]:
-        findings.enforce(invocation.project, found, strict=invocation.is_strict, allowed=invocation.allow_unsupported)
+        findings.enforce(invocation.project, found, allowed=invocation.allow_unsupported)
     flags = {key: True for key, enabled in (("no_cache", no_cache), ("pull", pull_bases)) if enabled}
     for name in selected:
         if section := invocation.project.services[name].get("build"):

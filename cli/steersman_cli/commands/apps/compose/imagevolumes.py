@@ -52,7 +52,7 @@ def converted(
     unchanged = {
         name
         for name in existing.keys() & project.services.keys()
-        if name not in forced and _replacements.is_unchanged(existing[name], before, project, name)
+        if name not in forced and _replacements.is_unchanged(existing[name], before, name)
     }
     sources = {source for name in services for source in _imagevolumes.sources(project.services, name)}
     kept = _kept(project, existing, unchanged, recorded=volumes.keys()) - {one_off}
@@ -116,7 +116,7 @@ def _report(
     found = findings.concerning(project, about_images, services)
     findings.warn(project, [finding for finding in found if finding.path[1] in unchanged])
     new = [finding for finding in found if finding.path[1] not in unchanged]
-    findings.enforce(project, new, strict=invocation.is_strict, allowed=invocation.allow_unsupported)
+    findings.enforce(project, new, allowed=invocation.allow_unsupported)
 
 
 async def _inspect(

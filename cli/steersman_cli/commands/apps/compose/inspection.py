@@ -281,7 +281,7 @@ def convert(invocation: Invocation, target: str | None, output: str) -> None:
     with suppress(ConfigError):
         local = local or (target is None and invocation.is_local)
     namespace = invocation.session.namespace or object_name(project.name)
-    conversion = converted(project, local=local, namespace=namespace, strict=True, publish=True)
+    conversion = converted(project, local=local, namespace=namespace, publish=True)
     findings.warn(project, conversion.findings)
     print_warnings(["the images were not read: mount a volume at each VOLUME whose data must outlive its container"])
     documents = conversion.documents

@@ -112,10 +112,6 @@ class Invocation:
             raise click.ClickException(str(error)) from None
 
     @cached_property
-    def is_strict(self) -> bool:
-        return self.run(lambda client: _cluster.is_strict(client, self.namespace, self.project.name))
-
-    @cached_property
     def _may_publish(self) -> bool:
         return self.publish or self.run(lambda client: _publication.is_confirmed(self.remover(client)))
 
@@ -151,7 +147,6 @@ class Invocation:
             built=digests(project, self.cluster),
             claims=self.run(self._claims),
             known=self.run(lambda client: self.remover(client).claims()),
-            strict=self.is_strict,
             allowed_sysctls=self._allowed_sysctls,
             image_volumes=image_volumes,
             publish=self._may_publish,
@@ -159,7 +154,7 @@ class Invocation:
         outdated = self.run(lambda client: _cluster.ignored_by_agents(client, conversion)) if services else []
         found = findings.concerning(project, (*conversion.findings, *outdated), services)
         found = [finding for finding in found if watching or finding.path[2:3] != ("develop",)]
-        findings.enforce(project, found, strict=self.is_strict, allowed=self.allow_unsupported)
+        findings.enforce(project, found, allowed=self.allow_unsupported)
         return conversion
 
     async def _claims(self, client: AsyncClient) -> dict[str, str]:
