@@ -18,11 +18,11 @@ from net.services.healthcheck import HealthCheck, check_of
 from net.view import NetworkView, NodeEndpoint
 from steersman.types import Node, Service
 from steersman_common.annotations import ANNOUNCED_BY, DNS_GROUP
+from steersman_common.cluster import settings
 from steersman_common.network import externaladdresses
 from steersman_common.network.mesh import API, STRICT
 from steersman_common.network.nodebalancer import condition_of
 from steersman_common.network.serviceaddresses import balancer_addresses
-from steersman_common.newdefaults import is_on
 from steersman_common.wellknown import ZONE_LABEL
 
 
@@ -97,7 +97,7 @@ class ClusterState:
 
     def _refresh_externals(self, *, is_outdated: bool) -> set[str]:
         """Update `externals`. Return the keys of the Services whose rules depend on the change."""
-        is_enabled = is_on(self.view.policies.namespaces.get("kube-system"), externaladdresses.ENABLED)
+        is_enabled = settings.is_enabled(self.view.policies.namespaces.get("kube-system"), externaladdresses.ENABLED)
         previous_settings, self._external_settings = self._external_settings, (is_enabled, self.view.reaches_members)
         if not is_outdated and previous_settings == self._external_settings:
             return set()

@@ -16,13 +16,19 @@ from typing import Final
 from control.images.contents import QuotaError, RegistryFullError
 from control.images.scopes import CLUSTER, Scope
 from control.images.service import ImageRegistry
-from steersman_common.images.namespaces import DEFAULT_QUOTA, QUOTA, parse_quota
+from steersman_common.images.namespaces import DEFAULT_QUOTA, DEFAULT_SHARE, QUOTA, parse_quota
 from steersman_common.text.shell import shell_command
 
 MAX_UPLOADS: Final = 200  # unfinished uploads of one namespace; each holds a file descriptor
 BLOCK_BYTES: Final = 4096  # the disk space that the smallest blob takes
 
 Charge = Callable[[int], None]  # takes the size of data that has arrived, and raises RegistryFullError
+
+
+async def stored_bytes(registry: ImageRegistry, scope: Scope) -> int:
+    """Return what a namespace is charged for its blobs."""
+    sizes = [await registry.contents.size(digest) for digest in await registry.held_by(scope)]
+    return sum(max(size, BLOCK_BYTES) for size in sizes if size is not None)
 
 
 class Quotas:
@@ -36,10 +42,10 @@ class Quotas:
     async def admit(self, scope: Scope, expected: int = 0, *, is_new: bool = True) -> Charge:
         """Check a request that starts or continues an upload. Raises RegistryFullError."""
         namespace, contents = scope.namespace, self._registry.contents
-        if scope == CLUSTER or (quota := await self._quota(namespace)) is None:
+        if scope == CLUSTER:
             return lambda _size: None
-        blobs = await self._registry.held_by(scope)
-        used = sum([max(size, BLOCK_BYTES) for digest in blobs if (size := await contents.size(digest)) is not None])
+        quota = await self._quota(namespace)
+        used = await stored_bytes(self._registry, scope)
         uploads = contents.uploads_of(namespace)
         if is_new and len(uploads) >= MAX_UPLOADS:
             raise RegistryFullError(
@@ -65,11 +71,12 @@ class Quotas:
         check(expected)
         return charge
 
-    async def _quota(self, namespace: str) -> int | None:
+    async def _quota(self, namespace: str) -> int:
+        capacity = await self._registry.contents.capacity()
         for holder, key in ((namespace, QUOTA), ("kube-system", DEFAULT_QUOTA)):
             if text := self._annotations(holder).get(key):
                 try:
-                    return parse_quota(text, await self._registry.contents.capacity())
-                except ValueError as error:  # an older member accepted it
+                    return parse_quota(text, capacity)
+                except ValueError as error:  # an earlier release stored it
                     raise RegistryFullError(f'annotation {key} of namespace "{holder}" {error}') from None
-        return None
+        return parse_quota(DEFAULT_SHARE, capacity)

@@ -56,6 +56,7 @@ from steersman.types import ConfigMap, ObjectMeta, Service
 from steersman.types.ingress import Ingress, IngressClass
 from steersman.types.networking import PodPeer
 from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts, Route
+from steersman_common.cluster.settings import is_enabled
 from steersman_common.components import switches
 from steersman_common.components.ingressclass import ACTOR, Rule
 from steersman_common.foreign.values import ENABLE_LB, disabled_nodes
@@ -327,7 +328,7 @@ class IngressController:
 
         If all such nodes are lost, the last addresses stay, so that an outage does not put private ones into DNS.
         """
-        if self._cluster_settings().get(externaladdresses.ENABLED) != "true":
+        if not is_enabled(self._feeds.get("Namespace", "kube-system"), externaladdresses.ENABLED):
             return ()
         nodes = self._eligible_nodes()
         public = {address for node in nodes for address in externaladdresses.public_addresses(node.addresses)}

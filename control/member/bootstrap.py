@@ -27,7 +27,6 @@ from control.raft.interface import RaftStatus
 from control.ranges import dualstack
 from control.registry import REGISTRY, Registry
 from control.registry.custom.definitions import DEFINITIONS
-from control.registry.kinds.ipaddresses import range_status
 from control.registry.kinds.scheduling import SYSTEM_CLASSES
 from control.registry.kinds.storage import is_default
 from control.store.encryption import DecryptionError
@@ -37,7 +36,7 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.version import VERSION
 from steersman_common.cluster.identity import CREATED_BY_VERSION
-from steersman_common.cluster.settings import API_OVER_IPV6, RETIRED_SWITCHES, WRITTEN_DEFAULTS
+from steersman_common.cluster.settings import API_OVER_IPV6, spelled_out
 from steersman_common.components import switches
 from steersman_common.components.ingressclass import CLASS
 from steersman_common.components.ingressclass import DEFAULT as DEFAULT_INGRESS_CLASS
@@ -194,7 +193,6 @@ async def ensure(
             log.warning("ignoring --disable=%s: %s", component, switches.ONLY_NEW_CLUSTERS)
     for object_name, error in (await _create_missing(client, [local_path_class()])).items():
         log.warning("cannot create %s: %s", object_name, error)
-    await _publish_service_cidrs(client)
     await roles.ensure(client)
     await upkeep.ensure(client)
 
@@ -220,7 +218,8 @@ async def _create_initial(
     client: AsyncClient, desired: list[Document], *, balance_on_nodes: bool, disabled: Sequence[str] = ()
 ) -> None:
     """Create the missing objects of a list that starts with `objects`. Raises ApiError."""
-    settings = WRITTEN_DEFAULTS | dict.fromkeys((*RETIRED_SWITCHES, API_OVER_IPV6, proxyhealth.ENABLED), "true")
+    settings = {API_OVER_IPV6: "true", proxyhealth.ENABLED: "true"}
+    settings |= spelled_out(settings)  # Serves 0.9.0: the cluster may go back to it
     if balance_on_nodes:
         settings[nodebalancer.ENABLED] = "true"
     settings |= {switches.CHOICES[component]: switches.DISABLED for component in disabled}
@@ -313,14 +312,6 @@ async def _gateway_class_definition(client: AsyncClient, registry: Registry) -> 
     if definition is None or "deletionTimestamp" in definition["metadata"]:
         return "", ""
     return definition["metadata"]["uid"], served.api_version
-
-
-async def _publish_service_cidrs(client: AsyncClient) -> None:
-    """Give the condition Ready to the ServiceCIDRs that earlier releases created without it."""
-    for service_cidr in await client.list("servicecidrs"):
-        if not service_cidr.get("status", {}).get("conditions"):
-            patch = {"status": range_status(service_cidr)}
-            await client.patch("servicecidrs", service_cidr["metadata"]["name"], patch, subresource="status")
 
 
 async def keep_api_published(

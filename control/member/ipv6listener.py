@@ -16,7 +16,7 @@ from control.api.rest import RestServer
 from control.registry import REGISTRY
 from control.store.interface import CompactedError, Store, TooSlowError
 from steersman.types import Namespace
-from steersman_common.cluster.settings import API_OVER_IPV6, is_chosen
+from steersman_common.cluster.settings import API_OVER_IPV6, is_enabled
 
 log = logging.getLogger("control.member")
 RETRY_S: Final = 2.0
@@ -48,7 +48,7 @@ class Ipv6Listener:
 
     async def _try_update(self) -> bool:
         stored = self._store.peek(self._key)
-        if stored is None or not is_chosen(Namespace.decode(stored.value), API_OVER_IPV6):
+        if stored is None or not is_enabled(Namespace.decode(stored.value), API_OVER_IPV6):
             self._server.close_ipv6()
             return True
         try:

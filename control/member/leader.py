@@ -53,6 +53,7 @@ class LeaderTasks(ApiTasks):
     health_cache: HealthCache
     prometheus: Prometheus
     backup_schedule: Part
+    migration: Part
     paused_controllers: Callable[[], Collection[str]]
     _controllers: ControllerManager | None = field(default=None, init=False)
 
@@ -77,6 +78,7 @@ class LeaderTasks(ApiTasks):
         await volumecopies.hold_claims(self.client, self.store)
         await self.sessions.lease.load()
         parts: dict[str, Part] = {
+            "migration": self.migration,
             "join tokens": self._keep_tokens,
             "backup schedule": self.backup_schedule,
             "node sessions": partial(self.sessions.lead, self._run_ingress_controller, self._search_for_copies),

@@ -319,6 +319,7 @@ class Parts:
         """The leader's tasks with the controllers. A member without controllers saves a fifth of its start."""
         from control.controllers import manager  # noqa: PLC0415
         from control.member.leader import LeaderTasks  # noqa: PLC0415
+        from control.member.migration import Migration  # noqa: PLC0415
 
         manager.load()
         return LeaderTasks(
@@ -340,6 +341,7 @@ class Parts:
             health_cache=self.health_cache,
             prometheus=self.prometheus,
             backup_schedule=self.backup_schedule.lead,
+            migration=Migration(self.context, self.images, has_pool=bool(self.config.load_balancer_addresses)).lead,
             paused_controllers=self._substitutes.paused_controllers if self._substitutes else tuple,
         )
 

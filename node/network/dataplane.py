@@ -28,12 +28,12 @@ from node.settings.agent import AgentConfig
 from node.state.assignments import Assignments, Difference
 from steersman.clock import Clock
 from steersman_common import corefile
+from steersman_common.cluster.settings import is_enabled
 from steersman_common.kubelet.admission import ports_of
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.network import externaladdresses
 from steersman_common.network.externaladdresses import ExternalPorts
 from steersman_common.network.nodebalancer import port_name
-from steersman_common.newdefaults import is_on
 
 if TYPE_CHECKING:  # it loads cryptography
     from node.envoy.mesh import Member
@@ -134,7 +134,7 @@ class DataPlane:
     def external_ports(self) -> ExternalPorts | None:
         """Return the ports that other nodes send here when their clients use this node's external address."""
         system = self._assignments.objects["Namespace"].get("kube-system")
-        if not self._config.registration.external_ip or not is_on(system, externaladdresses.ENABLED):
+        if not self._config.registration.external_ip or not is_enabled(system, externaladdresses.ENABLED):
             return None
         host_ports = {
             (number, protocol)

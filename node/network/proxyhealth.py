@@ -13,7 +13,7 @@ from typing import Final
 
 from node.host.isolation import Sleep
 from node.state.assignments import Assignments
-from steersman_common.cluster.settings import is_chosen
+from steersman_common.cluster.settings import is_enabled
 from steersman_common.kubelet.admission import ports_of
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.network import proxyhealth
@@ -72,7 +72,7 @@ class ProxyHealthCheck:
                     self._changed()
 
     def _is_enabled(self) -> bool:
-        return is_chosen(self._assignments.objects["Namespace"].get("kube-system"), proxyhealth.ENABLED)
+        return is_enabled(self._assignments.objects["Namespace"].get("kube-system"), proxyhealth.ENABLED)
 
     def _check_port(self) -> None:
         problem = self._problem = self._pod_conflict() or _bind_problem(self._port)

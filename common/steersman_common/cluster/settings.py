@@ -1,21 +1,32 @@
-"""The cluster's settings, which are annotations of the namespace kube-system. Pure."""
+"""The cluster's settings, which are annotations of the namespace kube-system. Pure.
+
+A missing setting means its default. The settings that open ports are off by default, and a new cluster starts with them.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
-from steersman_common.images.namespaces import DEFAULT_QUOTA
-from steersman_common.network import externaladdresses
+from steersman_common.cluster.identity import CREATED_BY_VERSION
+from steersman_common.components import switches
+from steersman_common.images.namespaces import DEFAULT_QUOTA, DEFAULT_SHARE
+from steersman_common.network import externaladdresses, nodebalancer, proxyhealth
 from steersman_common.pods import surges
 from steersman_common.volumes import trash
 
 if TYPE_CHECKING:
-    from steersman.types import Namespace
+    from steersman.types import KubeObject
 
 API_OVER_IPV6: Final = "steersman.io/api-over-ipv6"
-
 STRICT_COMPOSE: Final = "steersman.io/strict-compose"  # Serves 0.9.0: its `steer` also reads this on workloads
-# Serves 0.9.0: it reads a missing switch as off, so the leader writes each of these as "true".
+DEFAULTS: Final = {
+    DEFAULT_QUOTA: DEFAULT_SHARE,
+    externaladdresses.ENABLED: "true",
+    surges.ENABLED: "true",
+    trash.PERIOD: trash.DEFAULT_PERIOD,
+}
+# Serves 0.9.0: these switches have no effect here, but that release needs each to be "true".
 RETIRED_SWITCHES: Final = (
     "steersman.io/check-source-addresses",
     "steersman.io/default-apparmor-profile",
@@ -33,15 +44,27 @@ RETIRED_SWITCHES: Final = (
     "steersman.io/wait-for-lost-nodes",
     "steersman.io/wait-for-unsupported-features",
 )
-# Serves 0.9.0: it reads a missing setting as off, so the leader writes these defaults out.
-WRITTEN_DEFAULTS: Final = {
-    DEFAULT_QUOTA: "50%",
-    externaladdresses.ENABLED: "true",
-    surges.ENABLED: "true",
-    trash.PERIOD: trash.DEFAULT_PERIOD,
-}
+ALL: Final = frozenset(
+    (
+        *DEFAULTS,
+        API_OVER_IPV6,
+        nodebalancer.ENABLED,
+        proxyhealth.ENABLED,
+        *switches.CHOICES.values(),
+        *switches.DETECTIONS.values(),
+        CREATED_BY_VERSION,
+        *RETIRED_SWITCHES,
+    )
+)
 
 
-def is_chosen(system: Namespace | None, annotation: str) -> bool:
-    """Whether a setting that opens ports is on. Only "true" opens, so an unknown namespace opens nothing."""
-    return system is not None and system.metadata.annotations.get(annotation) == "true"
+def is_enabled(system: KubeObject | None, setting: str) -> bool:
+    """Whether a setting is "true", by itself or by default. Nothing is enabled while kube-system is unknown."""
+    return system is not None and system.metadata.annotations.get(setting, DEFAULTS.get(setting)) == "true"
+
+
+# Serves 0.9.0: it reads a missing annotation as off.
+def spelled_out(annotations: Mapping[str, str]) -> dict[str, str]:
+    """Return the annotations that kube-system lacks for the previous release to behave like this one."""
+    missing = {setting: value for setting, value in DEFAULTS.items() if setting not in annotations}
+    return missing | {switch: "true" for switch in RETIRED_SWITCHES if annotations.get(switch) != "true"}

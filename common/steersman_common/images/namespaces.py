@@ -21,6 +21,7 @@ from steersman_common.images.reference import ImageNameError, Reference, parse
 SUFFIX: Final = ".ns.steersman.internal"
 QUOTA: Final = "steersman.io/image-quota"  # a namespace's annotation: a size, or a percentage of the registry
 DEFAULT_QUOTA: Final = "steersman.io/default-image-quota"  # an annotation of kube-system, for namespaces without QUOTA
+DEFAULT_SHARE: Final = "50%"  # the quota without either annotation
 # Roles grant access to images by GROUP and RESOURCE, although the API serves no such kind.
 GROUP: Final = "steersman.io"
 RESOURCE: Final = "images"

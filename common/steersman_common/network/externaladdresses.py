@@ -9,7 +9,7 @@ from steersman.types.core import NodeAddress
 from steersman_common.network.ipfamilies import canonical, is_private
 from steersman_common.nodes.conditionfields import ConditionFields
 
-ENABLED: Final = "steersman.io/external-addresses"  # an annotation of the namespace kube-system: "true"
+ENABLED: Final = "steersman.io/external-addresses"  # a setting of kube-system
 MAX_PORTS: Final = 256  # per node, because every node has a rule for each
 
 

@@ -9,7 +9,7 @@ if TYPE_CHECKING:  # the DNS server's process does not need the API's types
     from steersman.types import Node
 
 PORT: Final = 10256
-ENABLED: Final = "steersman.io/proxy-health-check"  # the new default's annotation on kube-system
+ENABLED: Final = "steersman.io/proxy-health-check"  # a setting of kube-system
 TO_BE_DELETED: Final = "ToBeDeletedByClusterAutoscaler"  # the key of a taint
 
 

@@ -16,8 +16,9 @@ from msgspec import field
 
 from steersman import quantity
 from steersman.types import Namespace, Node
-from steersman.types.meta import KubeObject, View
+from steersman.types.meta import KubeObject, ObjectMeta, View
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman_common.cluster import versions
 from steersman_common.text.durations import human_duration, parse_duration
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes.data import State, volume_state
@@ -116,7 +117,7 @@ def period_of(volume: PersistentVolume, storage_class: KubeObject | None, settin
     """How many seconds a volume stays in the trash; 0 if it does not go there. `settings` is SETTINGS_NAMESPACE."""
     if not is_local(volume) or volume.spec.persistent_volume_reclaim_policy != "Delete":
         return 0.0
-    return _configured_period(volume, storage_class, settings) or 0.0
+    return _configured_period(volume, storage_class, settings)
 
 
 def has_provisioner(volume: PersistentVolume) -> bool:
@@ -193,25 +194,33 @@ def restore_command(volume: str, claim: str, namespace: str | None) -> str:
     return shell_command("steer volume restore {} --claim {}-{}", volume, claim, volume[-6:], namespace=namespace)
 
 
+async def read_settings(client: AsyncClient) -> KubeObject:
+    """Return the cluster's own trash period, as the `settings` of `period_of`. Raises ApiError."""
+    period = (await client.get(Namespace, SETTINGS_NAMESPACE)).metadata.annotations.get(PERIOD)
+    # Serves 0.9.0: it has no trash without the annotation, and `steer` must not promise one.
+    if period is None and versions.parse((await client.cluster_status()).version) <= (0, 9, 0):
+        period = "0"
+    return KubeObject(metadata=ObjectMeta(annotations={PERIOD: period or DEFAULT_PERIOD}))
+
+
 async def period_of_replaced(client: AsyncClient, volume: PersistentVolume) -> float:
-    """How many seconds the trash keeps data that a restore replaces. Only an explicit 0 erases it. Raises ApiError."""
+    """How many seconds the trash keeps data that a restore replaces. Raises ApiError."""
     classes = {storage_class.name: storage_class for storage_class in await client.list(StorageClass)}
     settings = await client.get(Namespace, SETTINGS_NAMESPACE)
-    period_s = _configured_period(volume, classes.get(volume.spec.storage_class_name), settings)
-    return parse_duration(DEFAULT_PERIOD) if period_s is None else period_s
+    return _configured_period(volume, classes.get(volume.spec.storage_class_name), settings)
 
 
 def _configured_period(
     volume: PersistentVolume, storage_class: KubeObject | None, settings: KubeObject | None
-) -> float | None:
+) -> float:
     class_setting = (storage_class, PERIOD) if storage_class is not None else (volume, CLASS_PERIOD)
     for source, key in ((volume, PERIOD), class_setting, (settings, PERIOD)):
         if source is not None and key in source.metadata.annotations:
             try:
                 return parse_duration(source.metadata.annotations[key])
-            except ValueError:  # an older member accepted the invalid value, and a typo must not erase data
-                return parse_duration(DEFAULT_PERIOD)
-    return None
+            except ValueError:  # an earlier release stored the invalid value, and a typo must not erase data
+                break
+    return parse_duration(DEFAULT_PERIOD)
 
 
 def restore_problem(trashed: TrashedVolume | None, claim: PersistentVolumeClaim, namespace_uid: str) -> str:

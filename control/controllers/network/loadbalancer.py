@@ -42,7 +42,7 @@ from steersman.document import Document
 from steersman.types import Namespace, Service
 from steersman.types.core import LoadBalancerIngress
 from steersman_common.annotations import ANNOUNCED_BY
-from steersman_common.cluster.settings import is_chosen
+from steersman_common.cluster.settings import is_enabled
 from steersman_common.components.services import CLASS, POOL_CONTROLLER, address_writers, is_switched_off
 from steersman_common.foreign.values import sharing_key
 from steersman_common.network import nodebalancer
@@ -236,7 +236,7 @@ def is_left_to_others(service: Service) -> bool:
 def is_on_nodes(namespaces: Cache[Namespace]) -> bool:
     """Whether the cluster's administrator allows Services to be served at the nodes' own addresses."""
     system = namespaces.get("", "kube-system")
-    return is_chosen(system, nodebalancer.ENABLED)
+    return is_enabled(system, nodebalancer.ENABLED)
 
 
 def addresses(service: Service) -> tuple[str, ...]:

@@ -32,6 +32,7 @@ from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from steersman.types import EndpointSlice, Namespace, Node, Service
 from steersman.types.core import LoadBalancerIngress, PortStatus, ServicePort
+from steersman_common.cluster.settings import is_enabled
 from steersman_common.components.services import CLASS, is_claimed_by_kube_vip
 from steersman_common.foreign.values import ENABLE_LB, LB_POOL, disabled_nodes
 from steersman_common.network import externaladdresses
@@ -50,7 +51,6 @@ from steersman_common.network.nodebalancer import (
     port_name,
     reserved_web_ports,
 )
-from steersman_common.newdefaults import is_on
 from steersman_common.nodes.nodelabels import EXCLUDED
 
 NAME: Final = "node-lb-controller"
@@ -407,7 +407,7 @@ class NodeBalancerController(Controller[str, View]):
         taken = taken_ports(self._services.by_index("node_ports", key), nodes)
         disabled = disabled_nodes({node.name: node.metadata.labels for node in nodes})
         hosts = tuple(host for host in filter(None, map(_host, nodes)) if host.name not in disabled)
-        prefers_public = is_on(self._namespaces.get("", "kube-system"), externaladdresses.ENABLED)
+        prefers_public = is_enabled(self._namespaces.get("", "kube-system"), externaladdresses.ENABLED)
         conflicts = self._conflicts.observe(services)
         return View(services, hosts, serving=serving, taken=taken, prefers_public=prefers_public, conflicts=conflicts)
 

@@ -53,7 +53,7 @@ from steersman.selectors import Selector, from_label_selector, parse
 from steersman.types import Namespace, Node, Service
 from steersman.types.autoscaling import CrossVersionObjectReference, HorizontalPodAutoscaler, MetricSpec
 from steersman_common import scaledtozero
-from steersman_common.newdefaults import is_on
+from steersman_common.cluster.settings import is_enabled
 from steersman_common.pods import surges
 from steersman_common.wellknown import PROMETHEUS_SCRAPE
 
@@ -416,7 +416,7 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
         """Set an autoscaler's CPU thresholds, and put the current surges into its measurements."""
         autoscaler, measured, thresholds = view.autoscaler, list(view.measured), dict[str, int]()
         system = self._namespaces.get("", "kube-system")
-        if is_on(system, surges.ENABLED):
+        if is_enabled(system, surges.ENABLED):
             for index in surges.watched_metrics(autoscaler):
                 source, tolerance = source_of(autoscaler.spec.metrics[index]), tolerances_of(autoscaler).up
                 warm = without_start_ups(measured[index], self._sync_s)

@@ -15,7 +15,7 @@ from steersman import quantity
 from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
-from steersman.types import Namespace, Node
+from steersman.types import Node
 from steersman.types.storage import PersistentVolume, StorageClass
 from steersman_common.notfound import or_none
 from steersman_common.text.shell import shell_command
@@ -24,7 +24,7 @@ from steersman_common.volumes.builder import affinity
 from steersman_common.volumes.copies import UNCLAIMED
 from steersman_common.volumes.data import DATA_ID, RESTORING, deletion_claim, is_provisioned, unfinished_restore_advice
 from steersman_common.volumes.listing import ORPHANED, TERMINATING, Volume, compare
-from steersman_common.volumes.trash import PERIOD, SETTINGS_NAMESPACE, TrashedVolume, fate_of, period_of
+from steersman_common.volumes.trash import PERIOD, TrashedVolume, fate_of, period_of, read_settings
 from steersman_storage.errors import OperationError
 from steersman_storage.updates import update_object
 
@@ -173,7 +173,7 @@ async def _how_to_release(client: AsyncClient, volume: Volume) -> str:
     period_s = 0.0
     with suppress(ApiError):
         classes = {storage_class.name: storage_class for storage_class in await client.list(StorageClass)}
-        settings = await client.get(Namespace, SETTINGS_NAMESPACE)
+        settings = await read_settings(client)
         period_s = period_of(stored, classes.get(stored.spec.storage_class_name), settings)
     if not period_s and stored.spec.persistent_volume_reclaim_policy != "Retain":
         return "This is the claim's current data. It does not go to the trash, so deleting the claim erases it"

@@ -8,6 +8,8 @@ import shutil
 import pytest
 
 from control.raft.format import FORMAT, NewerFormatError
+from steersman_common.cluster.settings import RETIRED_SWITCHES
+from steersman_common.pods.failover import DEFAULT_TOLERATION
 from tests.compatibility.stored_data import FORMATS, unpack
 from tests.integration.served import InProcessCluster, config_map
 from tests.integration.store.earlier import assert_unchanged
@@ -55,3 +57,24 @@ async def test_data_of_a_newer_format_is_refused_and_not_changed(tmp_path):
     await cluster.stop()
     after = {path: path.read_bytes() for path in folder.rglob("*") if path.is_file() and path.name != "LOCK"}
     assert after == before
+
+
+async def test_a_member_migrates_the_oldest_data_and_opens_no_port(tmp_path):
+    sample = unpack(FORMATS[min(FORMATS)], tmp_path / "sample")
+    then = json.loads((sample / "objects.json").read_text())["lists"]
+    async with member_on(sample, tmp_path / "now") as cluster:
+        rest = cluster.rest()
+        system = await rest.until("/api/v1/namespaces/kube-system", lambda answer: b"trash-period" in answer.body)
+        settings = system.json["metadata"]["annotations"]
+        assert {settings[switch] for switch in RETIRED_SWITCHES} == {"true"}
+        assert settings.keys().isdisjoint(("steersman.io/api-over-ipv6", "steersman.io/proxy-health-check"))
+        for before in then["/apis/apps/v1/deployments"]["items"]:
+            path = "/apis/apps/v1/namespaces/{namespace}/deployments/{name}".format(**before["metadata"])
+            assert (await rest.get(path)).json["metadata"]["generation"] == before["metadata"]["generation"]
+        pods = {pod["metadata"]["uid"]: pod for pod in (await rest.get("/api/v1/pods")).json["items"]}
+        replicas = [
+            pod for pod in then["/api/v1/pods"]["items"] if "pod-template-hash" in pod["metadata"].get("labels", ())
+        ]
+        assert replicas
+        for before in replicas:
+            assert pods[before["metadata"]["uid"]]["metadata"]["annotations"][DEFAULT_TOLERATION] == "true"

@@ -211,8 +211,8 @@ async def surge(scaled: Scaled, millicores: int, pods: Any = None, node: str = "
     return await scaled.replicas()
 
 
-async def enable_surges(scaled: Scaled, value: str = "true") -> None:
-    metadata = {"name": "kube-system", "annotations": {surges.ENABLED: value}}
+async def enable_surges(scaled: Scaled, value: str | None = None) -> None:
+    metadata = {"name": "kube-system", "annotations": {surges.ENABLED: value} if value else {}}
     await scaled.world.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
 
 

@@ -107,7 +107,8 @@ async def test_a_deleted_volume_comes_back_only_for_a_claim_that_names_it(world:
 
 
 @pytest.mark.parametrize(
-    ("of_cluster", "of_class", "expected"), [(None, None, []), (None, "1h", [TRASHED]), ("72h", "0", [])]
+    ("of_cluster", "of_class", "expected"),
+    [(None, None, [TRASHED]), ("0", None, []), ("0", "1h", [TRASHED]), ("72h", "0", [])],
 )
 async def test_a_class_overrides_the_period(world: Any, of_cluster: str, of_class: str, expected: list[str]) -> None:
     await bound_volume(world, of_cluster)

@@ -79,7 +79,9 @@ async def test_a_stateful_set_finds_its_volumes_where_they_were_made(world: Any)
 
 async def test_a_claim_in_use_stays_and_its_volume_goes_when_the_node_has_deleted_it(world: Any) -> None:
     await nodes(world, "n1")
-    await world.apply(storage_class(), claim(), pod_with_volume("a"))
+    without_trash = storage_class()
+    without_trash["metadata"]["annotations"]["steersman.io/trash-period"] = "0"
+    await world.apply(without_trash, claim(), pod_with_volume("a"))
     await world.fixpoint()
     (volume,) = await world.client.list("persistentvolumes")
     name = volume["metadata"]["name"]

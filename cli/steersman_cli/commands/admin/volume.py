@@ -11,7 +11,7 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.types import Namespace, Node
+from steersman.types import Node
 from steersman_cli.framework.confirmation import confirm, yes_option
 from steersman_cli.framework.output import (
     DATA_FORMATS,
@@ -29,7 +29,7 @@ from steersman_common.text.shell import shell_command
 from steersman_common.volumes.copies import UNCLAIMED, copies_of
 from steersman_common.volumes.data import data_id
 from steersman_common.volumes.listing import MISSING, Listing, Volume
-from steersman_common.volumes.trash import NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE
+from steersman_common.volumes.trash import NAMESPACE_UID, PERIOD, read_settings
 from steersman_storage.volumes import (
     adoption,
     datacheck,
@@ -257,7 +257,7 @@ def trash_(session: Session, period: str | None, output: str) -> None:
     try:
         if period is not None:
             session.run(lambda client: trash.set_period(client, period))
-        settings = session.run(lambda client: client.get(Namespace, SETTINGS_NAMESPACE))
+        settings = session.run(read_settings)
     except ApiError as error:
         if error.reason != "Forbidden":
             raise
@@ -265,7 +265,7 @@ def trash_(session: Session, period: str | None, output: str) -> None:
             "the trash period is a setting of the whole cluster, so ask an administrator. `steer volume list` shows "
             f"your namespace's trash, and when each volume expires.\n{error.message}"
         ) from None
-    current = settings.metadata.annotations.get(PERIOD, "0")
+    current = settings.metadata.annotations[PERIOD]
     text = "The trash is off. Turn it on with `steer volume trash --period 72h`."
     if current != "0":
         text = f"Deleted volumes stay in the trash for {current}, unless their StorageClass has its own period."

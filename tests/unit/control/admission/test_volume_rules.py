@@ -42,7 +42,10 @@ def trashed(name="pvc-123456", created="1", finalizers=(local.FINALIZER,), **spe
 @pytest.mark.parametrize(
     ("objects", "fate"),
     [
-        ([volume()], "its data is erased"),
+        (
+            [volume(WRITTEN), node()],
+            f"its data goes to the trash for up to 3d. {ADVICE.format('pvc-123456', '123456')}",
+        ),
         ([volume(**{POLICY: "Retain"}), SETTINGS, node()], "its data stays in the released volume pvc-123456"),
         (
             [volume(WRITTEN), SETTINGS, node()],

@@ -145,6 +145,7 @@ async def test_removing_a_tag_or_its_namespace_deletes_its_replaced_images(world
 
 
 async def test_a_push_takes_the_space_of_its_own_scope_first(world):
+    world.annotations["shop"] = {QUOTA: "1Gi"}
     blog = [await world.push(version, BLOG) for version in range(3)]
     shop = [await world.push(version, SHOP) for version in range(4)]
     assert (world.kept(BLOG), world.kept(SHOP)) == (blog[1::-1], shop[2:0:-1])

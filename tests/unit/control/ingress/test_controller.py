@@ -300,11 +300,11 @@ async def test_the_status_lists_a_public_address_once_and_without_private_ones(c
         addresses = [{"type": "InternalIP", "address": address}, {"type": "ExternalIP", "address": "203.0.113.1"}]
         await cluster.plane.create("Node", name, status={"addresses": addresses})
     await cluster.create_ingress("a", "a.example")
-    await cluster.wait_for_addresses("a", "100.64.0.7", NODE_ADDRESS, "203.0.113.1")
-
-    settings = {"metadata": {"annotations": {externaladdresses.ENABLED: "true"}}}
-    await cluster.client.patch("namespaces", "kube-system", settings)
     await cluster.wait_for_addresses("a", NODE_ADDRESS, "203.0.113.1")
+
+    settings = {"metadata": {"annotations": {externaladdresses.ENABLED: "false"}}}
+    await cluster.client.patch("namespaces", "kube-system", settings)
+    await cluster.wait_for_addresses("a", "100.64.0.7", NODE_ADDRESS, "203.0.113.1")
 
 
 @pytest.mark.parametrize("entries", [None, [{"ip": "203.0.113.7"}], [{"hostname": "lb.example"}]])
