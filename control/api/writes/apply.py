@@ -12,7 +12,7 @@ from control import registry
 from control.api import conversion
 from control.api.context import ApiContext
 from control.api.unchanged_applies import fingerprint
-from control.api.writes import apply_hints, builtin_definitions
+from control.api.writes import apply_hints, builtin_definitions, keptsettings
 from control.api.writes.allocation import Allocator
 from control.api.writes.engine import Keys, Plan
 from control.api.writes.parameters import UNNAMED, named_in
@@ -119,6 +119,8 @@ class Applying(Change):
             document = self._normalized(resource, result.document, config.document, config.warnings)
         if subresource == "status" and document.get("status") is None and "status" not in live:
             document.pop("status", None)  # null changes nothing here, so Kubernetes does not validate it
+        if keptsettings.holds_settings(resource, live):
+            config.warnings.extend(keptsettings.keep(live, document, keptsettings.applied_in(result.previous_fields)))
         if self._managed_fields.manager == lastapplied.KUBECTL:
             lastapplied.update_annotation(document, config.sent)
         config.warnings.extend(apply_hints.warnings(resource, config.document, result.previous_fields, document))

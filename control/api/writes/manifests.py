@@ -8,12 +8,13 @@ from control import registry
 from control.api import conversion
 from control.api.context import ApiContext
 from control.api.reads.objects import unknown_subresource
-from control.api.writes import builtin_definitions, keptstatus
+from control.api.writes import builtin_definitions, keptsettings, keptstatus
 from control.api.writes.allocation import Allocator
 from control.api.writes.engine import Keys, Plan
 from control.api.writes.parameters import DEFAULT_NAMESPACE, UNNAMED, named_in
 from control.api.writes.plans import CREATED, Change, answering_scale, require_stored
 from control.ca.identity import Caller
+from control.insight.undo.actors import change_undone_by
 from control.registry import Resource, codec
 from control.registry.strategy import STALE
 from control.store.interface import KeyValue
@@ -201,6 +202,8 @@ class Update(Change):
         resource.set_namespace(document, namespace)
         _check_name(document, name)
         self._has_resource_version = bool(document["metadata"].get("resourceVersion"))
+        if keptsettings.holds_settings(resource, old) and not change_undone_by(self._cause.actor):
+            warnings += keptsettings.keep(old, document)
         return await self.changed(resource, current, old, document, warnings, subresource)
 
     async def _scale(self, resource: Resource, current: KeyValue, old: Document) -> Plan:

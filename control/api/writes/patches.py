@@ -12,6 +12,7 @@ from control import registry
 from control.api import conversion
 from control.api.context import ApiContext
 from control.api.reads.objects import check_namespace, unknown_subresource
+from control.api.writes import keptsettings
 from control.api.writes.allocation import Allocator
 from control.api.writes.apply import Applying
 from control.api.writes.engine import Keys, Plan
@@ -71,6 +72,9 @@ class Patch(Applying):
             )
             return answering_scale(resource, plan)
         document, warnings = registry.apply_patch(resource, old, request.patch, format_name, self._mode)
+        if keptsettings.holds_settings(resource, old):
+            patch, _ = registry.parse_value(request.patch, self._mode)
+            warnings += keptsettings.keep(old, document, keptsettings.named_by(patch))
         return await self.changed(resource, current, old, document, warnings, request.subresource)
 
 

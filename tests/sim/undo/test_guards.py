@@ -197,3 +197,13 @@ async def test_why_advises_a_namespaces_editor_to_undo_deletions(world: UndoClus
         change = await world.delete(resource, "web", "tenant")
         answer = await world.client("tenant").why(resource, "web", "default")
         assert answer.remedy == f"restore it with an undo, which recreates {kind} web: steer undo {change}"
+
+
+@simulated
+async def test_undo_removes_a_setting_of_the_cluster(world: UndoCluster) -> None:
+    """An undo replaces the object, and other replacements of kube-system keep the settings that they omit."""
+    await world.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "kube-system"}})
+    before = (await world.get("namespaces", "kube-system"))["metadata"].get("annotations", {})
+    disabled = {"metadata": {"annotations": {"steersman.io/component-traefik": "disabled"}}}
+    await world.undo(await world.patch("namespaces", "kube-system", disabled))
+    assert (await world.get("namespaces", "kube-system"))["metadata"].get("annotations", {}) == before
