@@ -33,13 +33,12 @@ from installer.host import Host, InstallError
 from installer.settings import Settings, address_plan
 from installer.setup import Options, Plan
 from installer.units import AGENT, MEMBER
-from steersman import Client
+from steersman import Client, snapshots
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.config import ClusterConfig
 from steersman.transport import GrpcTransport
 from steersman.types import Node
-from steersman_common.backups import snapshots
 from steersman_common.network.ipfamilies import host_port
 from steersman_storage.backup.contents import catalog
 from steersman_storage.backup.contents.catalog import Backup

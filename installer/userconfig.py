@@ -17,6 +17,7 @@ from steersman import config as configuration
 from steersman._files import write_atomically
 from steersman.clock import SystemClock
 from steersman.config import ClusterConfig, ConfigError
+from steersman.document import Document
 from steersman.v1.cluster_pb2 import MembersResponse
 from steersman_cli.machine import invoker, userfiles
 
@@ -86,12 +87,12 @@ def _add_to_kubectl(host: Host, config: ClusterConfig, server: str, user: invoke
     return path
 
 
-def _endpoint(document: kubeconfig.Document, cluster: str) -> kubeconfig.Document:
+def _endpoint(document: Document, cluster: str) -> Document:
     entries = (entry for entry in document.get("clusters") or () if entry.get("name") == cluster)
     return next((entry.get("cluster") or {} for entry in entries), {})
 
 
-def _is_same_cluster(present: kubeconfig.Document, added: kubeconfig.Document, config: ClusterConfig) -> bool:
+def _is_same_cluster(present: Document, added: Document, config: ClusterConfig) -> bool:
     """Return whether the existing kubeconfig entry, if any, has the same server or the same CA.
 
     One match is enough, because reinstalling a cluster changes its CA, and reconfiguring it can change its address.

@@ -15,6 +15,7 @@ from lab.topology import LOCALHOST, STATE_ROOT, Topology
 from steersman import config as configuration
 from steersman import kubeconfig
 from steersman.config import ClusterConfig, ConfigError
+from steersman.document import Document
 from steersman_cli.machine.invoker import Invoker
 from steersman_cli.machine.progress import Progress
 from steersman_cli.machine.userfiles import kubectl_file, opened, steer_files
@@ -91,11 +92,11 @@ def remove(name: str, invoker: Invoker, progress: Progress) -> None:
         progress(f"cannot remove the context {name} from the configuration: {error}")
 
 
-def _names(document: kubeconfig.Document, section: str) -> set[str]:
+def _names(document: Document, section: str) -> set[str]:
     return {entry.get("name") for entry in document.get(section) or ()}
 
 
-def _is_lab(document: kubeconfig.Document, name: str) -> bool:
+def _is_lab(document: Document, name: str) -> bool:
     """Whether a kubeconfig's entries of this name look like those that a lab writes."""
     servers = {
         entry.get("name"): (entry.get("cluster") or {}).get("server") for entry in document.get("clusters") or ()

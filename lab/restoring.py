@@ -8,8 +8,8 @@ from control.ca.certificates import CertificateError
 from control.ca.files import PkiFolder
 from control.store import recovery
 from lab.topology import RAFT_PORT, LabError, Topology
+from steersman import snapshots
 from steersman.clock import SystemClock, SystemEntropy
-from steersman_common.backups import snapshots
 from steersman_storage.backup.contents import catalog
 
 PKI, STATE = catalog.PKI, catalog.STATE

@@ -43,7 +43,6 @@ class LightBuildHook(BuildHookInterface[Any]):
         sdk = runpy.run_path(str(root / "sdk" / "generate.py"))
         sdk["generate_sdk"](root, root / "sdk")
         sdk["generate_control"](root)
-        build_data["force_include"] |= sdk["moved_module_stubs"](root / "sdk")
         for file in filter(is_needed, sorted((root / "control").rglob("*"))):
             build_data["force_include"][str(file)] = f"steersman_servers/{file.relative_to(root).as_posix()}"
         time_zones = root / "light" / "build" / "tzdata.zip"

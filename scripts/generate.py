@@ -27,4 +27,3 @@ class GeneratedBuildHook(BuildHookInterface[Any]):
             build_data["force_include"]["lab/steersman_root.pth"] = "steersman_root.pth"
         if self.target_name == "wheel" and version == "standard":  # an editable installation imports it in place
             build_data["force_include"]["steersman_servers.py"] = "steersman_servers/__init__.py"
-            build_data["force_include"] |= sdk["moved_module_stubs"](root / "sdk")

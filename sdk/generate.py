@@ -61,21 +61,6 @@ def generate_control(root: Path) -> None:
     write_if_changed(root / "control" / "registry" / "schemas.json.gz", gzip.compress(schemas(), mtime=0))
 
 
-def moved_module_stubs(sdk: Path) -> dict[str, str]:
-    """Write typing stubs for the old names of moved modules. Return each file with its path in a wheel."""
-    tables = runpy.run_path(str(sdk / "steersman" / "_moved.py"))
-    files = {}
-    for old, new in tables["MOVED"].items():
-        is_package = old in tables["PACKAGES"]
-        target = old.replace(".", "/") + ("/__init__.pyi" if is_package else ".pyi")
-        aliases = "".join(f"{alias} = {name}\n" for alias, name in tables["RENAMED"].get(old, {}).items())
-        stub = sdk / "build" / target
-        stub.parent.mkdir(parents=True, exist_ok=True)
-        stub.write_text("" if is_package else f"from {new} import *\n{aliases}")
-        files[str(stub)] = target
-    return files
-
-
 def generate(include: Path, pattern: str, out: Path) -> None:
     """Compile every proto file below `include` that matches `pattern` into modules and typing stubs below `out`.
 
@@ -112,7 +97,6 @@ class StubsBuildHook(BuildHookInterface[Any]):
         here = Path(self.root)
         root = here if (here / "proto").is_dir() else here.parent  # a source archive has its own copies
         if self.target_name == "wheel" and version == "standard":
-            build_data["force_include"] |= moved_module_stubs(here)
             for part in ("cli", "common", "storage"):
                 build_data["force_include"][str(root / part / f"steersman_{part}")] = f"steersman_{part}"
             build_data["force_include"][str(root / "cli" / "pytest_steersman")] = "pytest_steersman"

@@ -23,12 +23,13 @@ from prometheus_client import CollectorRegistry, Counter, Gauge
 from control.config.member import EMBEDDED, MemberConfig
 from control.registry import REGISTRY
 from control.store.interface import Store, StoreError
+from steersman import snapshots
 from steersman._wallclock import Alarm
 from steersman.clock import Clock, parse_time
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2
 from steersman_common.backups import results as backups
-from steersman_common.backups import snapshots
+from steersman_common.backups.snapshotfloor import within_floor
 from steersman_common.volumes.room import Floor, GetFloor, no_floor
 
 log = logging.getLogger("control.snapshots")
@@ -148,7 +149,7 @@ def _save(
         while part := await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(next_part(), loop)):
             yield part
 
-    asyncio.run(snapshots.save(fetched(), path, floor=floor))
+    asyncio.run(snapshots.save(within_floor(fetched(), path, floor), path))
     try:
         snapshots.verify(path)
     except snapshots.SnapshotFileError:

@@ -12,8 +12,8 @@ from control.config.member import ConfigError, check_address, check_name, parse_
 from control.store import recovery
 from control.store.interface import StoreError
 from control.store.recovery import RecoveryError
+from steersman import snapshots
 from steersman.clock import SystemEntropy
-from steersman_common.backups import snapshots
 
 
 def fail(error: Exception | str, code: int = 1) -> NoReturn:

@@ -30,7 +30,7 @@ def _recovery_errors() -> Iterator[None]:
     from control.ca.certificates import CertificateError
     from control.store.interface import StoreError
     from control.store.recovery import RecoveryError
-    from steersman_common.backups.snapshots import SnapshotFileError
+    from steersman.snapshots import SnapshotFileError
 
     try:
         yield

@@ -9,8 +9,6 @@ from __future__ import annotations
 
 from importlib import import_module
 
-from steersman import _moved
-
 TYPE_CHECKING = False  # type checkers recognize this name, and importing `typing` is slow
 if TYPE_CHECKING:
     from typing import Any
@@ -21,8 +19,6 @@ if TYPE_CHECKING:
     from steersman.sync import Client
 
 __all__ = ["ApiError", "AsyncClient", "Cache", "Cause", "Client", "ObjectList", "WatchEvent", "WriteResult"]
-
-__path__.append(_moved.install())
 
 _MODULES = {"ApiError": "errors", "Cause": "errors", "Cache": "cache", "Client": "sync"}
 

@@ -30,7 +30,6 @@ from steersman._directreads import read_directly
 from steersman._objects import Typed
 from steersman.answers import Answer, Finding, ProblemRecords
 from steersman.client import AsyncClient
-from steersman.deprecation import renamed_parameters
 from steersman.document import Document
 from steersman.traces import Trace
 from steersman.transport import DEFAULT_TIMEOUT_S
@@ -329,7 +328,6 @@ class BlockingCalls:
     ) -> Iterator[str]: ...
     @overload
     def logs(self, pod: streams_pb2.LogsRequest) -> Iterator[bytes]: ...
-    @renamed_parameters(request="pod")
     def logs(
         self,
         pod: PodReference | streams_pb2.LogsRequest,

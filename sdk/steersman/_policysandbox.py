@@ -21,7 +21,6 @@ import struct
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
 
@@ -120,10 +119,7 @@ def _readable_paths() -> list[Path]:
     """
     prefixes = (sys.prefix, sys.base_prefix)
     modules = [path for path in map(Path, sys.path) if any(map(path.is_relative_to, prefixes))]
-    own = ("steersman", "steersman_common", "steersman_storage", "steersman_cli")  # see `steersman._moved`
-    specs = map(find_spec, own)
-    packages = [Path(spec.origin).parent for spec in specs if spec and spec.origin]
-    return [*modules, *packages, Path(sys.base_prefix, "lib"), *map(Path, SYSTEM_PATHS)]
+    return [*modules, Path(__file__).parent, Path(sys.base_prefix, "lib"), *map(Path, SYSTEM_PATHS)]
 
 
 def _restrict_reading() -> bool:

@@ -17,16 +17,14 @@ import logging
 from collections.abc import Callable, Iterable, Mapping
 from typing import Generic, Self, TypeVar
 
-from steersman._client.watches import RESUME_BACKOFF_S, Backoff  # noqa: F401 - a released name
+from steersman._client.watches import Backoff
 from steersman._decoding import decode
 from steersman._objects import Typed
 from steersman._timeouts import time_limit
 from steersman.client import AsyncClient
 from steersman.clock import Entropy, SystemEntropy
-from steersman.deprecation import renamed_parameters
 from steersman.errors import ApiError
 from steersman.selectors import EVERYTHING, Selector
-from steersman.types import KubeObject  # noqa: F401 - a released name
 from steersman.v1 import objects_pb2 as pb
 
 log = logging.getLogger(__name__)
@@ -198,7 +196,6 @@ class Cache(Generic[K]):
         for obj in list(self._objects.values()):
             self._deliver(len(self._subscribers) - 1, (None, obj, obj.metadata.revision))
 
-    @renamed_parameters(teller="callback")
     def on_gap(self, callback: Callable[[], None]) -> None:
         """Call `callback` when skipped objects may have been deleted unnoticed: the resume revision was compacted."""
         self._gap_callbacks.append(callback)

@@ -1,4 +1,4 @@
-"""An API object, or a part of one, as decoded JSON."""
+"""`Document` is the type of an API object, or a part of one, as decoded JSON: `dict[str, Any]`."""
 
 from collections.abc import Mapping
 from typing import Any

@@ -17,7 +17,7 @@ import yaml
 from steersman import _contexts, _privatekeys, goyaml
 from steersman._files import write_atomically
 from steersman.config import ClusterConfig, ConfigError
-from steersman.document import Document as Document  # noqa: PLC0414 - released versions exported it here
+from steersman.document import Document
 from steersman.texts import read_text
 from steersman.v1 import cluster_pb2
 

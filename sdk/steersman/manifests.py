@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Any, Final
 
-from steersman.document import Document as Document  # noqa: PLC0414 - released versions exported it here
+from steersman.document import Document
 from steersman.goyaml import documents, number
 from steersman.models import Resource
 from steersman.texts import decoded

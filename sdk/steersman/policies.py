@@ -36,7 +36,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, Final, TypeVar
 
-from steersman.document import Document as Document  # noqa: PLC0414 - released versions exported it here
+from steersman.document import Document
 
 F = TypeVar("F", bound=Callable[..., Any])
 WRITES: Final = ("CREATE", "UPDATE")

@@ -24,7 +24,6 @@ from contextlib import suppress
 from typing import IO, Any, Final
 
 from steersman import frames, policies
-from steersman.deprecation import renamed_names
 
 if sys.platform == "linux":
     from steersman import _policysandbox
@@ -168,6 +167,3 @@ def write_frame(stream: IO[bytes], value: Any) -> None:
 if __name__ == "__main__":
     # As the module that policies import, not as another copy of it.
     main()
-
-
-__getattr__ = renamed_names(__name__, SHOWN="TRACEBACK_FRAMES")

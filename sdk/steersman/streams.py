@@ -26,7 +26,6 @@ from typing import IO, TYPE_CHECKING, Any, Protocol, Self
 
 from steersman import _causes
 from steersman._streamframes import CLIENT_GONE, FRAME_BYTES, Send, send_input
-from steersman.deprecation import renamed_parameters
 from steersman.errors import ApiError
 from steersman.transport import Duplex
 from steersman.v1 import streams_pb2 as pb
@@ -158,7 +157,6 @@ class PortForward:
         failed: called with a message for each connection that fails.
     """
 
-    @renamed_parameters(told="on_message")
     def __init__(
         self,
         client: _Client,

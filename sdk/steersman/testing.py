@@ -38,7 +38,6 @@ from steersman._testing.process import require_servers as _require_servers
 from steersman._testing.protocol import SIMULATE as _SIMULATE
 from steersman.client import AsyncClient
 from steersman.controller import _simulated
-from steersman.deprecation import renamed_names
 from steersman.errors import ApiError
 from steersman.frames import read_frame, write_frame
 from steersman.simulation import SimulatedTransport
@@ -222,6 +221,3 @@ class _Pipes:
 
     def cancel(self) -> None:
         self._process.kill()
-
-
-__getattr__ = renamed_names(__name__, BEGINS="START_TIME")

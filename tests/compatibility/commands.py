@@ -1,4 +1,4 @@
-"""The commands that people and scripts type: `steer`, `steer-control`, `steer-node`, with their options and arguments."""
+"""The commands, options and arguments of `steer`, `steer-control` and `steer-node` that their references show."""
 
 from __future__ import annotations
 
@@ -7,10 +7,7 @@ from typing import Any
 
 import click
 
-REMEDY = (
-    'keep the old name beside the new one: @click.option("--new", "--old", …), '
-    'or a command with hidden=True, deprecated="use …"'
-)
+REMEDY = "keep its name and meaning, and make new parameters optional"
 
 
 def entries() -> dict[str, Any]:
@@ -31,14 +28,15 @@ def _command(command: click.Command, path: str) -> Iterator[tuple[str, Any]]:
         if info["param_type_name"] == "argument":  # positional, so its name is free to change
             arguments += 1
             yield f"{path} <{arguments}>", _parameter(info)
-        else:
+        elif not info["hidden"]:
             facts = _parameter(info)
             yield from ((f"{path} {name}", facts) for name in (*info["opts"], *info["secondary_opts"]))
     if isinstance(command, click.Group):
-        for name in (*command.list_commands(context), *getattr(command, "_aliases", ())):
+        for name in command.list_commands(context):
             subcommand = command.get_command(context, name)
             assert subcommand is not None, f"{path} lists {name} and does not have it"
-            yield from _command(subcommand, f"{path} {name}")
+            if not subcommand.hidden:
+                yield from _command(subcommand, f"{path} {name}")
 
 
 def _parameter(info: dict[str, Any]) -> dict[str, Any]:

@@ -2,14 +2,12 @@ steer: {does: group}
 steer --as: {takes: text}
 steer --as-group: {takes: text, repeatable: true}
 steer --as-uid: {takes: text}
-steer --cache-dir: {takes: text}
 steer --certificate-authority: {takes: text}
 steer --client-certificate: {takes: text}
 steer --client-key: {takes: text}
 steer --cluster: {takes: text}
 steer --config: {takes: path}
 steer --context: {takes: text}
-steer --disable-compression: {takes: nothing}
 steer --insecure-skip-tls-verify: {takes: nothing}
 steer --kubeconfig: {takes: file}
 steer --namespace: {takes: text}
@@ -49,7 +47,6 @@ steer annotate -o: {takes: form}
 steer annotate <1>: {takes: text, values: -1}
 steer api-resources: {does: command}
 steer api-resources --api-group: {takes: text}
-steer api-resources --cached: {takes: nothing}
 steer api-resources --categories: {takes: text, repeatable: true}
 steer api-resources --namespaced: {takes: boolean}
 steer api-resources --no-headers: {takes: nothing}
@@ -70,7 +67,6 @@ steer apply --grace-period: {takes: duration}
 steer apply --kustomize: {takes: text}
 steer apply --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer apply --no-overwrite: {takes: nothing, default: true}
-steer apply --openapi-patch: {takes: nothing}
 steer apply --output: {takes: form}
 steer apply --overwrite: {takes: nothing, default: true}
 steer apply --recursive: {takes: nothing}
@@ -81,7 +77,6 @@ steer apply --subresource: {takes: choice, choices: [status, scale]}
 steer apply --template: {takes: text}
 steer apply --timeout: {takes: duration}
 steer apply --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer apply --wait: {takes: nothing}
 steer apply -R: {takes: nothing}
 steer apply -f: {takes: text, repeatable: true}
 steer apply -k: {takes: text}
@@ -143,10 +138,8 @@ steer attach --stdin: {takes: nothing}
 steer attach --tty: {takes: nothing}
 steer attach -c: {takes: text}
 steer attach -i: {takes: nothing}
-steer attach -it: {takes: nothing}
 steer attach -q: {takes: nothing}
 steer attach -t: {takes: nothing}
-steer attach -ti: {takes: nothing}
 steer attach <1>: {takes: text, values: -1, required: true}
 steer auth: {does: group}
 steer auth can-i: {does: command}
@@ -170,7 +163,6 @@ steer auth whoami -o: {takes: form}
 steer autoscale: {does: command}
 steer autoscale --allow-missing-template-keys: {takes: nothing, default: true}
 steer autoscale --cpu: {takes: text}
-steer autoscale --cpu-percent: {takes: integer, default: -1}
 steer autoscale --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer autoscale --field-manager: {takes: text, default: steer-autoscale}
 steer autoscale --filename: {takes: text, repeatable: true}
@@ -299,7 +291,6 @@ steer certificate: {does: group}
 steer certificate approve: {does: command}
 steer certificate approve --allow-missing-template-keys: {takes: nothing, default: true}
 steer certificate approve --filename: {takes: text, repeatable: true}
-steer certificate approve --force: {takes: nothing}
 steer certificate approve --kustomize: {takes: text}
 steer certificate approve --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer certificate approve --output: {takes: form}
@@ -314,7 +305,6 @@ steer certificate approve <1>: {takes: text, values: -1}
 steer certificate deny: {does: command}
 steer certificate deny --allow-missing-template-keys: {takes: nothing, default: true}
 steer certificate deny --filename: {takes: text, repeatable: true}
-steer certificate deny --force: {takes: nothing}
 steer certificate deny --kustomize: {takes: text}
 steer certificate deny --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer certificate deny --output: {takes: form}
@@ -554,9 +544,7 @@ steer cluster uninstall --yes: {takes: nothing}
 steer cluster uninstall -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster uninstall -y: {takes: nothing}
 steer cluster upgrade: {does: command}
-steer cluster upgrade --check: {takes: nothing}
 steer cluster upgrade --dry-run: {takes: nothing}
-steer cluster upgrade --for-playbook: {takes: nothing}
 steer cluster upgrade --ignore-check: {takes: text, repeatable: true}
 steer cluster upgrade --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster upgrade --rollback: {takes: nothing}
@@ -614,13 +602,11 @@ steer compose exec --no-TTY: {takes: nothing}
 steer compose exec --no-interactive: {takes: nothing, default: true}
 steer compose exec --no-tty: {takes: nothing}
 steer compose exec --tty: {takes: nothing}
-steer compose exec --user: {takes: text}
 steer compose exec --workdir: {takes: text}
 steer compose exec -T: {takes: nothing}
 steer compose exec -e: {takes: text, repeatable: true}
 steer compose exec -i: {takes: nothing, default: true}
 steer compose exec -t: {takes: nothing}
-steer compose exec -u: {takes: text}
 steer compose exec -w: {takes: text}
 steer compose exec <1>: {takes: text, required: true}
 steer compose exec <2>: {takes: text, values: -1, required: true}
@@ -790,21 +776,6 @@ steer create -f: {takes: text, repeatable: true}
 steer create -k: {takes: text}
 steer create -l: {takes: text}
 steer create -o: {takes: form}
-steer create cj: {does: command}
-steer create cj --allow-missing-template-keys: {takes: nothing, default: true}
-steer create cj --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer create cj --field-manager: {takes: text, default: steer-create}
-steer create cj --image: {takes: text, required: true}
-steer create cj --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer create cj --output: {takes: form}
-steer create cj --restart: {takes: text, default: OnFailure}
-steer create cj --save-config: {takes: nothing}
-steer create cj --schedule: {takes: text, required: true}
-steer create cj --show-managed-fields: {takes: nothing}
-steer create cj --template: {takes: text}
-steer create cj --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer create cj -o: {takes: form}
-steer create cj <1>: {takes: text, values: -1}
 steer create clusterrole: {does: command}
 steer create clusterrole --aggregation-rule: {takes: text}
 steer create clusterrole --allow-missing-template-keys: {takes: nothing, default: true}
@@ -838,22 +809,6 @@ steer create clusterrolebinding --user: {takes: text, repeatable: true}
 steer create clusterrolebinding --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create clusterrolebinding -o: {takes: form}
 steer create clusterrolebinding <1>: {takes: text, values: -1}
-steer create cm: {does: command}
-steer create cm --allow-missing-template-keys: {takes: nothing, default: true}
-steer create cm --append-hash: {takes: nothing}
-steer create cm --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer create cm --field-manager: {takes: text, default: steer-create}
-steer create cm --from-env-file: {takes: text, repeatable: true}
-steer create cm --from-file: {takes: text, repeatable: true}
-steer create cm --from-literal: {takes: text, repeatable: true}
-steer create cm --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer create cm --output: {takes: form}
-steer create cm --save-config: {takes: nothing}
-steer create cm --show-managed-fields: {takes: nothing}
-steer create cm --template: {takes: text}
-steer create cm --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer create cm -o: {takes: form}
-steer create cm <1>: {takes: text, values: -1}
 steer create configmap: {does: command}
 steer create configmap --allow-missing-template-keys: {takes: nothing, default: true}
 steer create configmap --append-hash: {takes: nothing}
@@ -885,22 +840,6 @@ steer create cronjob --template: {takes: text}
 steer create cronjob --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create cronjob -o: {takes: form}
 steer create cronjob <1>: {takes: text, values: -1}
-steer create deploy: {does: command}
-steer create deploy --allow-missing-template-keys: {takes: nothing, default: true}
-steer create deploy --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer create deploy --field-manager: {takes: text, default: steer-create}
-steer create deploy --image: {takes: text, repeatable: true, required: true}
-steer create deploy --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer create deploy --output: {takes: form}
-steer create deploy --port: {takes: integer, default: -1}
-steer create deploy --replicas: {takes: integer, default: 1}
-steer create deploy --save-config: {takes: nothing}
-steer create deploy --show-managed-fields: {takes: nothing}
-steer create deploy --template: {takes: text}
-steer create deploy --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer create deploy -o: {takes: form}
-steer create deploy -r: {takes: integer, default: 1}
-steer create deploy <1>: {takes: text, values: -1}
 steer create deployment: {does: command}
 steer create deployment --allow-missing-template-keys: {takes: nothing, default: true}
 steer create deployment --dry-run: {takes: choice, choices: [none, server, client], default: none}
@@ -917,22 +856,6 @@ steer create deployment --validate: {takes: choice, choices: [strict, warn, igno
 steer create deployment -o: {takes: form}
 steer create deployment -r: {takes: integer, default: 1}
 steer create deployment <1>: {takes: text, values: -1}
-steer create ing: {does: command}
-steer create ing --allow-missing-template-keys: {takes: nothing, default: true}
-steer create ing --annotation: {takes: text, repeatable: true}
-steer create ing --class: {takes: text}
-steer create ing --default-backend: {takes: text}
-steer create ing --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer create ing --field-manager: {takes: text, default: steer-create}
-steer create ing --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer create ing --output: {takes: form}
-steer create ing --rule: {takes: text, repeatable: true}
-steer create ing --save-config: {takes: nothing}
-steer create ing --show-managed-fields: {takes: nothing}
-steer create ing --template: {takes: text}
-steer create ing --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer create ing -o: {takes: form}
-steer create ing <1>: {takes: text, values: -1}
 steer create ingress: {does: command}
 steer create ingress --allow-missing-template-keys: {takes: nothing, default: true}
 steer create ingress --annotation: {takes: text, repeatable: true}
@@ -975,49 +898,6 @@ steer create namespace --template: {takes: text}
 steer create namespace --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create namespace -o: {takes: form}
 steer create namespace <1>: {takes: text, values: -1}
-steer create ns: {does: command}
-steer create ns --allow-missing-template-keys: {takes: nothing, default: true}
-steer create ns --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer create ns --field-manager: {takes: text, default: steer-create}
-steer create ns --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer create ns --output: {takes: form}
-steer create ns --save-config: {takes: nothing}
-steer create ns --show-managed-fields: {takes: nothing}
-steer create ns --template: {takes: text}
-steer create ns --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer create ns -o: {takes: form}
-steer create ns <1>: {takes: text, values: -1}
-steer create pc: {does: command}
-steer create pc --allow-missing-template-keys: {takes: nothing, default: true}
-steer create pc --description: {takes: text}
-steer create pc --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer create pc --field-manager: {takes: text, default: steer-create}
-steer create pc --global-default: {takes: nothing}
-steer create pc --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer create pc --output: {takes: form}
-steer create pc --preemption-policy: {takes: text, default: PreemptLowerPriority}
-steer create pc --save-config: {takes: nothing}
-steer create pc --show-managed-fields: {takes: nothing}
-steer create pc --template: {takes: text}
-steer create pc --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer create pc --value: {takes: integer}
-steer create pc -o: {takes: form}
-steer create pc <1>: {takes: text, values: -1}
-steer create pdb: {does: command}
-steer create pdb --allow-missing-template-keys: {takes: nothing, default: true}
-steer create pdb --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer create pdb --field-manager: {takes: text, default: steer-create}
-steer create pdb --max-unavailable: {takes: text}
-steer create pdb --min-available: {takes: text}
-steer create pdb --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer create pdb --output: {takes: form}
-steer create pdb --save-config: {takes: nothing}
-steer create pdb --selector: {takes: text}
-steer create pdb --show-managed-fields: {takes: nothing}
-steer create pdb --template: {takes: text}
-steer create pdb --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer create pdb -o: {takes: form}
-steer create pdb <1>: {takes: text, values: -1}
 steer create poddisruptionbudget: {does: command}
 steer create poddisruptionbudget --allow-missing-template-keys: {takes: nothing, default: true}
 steer create poddisruptionbudget --dry-run: {takes: choice, choices: [none, server, client], default: none}
@@ -1063,20 +943,6 @@ steer create quota --template: {takes: text}
 steer create quota --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create quota -o: {takes: form}
 steer create quota <1>: {takes: text, values: -1}
-steer create resourcequota: {does: command}
-steer create resourcequota --allow-missing-template-keys: {takes: nothing, default: true}
-steer create resourcequota --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer create resourcequota --field-manager: {takes: text, default: steer-create}
-steer create resourcequota --hard: {takes: text}
-steer create resourcequota --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer create resourcequota --output: {takes: form}
-steer create resourcequota --save-config: {takes: nothing}
-steer create resourcequota --scopes: {takes: text, repeatable: true}
-steer create resourcequota --show-managed-fields: {takes: nothing}
-steer create resourcequota --template: {takes: text}
-steer create resourcequota --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer create resourcequota -o: {takes: form}
-steer create resourcequota <1>: {takes: text, values: -1}
 steer create role: {does: command}
 steer create role --allow-missing-template-keys: {takes: nothing, default: true}
 steer create role --dry-run: {takes: choice, choices: [none, server, client], default: none}
@@ -1109,18 +975,6 @@ steer create rolebinding --user: {takes: text, repeatable: true}
 steer create rolebinding --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create rolebinding -o: {takes: form}
 steer create rolebinding <1>: {takes: text, values: -1}
-steer create sa: {does: command}
-steer create sa --allow-missing-template-keys: {takes: nothing, default: true}
-steer create sa --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer create sa --field-manager: {takes: text, default: steer-create}
-steer create sa --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer create sa --output: {takes: form}
-steer create sa --save-config: {takes: nothing}
-steer create sa --show-managed-fields: {takes: nothing}
-steer create sa --template: {takes: text}
-steer create sa --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer create sa -o: {takes: form}
-steer create sa <1>: {takes: text, values: -1}
 steer create secret: {does: group}
 steer create secret docker-registry: {does: command}
 steer create secret docker-registry --allow-missing-template-keys: {takes: nothing, default: true}
@@ -1240,62 +1094,6 @@ steer create serviceaccount --template: {takes: text}
 steer create serviceaccount --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create serviceaccount -o: {takes: form}
 steer create serviceaccount <1>: {takes: text, values: -1}
-steer create svc: {does: group}
-steer create svc clusterip: {does: command}
-steer create svc clusterip --allow-missing-template-keys: {takes: nothing, default: true}
-steer create svc clusterip --clusterip: {takes: text}
-steer create svc clusterip --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer create svc clusterip --field-manager: {takes: text, default: steer-create}
-steer create svc clusterip --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer create svc clusterip --output: {takes: form}
-steer create svc clusterip --save-config: {takes: nothing}
-steer create svc clusterip --show-managed-fields: {takes: nothing}
-steer create svc clusterip --tcp: {takes: text, repeatable: true}
-steer create svc clusterip --template: {takes: text}
-steer create svc clusterip --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer create svc clusterip -o: {takes: form}
-steer create svc clusterip <1>: {takes: text, values: -1}
-steer create svc externalname: {does: command}
-steer create svc externalname --allow-missing-template-keys: {takes: nothing, default: true}
-steer create svc externalname --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer create svc externalname --external-name: {takes: text, required: true}
-steer create svc externalname --field-manager: {takes: text, default: steer-create}
-steer create svc externalname --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer create svc externalname --output: {takes: form}
-steer create svc externalname --save-config: {takes: nothing}
-steer create svc externalname --show-managed-fields: {takes: nothing}
-steer create svc externalname --tcp: {takes: text, repeatable: true}
-steer create svc externalname --template: {takes: text}
-steer create svc externalname --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer create svc externalname -o: {takes: form}
-steer create svc externalname <1>: {takes: text, values: -1}
-steer create svc loadbalancer: {does: command}
-steer create svc loadbalancer --allow-missing-template-keys: {takes: nothing, default: true}
-steer create svc loadbalancer --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer create svc loadbalancer --field-manager: {takes: text, default: steer-create}
-steer create svc loadbalancer --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer create svc loadbalancer --output: {takes: form}
-steer create svc loadbalancer --save-config: {takes: nothing}
-steer create svc loadbalancer --show-managed-fields: {takes: nothing}
-steer create svc loadbalancer --tcp: {takes: text, repeatable: true}
-steer create svc loadbalancer --template: {takes: text}
-steer create svc loadbalancer --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer create svc loadbalancer -o: {takes: form}
-steer create svc loadbalancer <1>: {takes: text, values: -1}
-steer create svc nodeport: {does: command}
-steer create svc nodeport --allow-missing-template-keys: {takes: nothing, default: true}
-steer create svc nodeport --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer create svc nodeport --field-manager: {takes: text, default: steer-create}
-steer create svc nodeport --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer create svc nodeport --node-port: {takes: integer}
-steer create svc nodeport --output: {takes: form}
-steer create svc nodeport --save-config: {takes: nothing}
-steer create svc nodeport --show-managed-fields: {takes: nothing}
-steer create svc nodeport --tcp: {takes: text, repeatable: true}
-steer create svc nodeport --template: {takes: text}
-steer create svc nodeport --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer create svc nodeport -o: {takes: form}
-steer create svc nodeport <1>: {takes: text, values: -1}
 steer create token: {does: command}
 steer create token --allow-missing-template-keys: {takes: nothing, default: true}
 steer create token --audience: {takes: text, repeatable: true}
@@ -1376,7 +1174,6 @@ steer delete -o: {takes: form}
 steer delete <1>: {takes: text, values: -1}
 steer describe: {does: command}
 steer describe --all-namespaces: {takes: nothing}
-steer describe --chunk-size: {takes: text}
 steer describe --filename: {takes: text, repeatable: true}
 steer describe --kustomize: {takes: text}
 steer describe --no-show-events: {takes: nothing, default: true}
@@ -1392,7 +1189,6 @@ steer describe <1>: {takes: text, values: -1}
 steer diff: {does: command}
 steer diff --all-namespaces: {takes: nothing}
 steer diff --color: {takes: choice, choices: [auto, always, never], default: auto}
-steer diff --concurrency: {takes: text}
 steer diff --field-manager: {takes: text, default: steer}
 steer diff --filename: {takes: text, repeatable: true}
 steer diff --force-conflicts: {takes: nothing}
@@ -1419,7 +1215,6 @@ steer doctor --registry: {takes: nothing}
 steer doctor --strict: {takes: nothing}
 steer doctor -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer drain: {does: command}
-steer drain --chunk-size: {takes: text}
 steer drain --delete-emptydir-data: {takes: nothing}
 steer drain --disable-eviction: {takes: nothing}
 steer drain --dry-run: {takes: choice, choices: [none, server, client], default: none}
@@ -1469,7 +1264,6 @@ steer envtest <1>: {takes: directory}
 steer events: {does: command}
 steer events --all-namespaces: {takes: nothing}
 steer events --allow-missing-template-keys: {takes: nothing, default: true}
-steer events --chunk-size: {takes: text}
 steer events --for: {takes: text}
 steer events --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer events --no-headers: {takes: nothing}
@@ -1491,10 +1285,8 @@ steer exec --tty: {takes: nothing}
 steer exec -c: {takes: text}
 steer exec -f: {takes: text}
 steer exec -i: {takes: nothing}
-steer exec -it: {takes: nothing}
 steer exec -q: {takes: nothing}
 steer exec -t: {takes: nothing}
-steer exec -ti: {takes: nothing}
 steer exec <1>: {takes: text, values: -1, required: true}
 steer explain: {does: command}
 steer explain --api-version: {takes: text}
@@ -1534,7 +1326,6 @@ steer get: {does: command}
 steer get --all-namespaces: {takes: nothing}
 steer get --allow-missing-template-keys: {takes: nothing, default: true}
 steer get --at: {takes: text}
-steer get --chunk-size: {takes: text}
 steer get --field-selector: {takes: text}
 steer get --filename: {takes: text, repeatable: true}
 steer get --ignore-not-found: {takes: nothing}
@@ -1774,7 +1565,6 @@ steer logs --container: {takes: text}
 steer logs --deleted: {takes: nothing}
 steer logs --follow: {takes: nothing}
 steer logs --ignore-errors: {takes: nothing}
-steer logs --insecure-skip-tls-verify-backend: {takes: nothing}
 steer logs --limit-bytes: {takes: size}
 steer logs --max-log-requests: {takes: integer range}
 steer logs --pod-running-timeout: {takes: duration}
@@ -1831,27 +1621,6 @@ steer monitoring uninstall --delete-data: {takes: nothing}
 steer monitoring uninstall --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer monitoring uninstall -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer node: {does: group}
-steer node reboot-step: {does: group}
-steer node reboot-step drain: {does: command}
-steer node reboot-step drain --delete-emptydir-data: {takes: nothing}
-steer node reboot-step drain --force: {takes: nothing}
-steer node reboot-step drain --timeout: {takes: duration, default: 600.0}
-steer node reboot-step drain <1>: {takes: text, required: true}
-steer node reboot-step finish: {does: command}
-steer node reboot-step finish --boot-id: {takes: text, required: true}
-steer node reboot-step finish --timeout: {takes: duration, default: 600.0}
-steer node reboot-step finish <1>: {takes: text, required: true}
-steer node reboot-step plan: {does: command}
-steer node reboot-step plan --delete-emptydir-data: {takes: nothing}
-steer node reboot-step plan --force: {takes: nothing}
-steer node reboot-step plan <1>: {takes: text, values: -1, required: true}
-steer node reboot-step spread: {does: command}
-steer node reboot-step spread --delete-emptydir-data: {takes: nothing}
-steer node reboot-step spread --force: {takes: nothing}
-steer node reboot-step spread --timeout: {takes: duration, default: 600.0}
-steer node reboot-step withdraw: {does: command}
-steer node reboot-step withdraw --timeout: {takes: duration, default: 600.0}
-steer node reboot-step withdraw <1>: {takes: text, required: true}
 steer node recover: {does: command}
 steer node recover --backup: {takes: text, repeatable: true}
 steer node recover --dry-run: {takes: nothing}
@@ -1863,32 +1632,6 @@ steer node recover -o: {takes: choice, choices: [text, json, yaml], default: tex
 steer node recover -y: {takes: nothing}
 steer node recover <1>: {takes: text, required: true}
 steer package: {does: group}
-steer package del: {does: command}
-steer package del --cascade: {takes: choice, choices: [background, foreground, orphan], default: background}
-steer package del --description: {takes: text}
-steer package del --dry-run: {takes: nothing}
-steer package del --ignore-not-found: {takes: nothing}
-steer package del --keep-history: {takes: nothing}
-steer package del --no-hooks: {takes: nothing}
-steer package del --output: {takes: choice, choices: [text, json], default: text}
-steer package del --timeout: {takes: duration, default: 5m}
-steer package del --wait: {takes: nothing}
-steer package del --wait-strategy: {takes: choice, choices: [watcher, legacy, hookOnly]}
-steer package del -o: {takes: choice, choices: [text, json], default: text}
-steer package del <1>: {takes: text, values: -1, required: true}
-steer package delete: {does: command}
-steer package delete --cascade: {takes: choice, choices: [background, foreground, orphan], default: background}
-steer package delete --description: {takes: text}
-steer package delete --dry-run: {takes: nothing}
-steer package delete --ignore-not-found: {takes: nothing}
-steer package delete --keep-history: {takes: nothing}
-steer package delete --no-hooks: {takes: nothing}
-steer package delete --output: {takes: choice, choices: [text, json], default: text}
-steer package delete --timeout: {takes: duration, default: 5m}
-steer package delete --wait: {takes: nothing}
-steer package delete --wait-strategy: {takes: choice, choices: [watcher, legacy, hookOnly]}
-steer package delete -o: {takes: choice, choices: [text, json], default: text}
-steer package delete <1>: {takes: text, values: -1, required: true}
 steer package dependency: {does: command}
 steer package dependency --output: {takes: choice, choices: [text, json], default: text}
 steer package dependency --plain-http: {takes: nothing}
@@ -1933,32 +1676,10 @@ steer package get -a: {takes: nothing}
 steer package get -o: {takes: choice, choices: [text, json], default: text}
 steer package get <1>: {takes: choice, choices: [values, manifest, notes, hooks, metadata, all], required: true}
 steer package get <2>: {takes: text, required: true}
-steer package hist: {does: command}
-steer package hist --output: {takes: choice, choices: [text, json], default: text}
-steer package hist -o: {takes: choice, choices: [text, json], default: text}
-steer package hist <1>: {takes: text, required: true}
 steer package history: {does: command}
 steer package history --output: {takes: choice, choices: [text, json], default: text}
 steer package history -o: {takes: choice, choices: [text, json], default: text}
 steer package history <1>: {takes: text, required: true}
-steer package inspect: {does: command}
-steer package inspect --ca-file: {takes: file}
-steer package inspect --cert-file: {takes: file}
-steer package inspect --devel: {takes: nothing}
-steer package inspect --insecure-skip-tls-verify: {takes: nothing}
-steer package inspect --key-file: {takes: file}
-steer package inspect --keyring: {takes: text}
-steer package inspect --output: {takes: choice, choices: [text, json], default: text}
-steer package inspect --pass-credentials: {takes: nothing}
-steer package inspect --password: {takes: text}
-steer package inspect --plain-http: {takes: nothing}
-steer package inspect --repo: {takes: text}
-steer package inspect --username: {takes: text}
-steer package inspect --verify: {takes: nothing}
-steer package inspect --version: {takes: text}
-steer package inspect -o: {takes: choice, choices: [text, json], default: text}
-steer package inspect <1>: {takes: choice, choices: [values, chart, readme, crds, all], required: true}
-steer package inspect <2>: {takes: text, required: true}
 steer package install: {does: command}
 steer package install --atomic: {takes: nothing}
 steer package install --ca-file: {takes: file}
@@ -1969,7 +1690,6 @@ steer package install --description: {takes: text}
 steer package install --devel: {takes: nothing}
 steer package install --disable-openapi-validation: {takes: nothing}
 steer package install --dry-run: {takes: nothing}
-steer package install --dry-run-strategy: {takes: choice, choices: [none, server, client]}
 steer package install --enable-dns: {takes: nothing}
 steer package install --force: {takes: nothing}
 steer package install --force-conflicts: {takes: nothing}
@@ -2007,7 +1727,6 @@ steer package install --verify: {takes: nothing}
 steer package install --version: {takes: text}
 steer package install --wait: {takes: nothing}
 steer package install --wait-for-jobs: {takes: nothing}
-steer package install --wait-strategy: {takes: choice, choices: [watcher, legacy, hookOnly]}
 steer package install -f: {takes: text, repeatable: true}
 steer package install -l: {takes: text, repeatable: true}
 steer package install -o: {takes: choice, choices: [text, json], default: text}
@@ -2038,20 +1757,10 @@ steer package list -A: {takes: nothing}
 steer package list -f: {takes: text}
 steer package list -o: {takes: choice, choices: [text, json], default: text}
 steer package list -q: {takes: nothing}
-steer package ls: {does: command}
-steer package ls --all-namespaces: {takes: nothing}
-steer package ls --filter: {takes: text}
-steer package ls --output: {takes: choice, choices: [text, json], default: text}
-steer package ls --short: {takes: nothing}
-steer package ls -A: {takes: nothing}
-steer package ls -f: {takes: text}
-steer package ls -o: {takes: choice, choices: [text, json], default: text}
-steer package ls -q: {takes: nothing}
 steer package repo: {does: group}
 steer package repo add: {does: command}
 steer package repo add --ca-file: {takes: file}
 steer package repo add --cert-file: {takes: file}
-steer package repo add --force-update: {takes: nothing}
 steer package repo add --insecure-skip-tls-verify: {takes: nothing}
 steer package repo add --key-file: {takes: file}
 steer package repo add --pass-credentials: {takes: nothing}
@@ -2063,17 +1772,11 @@ steer package repo add <2>: {takes: text, required: true}
 steer package repo list: {does: command}
 steer package repo list --output: {takes: choice, choices: [text, json], default: text}
 steer package repo list -o: {takes: choice, choices: [text, json], default: text}
-steer package repo ls: {does: command}
-steer package repo ls --output: {takes: choice, choices: [text, json], default: text}
-steer package repo ls -o: {takes: choice, choices: [text, json], default: text}
 steer package repo remove: {does: command}
 steer package repo remove <1>: {takes: text, required: true}
-steer package repo rm: {does: command}
-steer package repo rm <1>: {takes: text, required: true}
 steer package rollback: {does: command}
 steer package rollback --cleanup-on-fail: {takes: nothing}
 steer package rollback --dry-run: {takes: nothing}
-steer package rollback --dry-run-strategy: {takes: choice, choices: [none, server, client]}
 steer package rollback --force: {takes: nothing}
 steer package rollback --force-conflicts: {takes: nothing}
 steer package rollback --force-replace: {takes: nothing}
@@ -2085,7 +1788,6 @@ steer package rollback --server-side: {takes: choice, choices: ['true', 'false',
 steer package rollback --timeout: {takes: duration, default: 5m}
 steer package rollback --wait: {takes: nothing}
 steer package rollback --wait-for-jobs: {takes: nothing}
-steer package rollback --wait-strategy: {takes: choice, choices: [watcher, legacy, hookOnly]}
 steer package rollback -o: {takes: choice, choices: [text, json], default: text}
 steer package rollback <1>: {takes: text, required: true}
 steer package rollback <2>: {takes: integer}
@@ -2156,19 +1858,6 @@ steer package test --output: {takes: choice, choices: [text, json], default: tex
 steer package test --timeout: {takes: duration, default: 5m}
 steer package test -o: {takes: choice, choices: [text, json], default: text}
 steer package test <1>: {takes: text, required: true}
-steer package un: {does: command}
-steer package un --cascade: {takes: choice, choices: [background, foreground, orphan], default: background}
-steer package un --description: {takes: text}
-steer package un --dry-run: {takes: nothing}
-steer package un --ignore-not-found: {takes: nothing}
-steer package un --keep-history: {takes: nothing}
-steer package un --no-hooks: {takes: nothing}
-steer package un --output: {takes: choice, choices: [text, json], default: text}
-steer package un --timeout: {takes: duration, default: 5m}
-steer package un --wait: {takes: nothing}
-steer package un --wait-strategy: {takes: choice, choices: [watcher, legacy, hookOnly]}
-steer package un -o: {takes: choice, choices: [text, json], default: text}
-steer package un <1>: {takes: text, values: -1, required: true}
 steer package uninstall: {does: command}
 steer package uninstall --cascade: {takes: choice, choices: [background, foreground, orphan], default: background}
 steer package uninstall --description: {takes: text}
@@ -2179,7 +1868,6 @@ steer package uninstall --no-hooks: {takes: nothing}
 steer package uninstall --output: {takes: choice, choices: [text, json], default: text}
 steer package uninstall --timeout: {takes: duration, default: 5m}
 steer package uninstall --wait: {takes: nothing}
-steer package uninstall --wait-strategy: {takes: choice, choices: [watcher, legacy, hookOnly]}
 steer package uninstall -o: {takes: choice, choices: [text, json], default: text}
 steer package uninstall <1>: {takes: text, values: -1, required: true}
 steer package upgrade: {does: command}
@@ -2193,7 +1881,6 @@ steer package upgrade --description: {takes: text}
 steer package upgrade --devel: {takes: nothing}
 steer package upgrade --disable-openapi-validation: {takes: nothing}
 steer package upgrade --dry-run: {takes: nothing}
-steer package upgrade --dry-run-strategy: {takes: choice, choices: [none, server, client]}
 steer package upgrade --enable-dns: {takes: nothing}
 steer package upgrade --force: {takes: nothing}
 steer package upgrade --force-conflicts: {takes: nothing}
@@ -2235,7 +1922,6 @@ steer package upgrade --verify: {takes: nothing}
 steer package upgrade --version: {takes: text}
 steer package upgrade --wait: {takes: nothing}
 steer package upgrade --wait-for-jobs: {takes: nothing}
-steer package upgrade --wait-strategy: {takes: choice, choices: [watcher, legacy, hookOnly]}
 steer package upgrade -f: {takes: text, repeatable: true}
 steer package upgrade -i: {takes: nothing}
 steer package upgrade -l: {takes: text, repeatable: true}
@@ -2296,7 +1982,6 @@ steer replace --subresource: {takes: choice, choices: [status, scale]}
 steer replace --template: {takes: text}
 steer replace --timeout: {takes: duration}
 steer replace --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer replace --wait: {takes: nothing}
 steer replace -R: {takes: nothing}
 steer replace -f: {takes: text, repeatable: true}
 steer replace -k: {takes: text}
@@ -2724,7 +2409,6 @@ steer top node --no-headers: {takes: nothing}
 steer top node --selector: {takes: text}
 steer top node --show-capacity: {takes: nothing}
 steer top node --sort-by: {takes: choice, choices: [cpu, memory]}
-steer top node --use-protocol-buffers: {takes: nothing}
 steer top node -l: {takes: text}
 steer top node <1>: {takes: text}
 steer top nodes: {does: command}
@@ -2732,7 +2416,6 @@ steer top nodes --no-headers: {takes: nothing}
 steer top nodes --selector: {takes: text}
 steer top nodes --show-capacity: {takes: nothing}
 steer top nodes --sort-by: {takes: choice, choices: [cpu, memory]}
-steer top nodes --use-protocol-buffers: {takes: nothing}
 steer top nodes -l: {takes: text}
 steer top nodes <1>: {takes: text}
 steer top pod: {does: command}
@@ -2743,7 +2426,6 @@ steer top pod --no-headers: {takes: nothing}
 steer top pod --selector: {takes: text}
 steer top pod --sort-by: {takes: choice, choices: [cpu, memory]}
 steer top pod --sum: {takes: nothing}
-steer top pod --use-protocol-buffers: {takes: nothing}
 steer top pod -A: {takes: nothing}
 steer top pod -l: {takes: text}
 steer top pod <1>: {takes: text}
@@ -2755,7 +2437,6 @@ steer top pods --no-headers: {takes: nothing}
 steer top pods --selector: {takes: text}
 steer top pods --sort-by: {takes: choice, choices: [cpu, memory]}
 steer top pods --sum: {takes: nothing}
-steer top pods --use-protocol-buffers: {takes: nothing}
 steer top pods -A: {takes: nothing}
 steer top pods -l: {takes: text}
 steer top pods <1>: {takes: text}
@@ -2822,9 +2503,7 @@ steer volume adopt --size: {takes: text}
 steer volume adopt -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume adopt <1>: {takes: text, required: true}
 steer volume check-removal: {does: command}
-steer volume check-removal --host-has-no-volumes: {takes: nothing}
 steer volume check-removal --output: {takes: choice, choices: [text, json, yaml], default: text}
-steer volume check-removal --override-hint: {takes: text, default: the flag that deletes volumes}
 steer volume check-removal -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume check-removal <1>: {takes: text, required: true}
 steer volume delete: {does: command}
@@ -2916,7 +2595,6 @@ steer whatif apply --grace-period: {takes: duration}
 steer whatif apply --kustomize: {takes: text}
 steer whatif apply --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif apply --no-overwrite: {takes: nothing, default: true}
-steer whatif apply --openapi-patch: {takes: nothing}
 steer whatif apply --output: {takes: form}
 steer whatif apply --overwrite: {takes: nothing, default: true}
 steer whatif apply --recursive: {takes: nothing}
@@ -2927,7 +2605,6 @@ steer whatif apply --subresource: {takes: choice, choices: [status, scale]}
 steer whatif apply --template: {takes: text}
 steer whatif apply --timeout: {takes: duration}
 steer whatif apply --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer whatif apply --wait: {takes: nothing}
 steer whatif apply -R: {takes: nothing}
 steer whatif apply -f: {takes: text, repeatable: true}
 steer whatif apply -k: {takes: text}
@@ -2984,7 +2661,6 @@ steer whatif apply view-last-applied <1>: {takes: text, values: -1}
 steer whatif autoscale: {does: command}
 steer whatif autoscale --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif autoscale --cpu: {takes: text}
-steer whatif autoscale --cpu-percent: {takes: integer, default: -1}
 steer whatif autoscale --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif autoscale --field-manager: {takes: text, default: steer-autoscale}
 steer whatif autoscale --filename: {takes: text, repeatable: true}
@@ -3032,21 +2708,6 @@ steer whatif create -f: {takes: text, repeatable: true}
 steer whatif create -k: {takes: text}
 steer whatif create -l: {takes: text}
 steer whatif create -o: {takes: form}
-steer whatif create cj: {does: command}
-steer whatif create cj --allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create cj --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer whatif create cj --field-manager: {takes: text, default: steer-create}
-steer whatif create cj --image: {takes: text, required: true}
-steer whatif create cj --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create cj --output: {takes: form}
-steer whatif create cj --restart: {takes: text, default: OnFailure}
-steer whatif create cj --save-config: {takes: nothing}
-steer whatif create cj --schedule: {takes: text, required: true}
-steer whatif create cj --show-managed-fields: {takes: nothing}
-steer whatif create cj --template: {takes: text}
-steer whatif create cj --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer whatif create cj -o: {takes: form}
-steer whatif create cj <1>: {takes: text, values: -1}
 steer whatif create clusterrole: {does: command}
 steer whatif create clusterrole --aggregation-rule: {takes: text}
 steer whatif create clusterrole --allow-missing-template-keys: {takes: nothing, default: true}
@@ -3080,22 +2741,6 @@ steer whatif create clusterrolebinding --user: {takes: text, repeatable: true}
 steer whatif create clusterrolebinding --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create clusterrolebinding -o: {takes: form}
 steer whatif create clusterrolebinding <1>: {takes: text, values: -1}
-steer whatif create cm: {does: command}
-steer whatif create cm --allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create cm --append-hash: {takes: nothing}
-steer whatif create cm --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer whatif create cm --field-manager: {takes: text, default: steer-create}
-steer whatif create cm --from-env-file: {takes: text, repeatable: true}
-steer whatif create cm --from-file: {takes: text, repeatable: true}
-steer whatif create cm --from-literal: {takes: text, repeatable: true}
-steer whatif create cm --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create cm --output: {takes: form}
-steer whatif create cm --save-config: {takes: nothing}
-steer whatif create cm --show-managed-fields: {takes: nothing}
-steer whatif create cm --template: {takes: text}
-steer whatif create cm --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer whatif create cm -o: {takes: form}
-steer whatif create cm <1>: {takes: text, values: -1}
 steer whatif create configmap: {does: command}
 steer whatif create configmap --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create configmap --append-hash: {takes: nothing}
@@ -3127,22 +2772,6 @@ steer whatif create cronjob --template: {takes: text}
 steer whatif create cronjob --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create cronjob -o: {takes: form}
 steer whatif create cronjob <1>: {takes: text, values: -1}
-steer whatif create deploy: {does: command}
-steer whatif create deploy --allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create deploy --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer whatif create deploy --field-manager: {takes: text, default: steer-create}
-steer whatif create deploy --image: {takes: text, repeatable: true, required: true}
-steer whatif create deploy --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create deploy --output: {takes: form}
-steer whatif create deploy --port: {takes: integer, default: -1}
-steer whatif create deploy --replicas: {takes: integer, default: 1}
-steer whatif create deploy --save-config: {takes: nothing}
-steer whatif create deploy --show-managed-fields: {takes: nothing}
-steer whatif create deploy --template: {takes: text}
-steer whatif create deploy --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer whatif create deploy -o: {takes: form}
-steer whatif create deploy -r: {takes: integer, default: 1}
-steer whatif create deploy <1>: {takes: text, values: -1}
 steer whatif create deployment: {does: command}
 steer whatif create deployment --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create deployment --dry-run: {takes: choice, choices: [none, server, client], default: none}
@@ -3159,22 +2788,6 @@ steer whatif create deployment --validate: {takes: choice, choices: [strict, war
 steer whatif create deployment -o: {takes: form}
 steer whatif create deployment -r: {takes: integer, default: 1}
 steer whatif create deployment <1>: {takes: text, values: -1}
-steer whatif create ing: {does: command}
-steer whatif create ing --allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create ing --annotation: {takes: text, repeatable: true}
-steer whatif create ing --class: {takes: text}
-steer whatif create ing --default-backend: {takes: text}
-steer whatif create ing --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer whatif create ing --field-manager: {takes: text, default: steer-create}
-steer whatif create ing --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create ing --output: {takes: form}
-steer whatif create ing --rule: {takes: text, repeatable: true}
-steer whatif create ing --save-config: {takes: nothing}
-steer whatif create ing --show-managed-fields: {takes: nothing}
-steer whatif create ing --template: {takes: text}
-steer whatif create ing --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer whatif create ing -o: {takes: form}
-steer whatif create ing <1>: {takes: text, values: -1}
 steer whatif create ingress: {does: command}
 steer whatif create ingress --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create ingress --annotation: {takes: text, repeatable: true}
@@ -3217,49 +2830,6 @@ steer whatif create namespace --template: {takes: text}
 steer whatif create namespace --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create namespace -o: {takes: form}
 steer whatif create namespace <1>: {takes: text, values: -1}
-steer whatif create ns: {does: command}
-steer whatif create ns --allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create ns --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer whatif create ns --field-manager: {takes: text, default: steer-create}
-steer whatif create ns --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create ns --output: {takes: form}
-steer whatif create ns --save-config: {takes: nothing}
-steer whatif create ns --show-managed-fields: {takes: nothing}
-steer whatif create ns --template: {takes: text}
-steer whatif create ns --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer whatif create ns -o: {takes: form}
-steer whatif create ns <1>: {takes: text, values: -1}
-steer whatif create pc: {does: command}
-steer whatif create pc --allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create pc --description: {takes: text}
-steer whatif create pc --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer whatif create pc --field-manager: {takes: text, default: steer-create}
-steer whatif create pc --global-default: {takes: nothing}
-steer whatif create pc --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create pc --output: {takes: form}
-steer whatif create pc --preemption-policy: {takes: text, default: PreemptLowerPriority}
-steer whatif create pc --save-config: {takes: nothing}
-steer whatif create pc --show-managed-fields: {takes: nothing}
-steer whatif create pc --template: {takes: text}
-steer whatif create pc --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer whatif create pc --value: {takes: integer}
-steer whatif create pc -o: {takes: form}
-steer whatif create pc <1>: {takes: text, values: -1}
-steer whatif create pdb: {does: command}
-steer whatif create pdb --allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create pdb --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer whatif create pdb --field-manager: {takes: text, default: steer-create}
-steer whatif create pdb --max-unavailable: {takes: text}
-steer whatif create pdb --min-available: {takes: text}
-steer whatif create pdb --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create pdb --output: {takes: form}
-steer whatif create pdb --save-config: {takes: nothing}
-steer whatif create pdb --selector: {takes: text}
-steer whatif create pdb --show-managed-fields: {takes: nothing}
-steer whatif create pdb --template: {takes: text}
-steer whatif create pdb --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer whatif create pdb -o: {takes: form}
-steer whatif create pdb <1>: {takes: text, values: -1}
 steer whatif create poddisruptionbudget: {does: command}
 steer whatif create poddisruptionbudget --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create poddisruptionbudget --dry-run: {takes: choice, choices: [none, server, client], default: none}
@@ -3305,20 +2875,6 @@ steer whatif create quota --template: {takes: text}
 steer whatif create quota --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create quota -o: {takes: form}
 steer whatif create quota <1>: {takes: text, values: -1}
-steer whatif create resourcequota: {does: command}
-steer whatif create resourcequota --allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create resourcequota --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer whatif create resourcequota --field-manager: {takes: text, default: steer-create}
-steer whatif create resourcequota --hard: {takes: text}
-steer whatif create resourcequota --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create resourcequota --output: {takes: form}
-steer whatif create resourcequota --save-config: {takes: nothing}
-steer whatif create resourcequota --scopes: {takes: text, repeatable: true}
-steer whatif create resourcequota --show-managed-fields: {takes: nothing}
-steer whatif create resourcequota --template: {takes: text}
-steer whatif create resourcequota --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer whatif create resourcequota -o: {takes: form}
-steer whatif create resourcequota <1>: {takes: text, values: -1}
 steer whatif create role: {does: command}
 steer whatif create role --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create role --dry-run: {takes: choice, choices: [none, server, client], default: none}
@@ -3351,18 +2907,6 @@ steer whatif create rolebinding --user: {takes: text, repeatable: true}
 steer whatif create rolebinding --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create rolebinding -o: {takes: form}
 steer whatif create rolebinding <1>: {takes: text, values: -1}
-steer whatif create sa: {does: command}
-steer whatif create sa --allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create sa --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer whatif create sa --field-manager: {takes: text, default: steer-create}
-steer whatif create sa --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create sa --output: {takes: form}
-steer whatif create sa --save-config: {takes: nothing}
-steer whatif create sa --show-managed-fields: {takes: nothing}
-steer whatif create sa --template: {takes: text}
-steer whatif create sa --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer whatif create sa -o: {takes: form}
-steer whatif create sa <1>: {takes: text, values: -1}
 steer whatif create secret: {does: group}
 steer whatif create secret docker-registry: {does: command}
 steer whatif create secret docker-registry --allow-missing-template-keys: {takes: nothing, default: true}
@@ -3482,62 +3026,6 @@ steer whatif create serviceaccount --template: {takes: text}
 steer whatif create serviceaccount --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create serviceaccount -o: {takes: form}
 steer whatif create serviceaccount <1>: {takes: text, values: -1}
-steer whatif create svc: {does: group}
-steer whatif create svc clusterip: {does: command}
-steer whatif create svc clusterip --allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create svc clusterip --clusterip: {takes: text}
-steer whatif create svc clusterip --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer whatif create svc clusterip --field-manager: {takes: text, default: steer-create}
-steer whatif create svc clusterip --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create svc clusterip --output: {takes: form}
-steer whatif create svc clusterip --save-config: {takes: nothing}
-steer whatif create svc clusterip --show-managed-fields: {takes: nothing}
-steer whatif create svc clusterip --tcp: {takes: text, repeatable: true}
-steer whatif create svc clusterip --template: {takes: text}
-steer whatif create svc clusterip --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer whatif create svc clusterip -o: {takes: form}
-steer whatif create svc clusterip <1>: {takes: text, values: -1}
-steer whatif create svc externalname: {does: command}
-steer whatif create svc externalname --allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create svc externalname --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer whatif create svc externalname --external-name: {takes: text, required: true}
-steer whatif create svc externalname --field-manager: {takes: text, default: steer-create}
-steer whatif create svc externalname --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create svc externalname --output: {takes: form}
-steer whatif create svc externalname --save-config: {takes: nothing}
-steer whatif create svc externalname --show-managed-fields: {takes: nothing}
-steer whatif create svc externalname --tcp: {takes: text, repeatable: true}
-steer whatif create svc externalname --template: {takes: text}
-steer whatif create svc externalname --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer whatif create svc externalname -o: {takes: form}
-steer whatif create svc externalname <1>: {takes: text, values: -1}
-steer whatif create svc loadbalancer: {does: command}
-steer whatif create svc loadbalancer --allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create svc loadbalancer --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer whatif create svc loadbalancer --field-manager: {takes: text, default: steer-create}
-steer whatif create svc loadbalancer --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create svc loadbalancer --output: {takes: form}
-steer whatif create svc loadbalancer --save-config: {takes: nothing}
-steer whatif create svc loadbalancer --show-managed-fields: {takes: nothing}
-steer whatif create svc loadbalancer --tcp: {takes: text, repeatable: true}
-steer whatif create svc loadbalancer --template: {takes: text}
-steer whatif create svc loadbalancer --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer whatif create svc loadbalancer -o: {takes: form}
-steer whatif create svc loadbalancer <1>: {takes: text, values: -1}
-steer whatif create svc nodeport: {does: command}
-steer whatif create svc nodeport --allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create svc nodeport --dry-run: {takes: choice, choices: [none, server, client], default: none}
-steer whatif create svc nodeport --field-manager: {takes: text, default: steer-create}
-steer whatif create svc nodeport --no-allow-missing-template-keys: {takes: nothing, default: true}
-steer whatif create svc nodeport --node-port: {takes: integer}
-steer whatif create svc nodeport --output: {takes: form}
-steer whatif create svc nodeport --save-config: {takes: nothing}
-steer whatif create svc nodeport --show-managed-fields: {takes: nothing}
-steer whatif create svc nodeport --tcp: {takes: text, repeatable: true}
-steer whatif create svc nodeport --template: {takes: text}
-steer whatif create svc nodeport --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer whatif create svc nodeport -o: {takes: form}
-steer whatif create svc nodeport <1>: {takes: text, values: -1}
 steer whatif create token: {does: command}
 steer whatif create token --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create token --audience: {takes: text, repeatable: true}
@@ -3583,7 +3071,6 @@ steer whatif delete -l: {takes: text}
 steer whatif delete -o: {takes: form}
 steer whatif delete <1>: {takes: text, values: -1}
 steer whatif drain: {does: command}
-steer whatif drain --chunk-size: {takes: text}
 steer whatif drain --delete-emptydir-data: {takes: nothing}
 steer whatif drain --disable-eviction: {takes: nothing}
 steer whatif drain --dry-run: {takes: choice, choices: [none, server, client], default: none}
@@ -3694,7 +3181,6 @@ steer whatif replace --subresource: {takes: choice, choices: [status, scale]}
 steer whatif replace --template: {takes: text}
 steer whatif replace --timeout: {takes: duration}
 steer whatif replace --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
-steer whatif replace --wait: {takes: nothing}
 steer whatif replace -R: {takes: nothing}
 steer whatif replace -f: {takes: text, repeatable: true}
 steer whatif replace -k: {takes: text}
@@ -4137,7 +3623,6 @@ steer-control run --grpc-listen: {takes: text, default: '0.0.0.0:7443'}
 steer-control run --history-age: {takes: text, default: 1h}
 steer-control run --history-size: {takes: text, default: 64Mi}
 steer-control run --image-storage: {takes: text, default: 20Gi}
-steer-control run --in-lab: {takes: nothing}
 steer-control run --initial-cluster: {takes: text}
 steer-control run --initial-join-token-file: {takes: path}
 steer-control run --ip-family: {takes: choice, choices: [ipv4, dual, ipv6]}
@@ -4203,9 +3688,7 @@ steer-node run --kept-logs-size: {takes: text, default: 256Mi}
 steer-node run --kube-reserved: {takes: text, default: memory=256Mi}
 steer-node run --kubelet-dir: {takes: path, default: /var/lib/kubelet}
 steer-node run --kubelet-listen: {takes: text, default: '0.0.0.0:10250'}
-steer-node run --lab-shared-paths: {takes: path}
 steer-node run --log-level: {takes: text, default: INFO}
-steer-node run --loopback-balancer-cidr: {takes: text}
 steer-node run --manage-firewall: {takes: nothing, default: true}
 steer-node run --max-pods: {takes: integer range, default: 110}
 steer-node run --metrics-interval: {takes: text, default: 15s}

@@ -1,123 +1,3 @@
-control.api.Answer.AnnotationsEntry.key: 1 string
-control.api.Answer.AnnotationsEntry.value: 2 string
-control.api.Answer.annotations: 4 repeated control.api.Answer.AnnotationsEntry
-control.api.Answer.error: 3 bytes
-control.api.Answer.number: 1 uint64
-control.api.Answer.response: 2 bytes
-control.api.Answers.answers: 1 repeated control.api.Answer
-control.api.Attribute.name: 1 string
-control.api.Attribute.values: 2 repeated string
-control.api.Call.extra: 9 repeated control.api.Attribute
-control.api.Call.groups: 5 repeated string
-control.api.Call.method: 2 string
-control.api.Call.number: 1 uint64
-control.api.Call.request: 3 bytes
-control.api.Call.request_id: 6 string
-control.api.Call.timeout_ms: 7 uint32
-control.api.Call.uid: 8 string
-control.api.Call.user: 4 string
-control.api.Calls.calls: 1 repeated control.api.Call
-control.api.Forwarding/Carry: stream control.api.Calls -> stream control.api.Answers
-control.raft.Append.commit: 4 uint64
-control.raft.Append.entries: 3 repeated control.raft.Entry
-control.raft.Append.prev_index: 1 uint64
-control.raft.Append.prev_term: 2 uint64
-control.raft.AppendResponse.hint_index: 3 uint64
-control.raft.AppendResponse.hint_term: 4 uint64
-control.raft.AppendResponse.index: 1 uint64
-control.raft.AppendResponse.rejected: 2 bool
-control.raft.Batch.MovedEntry.key: 1 string
-control.raft.Batch.MovedEntry.value: 2 string
-control.raft.Batch.cluster_id: 3 string
-control.raft.Batch.messages: 5 repeated control.raft.Message
-control.raft.Batch.moved: 6 repeated control.raft.Batch.MovedEntry
-control.raft.Batch.problem: 4 string
-control.raft.Batch.sender: 1 string
-control.raft.Batch.sender_address: 2 string
-control.raft.Entry.data: 4 bytes
-control.raft.Entry.index: 1 uint64
-control.raft.Entry.kind: 3 uint32
-control.raft.Entry.term: 2 uint64
-control.raft.Heartbeat.commit: 1 uint64
-control.raft.Heartbeat.round: 2 uint64
-control.raft.HeartbeatResponse.commit: 3 uint64
-control.raft.HeartbeatResponse.round: 1 uint64
-control.raft.HeartbeatResponse.slow_disk: 2 bool
-control.raft.Message.append: 4 control.raft.Append
-control.raft.Message.append_response: 5 control.raft.AppendResponse
-control.raft.Message.heartbeat: 6 control.raft.Heartbeat
-control.raft.Message.heartbeat_response: 7 control.raft.HeartbeatResponse
-control.raft.Message.read_index: 8 control.raft.ReadIndex
-control.raft.Message.read_index_response: 9 control.raft.ReadIndexResponse
-control.raft.Message.term: 1 uint64
-control.raft.Message.timeout_now: 10 control.raft.TimeoutNow
-control.raft.Message.vote_request: 2 control.raft.VoteRequest
-control.raft.Message.vote_response: 3 control.raft.VoteResponse
-control.raft.RaftTransport/Deliver: stream control.raft.Batch -> control.raft.Delivered
-control.raft.RaftTransport/InstallSnapshot: stream control.raft.SnapshotChunk -> control.raft.SnapshotReceived
-control.raft.RaftTransport/SnapshotProgress: control.raft.SnapshotHeader -> control.raft.SnapshotOffset
-control.raft.ReadIndex.context: 1 uint64
-control.raft.ReadIndexResponse.context: 1 uint64
-control.raft.ReadIndexResponse.index: 2 uint64
-control.raft.SnapshotChunk.data: 3 bytes
-control.raft.SnapshotChunk.header: 1 control.raft.SnapshotHeader
-control.raft.SnapshotChunk.offset: 2 uint64
-control.raft.SnapshotHeader.cluster_id: 2 string
-control.raft.SnapshotHeader.index: 4 uint64
-control.raft.SnapshotHeader.index_term: 5 uint64
-control.raft.SnapshotHeader.membership: 6 bytes
-control.raft.SnapshotHeader.sender: 1 string
-control.raft.SnapshotHeader.term: 3 uint64
-control.raft.SnapshotOffset.offset: 1 uint64
-control.raft.VoteRequest.last_index: 1 uint64
-control.raft.VoteRequest.last_term: 2 uint64
-control.raft.VoteRequest.pre: 3 bool
-control.raft.VoteRequest.transfer: 4 bool
-control.raft.VoteResponse.granted: 1 bool
-control.raft.VoteResponse.pre: 2 bool
-control.sessions.Downstream.messages: 1 repeated control.sessions.ToSession
-control.sessions.Downstream.proxies: 2 control.sessions.ProxyState
-control.sessions.FromSession.closed: 5 bool
-control.sessions.FromSession.message: 4 steersman.v1.AgentMessage
-control.sessions.FromSession.open: 2 control.sessions.Open
-control.sessions.FromSession.resume: 3 control.sessions.Resume
-control.sessions.FromSession.session: 1 uint64
-control.sessions.Location.address: 1 string
-control.sessions.Open.certificate_pem: 2 bytes
-control.sessions.Open.hello: 1 steersman.v1.Hello
-control.sessions.ProxyObject.json: 3 bytes
-control.sessions.ProxyObject.key: 2 string
-control.sessions.ProxyObject.kind: 1 string
-control.sessions.ProxyState.documents: 1 repeated control.sessions.ProxyObject
-control.sessions.ProxyState.for_edge: 2 repeated control.sessions.ProxyObject
-control.sessions.ProxyState.for_mesh: 3 repeated control.sessions.ProxyObject
-control.sessions.Renewal.certificate_pem: 2 bytes
-control.sessions.Renewal.node: 1 string
-control.sessions.Renewal.request: 3 steersman.v1.RenewRequest
-control.sessions.Resume.csi_drivers: 4 steersman.v1.CSIDrivers
-control.sessions.Resume.hello: 1 steersman.v1.Hello
-control.sessions.Resume.lease_seconds: 2 double
-control.sessions.Resume.settings_digest: 3 bytes
-control.sessions.SessionRelay/Locate: steersman.v1.StreamFrame -> control.sessions.Location
-control.sessions.SessionRelay/Relay: stream control.sessions.Upstream -> stream control.sessions.Downstream
-control.sessions.SessionRelay/Renew: control.sessions.Renewal -> steersman.v1.JoinResponse
-control.sessions.ToSession.ended: 3 steersman.v1.Status
-control.sessions.ToSession.message: 2 steersman.v1.GatewayMessage
-control.sessions.ToSession.referral: 4 string
-control.sessions.ToSession.session: 1 uint64
-control.sessions.Upstream.detours_only: 2 bool
-control.sessions.Upstream.messages: 1 repeated control.sessions.FromSession
-steersman.v1.Absence.disk_seconds: 4 double
-steersman.v1.Absence.paused_seconds: 3 double
-steersman.v1.Absence.restarted: 2 bool
-steersman.v1.Absence.seconds: 1 double
-steersman.v1.AccountTokenRequest.audience: 4 string
-steersman.v1.AccountTokenRequest.expiration_seconds: 5 int64
-steersman.v1.AccountTokenRequest.namespace: 1 string
-steersman.v1.AccountTokenRequest.pod: 2 string
-steersman.v1.AccountTokenRequest.pod_uid: 3 string
-steersman.v1.AccountTokenResponse.life_seconds: 2 int64
-steersman.v1.AccountTokenResponse.token: 1 string
 steersman.v1.AddMemberRequest.name: 1 string
 steersman.v1.AddMemberRequest.raft_address: 2 string
 steersman.v1.AddUserRequest.groups: 2 repeated string
@@ -128,19 +8,6 @@ steersman.v1.AddUserResponse.ca_pem: 3 bytes
 steersman.v1.AddUserResponse.certificate_pem: 1 bytes
 steersman.v1.AddUserResponse.expires: 4 string
 steersman.v1.AddUserResponse.key_pem: 2 bytes
-steersman.v1.AgentMessage.cpu_surges: 21 steersman.v1.CpuRates
-steersman.v1.AgentMessage.heartbeat: 2 steersman.v1.Heartbeat
-steersman.v1.AgentMessage.hello: 1 steersman.v1.Hello
-steersman.v1.AgentMessage.image_offer: 12 steersman.v1.ImageOffer
-steersman.v1.AgentMessage.image_query: 13 steersman.v1.ImageQuery
-steersman.v1.AgentMessage.local_volume: 10 steersman.v1.LocalVolume
-steersman.v1.AgentMessage.replaced_data: 20 steersman.v1.ReplacedData
-steersman.v1.AgentMessage.request_counts: 50 steersman.v1.RequestCounts
-steersman.v1.AgentMessage.samples: 4 steersman.v1.ResourceSamples
-steersman.v1.AgentMessage.status: 3 steersman.v1.StatusReport
-steersman.v1.AgentMessage.trash_erasure: 11 steersman.v1.TrashErasure
-steersman.v1.AgentMessage.unanswered_volume: 30 steersman.v1.UnansweredVolume
-steersman.v1.AgentMessage.waiting_requests: 40 steersman.v1.WaitingRequests
 steersman.v1.AnnounceRequest.grpc_address: 2 string
 steersman.v1.AnnounceRequest.name: 1 string
 steersman.v1.AnnounceRequest.rest_address: 3 string
@@ -225,13 +92,6 @@ steersman.v1.BindRequest.Placement.uid: 3 string
 steersman.v1.BindRequest.placements: 1 repeated steersman.v1.BindRequest.Placement
 steersman.v1.BindRequest.together: 2 bool
 steersman.v1.BindResponse.refused: 1 repeated string
-steersman.v1.CSIDriver.TopologyEntry.key: 1 string
-steersman.v1.CSIDriver.TopologyEntry.value: 2 string
-steersman.v1.CSIDriver.max_volumes: 4 int64
-steersman.v1.CSIDriver.name: 1 string
-steersman.v1.CSIDriver.node_id: 2 string
-steersman.v1.CSIDriver.topology: 3 repeated steersman.v1.CSIDriver.TopologyEntry
-steersman.v1.CSIDrivers.drivers: 1 repeated steersman.v1.CSIDriver
 steersman.v1.CaStatusResponse.authorities: 1 repeated steersman.v1.Authority
 steersman.v1.CaStatusResponse.outdated_nodes: 2 repeated string
 steersman.v1.Cause.actor: 2 string
@@ -240,28 +100,9 @@ steersman.v1.ChangeName.name: 4 string
 steersman.v1.ChangeName.namespace: 3 string
 steersman.v1.ChangeName.revision: 1 int64
 steersman.v1.ChangeName.type: 2 steersman.v1.Type
-steersman.v1.Changes.WorkloadsEntry.key: 1 string
-steersman.v1.Changes.WorkloadsEntry.value: 2 steersman.v1.Workload
-steersman.v1.Changes.events: 1 repeated steersman.v1.WatchEvent
-steersman.v1.Changes.revision: 2 int64
-steersman.v1.Changes.synced: 3 bool
-steersman.v1.Changes.workloads: 4 repeated steersman.v1.Changes.WorkloadsEntry
 steersman.v1.ChangesRequest.limit: 2 int32
 steersman.v1.ChangesRequest.namespace: 1 string
 steersman.v1.ChangesResponse.json: 1 bytes
-steersman.v1.ClaimExpansion.capacity: 4 string
-steersman.v1.ClaimExpansion.error: 5 string
-steersman.v1.ClaimExpansion.infeasible: 6 bool
-steersman.v1.ClaimExpansion.name: 2 string
-steersman.v1.ClaimExpansion.namespace: 1 string
-steersman.v1.ClaimExpansion.uid: 3 string
-steersman.v1.ClaimSample.available_bytes: 5 uint64
-steersman.v1.ClaimSample.capacity_bytes: 3 uint64
-steersman.v1.ClaimSample.name: 2 string
-steersman.v1.ClaimSample.namespace: 1 string
-steersman.v1.ClaimSample.used_bytes: 4 uint64
-steersman.v1.ClaimSample.watched_only: 6 bool
-steersman.v1.CloseStream.stream_id: 1 string
 steersman.v1.Cluster/AddMember: steersman.v1.AddMemberRequest -> steersman.v1.MembersResponse
 steersman.v1.Cluster/AddPodRange: steersman.v1.PodRangeRequest -> steersman.v1.PodRanges
 steersman.v1.Cluster/AddUser: steersman.v1.AddUserRequest -> steersman.v1.AddUserResponse
@@ -298,11 +139,6 @@ steersman.v1.ClusterStatus.members: 6 repeated steersman.v1.Member
 steersman.v1.ClusterStatus.revision: 5 int64
 steersman.v1.ClusterStatus.term: 4 uint64
 steersman.v1.ClusterStatus.version: 7 string
-steersman.v1.ContainerSample.name: 1 string
-steersman.v1.ContainerSample.usage: 2 steersman.v1.UsageSample
-steersman.v1.CpuRates.MillicoresEntry.key: 1 string
-steersman.v1.CpuRates.MillicoresEntry.value: 2 uint64
-steersman.v1.CpuRates.millicores: 1 repeated steersman.v1.CpuRates.MillicoresEntry
 steersman.v1.CreateJoinTokenRequest.control: 4 bool
 steersman.v1.CreateJoinTokenRequest.description: 3 string
 steersman.v1.CreateJoinTokenRequest.ttl_seconds: 1 int64
@@ -398,16 +234,6 @@ steersman.v1.Forecast.removed: 6 repeated steersman.v1.Forecast.Thing
 steersman.v1.Forecast.revision: 1 int64
 steersman.v1.Forecast.seconds: 2 double
 steersman.v1.Forecast.unready: 9 repeated steersman.v1.Forecast.Thing
-steersman.v1.GatewayMessage.changes: 3 steersman.v1.Changes
-steersman.v1.GatewayMessage.close_stream: 6 steersman.v1.CloseStream
-steersman.v1.GatewayMessage.cpu_thresholds: 9 steersman.v1.CpuRates
-steersman.v1.GatewayMessage.heartbeat_ack: 2 steersman.v1.HeartbeatAck
-steersman.v1.GatewayMessage.image_source: 8 steersman.v1.ImageSource
-steersman.v1.GatewayMessage.open_stream: 5 steersman.v1.OpenStream
-steersman.v1.GatewayMessage.packed_changes: 7 bytes
-steersman.v1.GatewayMessage.request_query: 50 steersman.v1.RequestQuery
-steersman.v1.GatewayMessage.status_ack: 4 steersman.v1.StatusAck
-steersman.v1.GatewayMessage.welcome: 1 steersman.v1.Welcome
 steersman.v1.GetNodeRecoveryRequest.id: 1 string
 steersman.v1.GetNodeRecoveryRequest.known_steps: 2 uint32
 steersman.v1.GetRequest.as_table: 6 bool
@@ -417,31 +243,6 @@ steersman.v1.GetRequest.namespace: 2 string
 steersman.v1.GetRequest.revision: 4 int64
 steersman.v1.GetRequest.subresource: 5 string
 steersman.v1.GetRequest.type: 1 steersman.v1.Type
-steersman.v1.GrownClaim.capacity: 4 string
-steersman.v1.GrownClaim.name: 2 string
-steersman.v1.GrownClaim.namespace: 1 string
-steersman.v1.GrownClaim.uid: 3 string
-steersman.v1.Heartbeat.sequence: 1 uint64
-steersman.v1.HeartbeatAck.heartbeat_seconds: 3 double
-steersman.v1.HeartbeatAck.lease_seconds: 10 double
-steersman.v1.HeartbeatAck.members: 2 repeated string
-steersman.v1.HeartbeatAck.reconnect_seconds: 4 double
-steersman.v1.HeartbeatAck.sequence: 1 uint64
-steersman.v1.HeartbeatAck.time: 11 double
-steersman.v1.Hello.absence: 40 steersman.v1.Absence
-steersman.v1.Hello.agent_version: 3 string
-steersman.v1.Hello.cluster_uid: 12 string
-steersman.v1.Hello.dialled: 61 string
-steersman.v1.Hello.host_addresses: 60 repeated string
-steersman.v1.Hello.ipv6_obstacle: 31 string
-steersman.v1.Hello.node_json: 2 bytes
-steersman.v1.Hello.node_name: 1 string
-steersman.v1.Hello.observed_address: 62 string
-steersman.v1.Hello.takes_cluster_cidrs: 11 bool
-steersman.v1.Hello.takes_ipv6: 30 bool
-steersman.v1.Hello.takes_longer_lease: 10 bool
-steersman.v1.Hello.takes_packed_changes: 4 bool
-steersman.v1.Hello.unreachable_leader: 50 string
 steersman.v1.HistoryEntry.before_forgotten: 7 bool
 steersman.v1.HistoryEntry.cause: 4 steersman.v1.Cause
 steersman.v1.HistoryEntry.chain: 5 repeated steersman.v1.HistoryLink
@@ -462,25 +263,10 @@ steersman.v1.HistoryResponse.entries: 1 repeated steersman.v1.HistoryEntry
 steersman.v1.HistoryResponse.more: 4 bool
 steersman.v1.HistoryResponse.oldest_revision: 2 int64
 steersman.v1.HistoryResponse.oldest_time: 3 string
-steersman.v1.ImageOffer.keys: 2 repeated fixed64
-steersman.v1.ImageOffer.port: 1 uint32
-steersman.v1.ImageQuery.avoid: 3 repeated string
-steersman.v1.ImageQuery.id: 1 uint64
-steersman.v1.ImageQuery.key: 2 fixed64
-steersman.v1.ImageQuery.port: 4 uint32
-steersman.v1.ImageSource.address: 3 string
-steersman.v1.ImageSource.id: 1 uint64
-steersman.v1.ImageSource.node: 2 string
 steersman.v1.InspectStart.node: 1 string
 steersman.v1.InspectStart.question: 2 bytes
 steersman.v1.Ipv6Ranges.cluster_cidr: 1 string
 steersman.v1.Ipv6Ranges.service_cidr: 2 string
-steersman.v1.JoinRequest.csr_pem: 3 bytes
-steersman.v1.JoinRequest.node_name: 2 string
-steersman.v1.JoinRequest.token: 1 string
-steersman.v1.JoinResponse.ca_pem: 2 bytes
-steersman.v1.JoinResponse.certificate_pem: 1 bytes
-steersman.v1.JoinResponse.members: 3 repeated string
 steersman.v1.JoinToken.ca_hash: 2 string
 steersman.v1.JoinToken.control: 6 bool
 steersman.v1.JoinToken.description: 5 string
@@ -507,14 +293,6 @@ steersman.v1.KindInfo.stored_as: 10 string
 steersman.v1.KindInfo.subresources: 9 repeated string
 steersman.v1.KindInfo.verbs: 7 repeated string
 steersman.v1.KindsResponse.kinds: 1 repeated steersman.v1.KindInfo
-steersman.v1.KubeletAccessRequest.authorization: 2 string
-steersman.v1.KubeletAccessRequest.certificate: 1 bytes
-steersman.v1.KubeletAccessRequest.method: 3 string
-steersman.v1.KubeletAccessRequest.path: 4 string
-steersman.v1.KubeletAccessResponse.allowed: 1 bool
-steersman.v1.KubeletAccessResponse.subresources: 4 repeated string
-steersman.v1.KubeletAccessResponse.user: 2 string
-steersman.v1.KubeletAccessResponse.verb: 3 string
 steersman.v1.ListJoinTokensResponse.tokens: 1 repeated steersman.v1.JoinToken
 steersman.v1.ListRequest.as_table: 9 bool
 steersman.v1.ListRequest.at: 10 string
@@ -533,18 +311,6 @@ steersman.v1.ListResponse.revision: 2 int64
 steersman.v1.ListResponse.table: 5 bytes
 steersman.v1.ListResponse.warnings: 7 repeated string
 steersman.v1.ListUsersResponse.users: 1 repeated steersman.v1.User
-steersman.v1.LocalVolume.Ancestry.backups: 2 repeated string
-steersman.v1.LocalVolume.Ancestry.versions: 1 repeated string
-steersman.v1.LocalVolume.ancestry: 8 steersman.v1.LocalVolume.Ancestry
-steersman.v1.LocalVolume.capacity: 4 string
-steersman.v1.LocalVolume.epoch: 9 string
-steersman.v1.LocalVolume.failover_problem: 10 string
-steersman.v1.LocalVolume.layout: 3 string
-steersman.v1.LocalVolume.message: 6 string
-steersman.v1.LocalVolume.name: 1 string
-steersman.v1.LocalVolume.problem: 5 string
-steersman.v1.LocalVolume.reason: 7 string
-steersman.v1.LocalVolume.revision: 2 int64
 steersman.v1.LogsRequest.complete: 12 bool
 steersman.v1.LogsRequest.container: 3 string
 steersman.v1.LogsRequest.follow: 4 bool
@@ -590,10 +356,6 @@ steersman.v1.MembersResponse.probed: 11 repeated steersman.v1.MembersResponse.Pr
 steersman.v1.MembersResponse.term: 3 uint64
 steersman.v1.MembersResponse.voters: 7 int32
 steersman.v1.MembersResponse.well: 9 int32
-steersman.v1.MeshCertificateRequest.csr_pem: 4 bytes
-steersman.v1.MeshCertificateRequest.namespace: 1 string
-steersman.v1.MeshCertificateRequest.pod: 2 string
-steersman.v1.MeshCertificateRequest.pod_uid: 3 string
 steersman.v1.MomentRequest.at: 1 string
 steersman.v1.MomentResponse.at: 2 string
 steersman.v1.MomentResponse.oldest_revision: 4 int64
@@ -601,20 +363,6 @@ steersman.v1.MomentResponse.oldest_time: 5 string
 steersman.v1.MomentResponse.revision: 1 int64
 steersman.v1.MomentResponse.simulates_undo: 6 bool
 steersman.v1.MomentResponse.time: 3 string
-steersman.v1.NodeAddresses.external: 3 string
-steersman.v1.NodeAddresses.internal: 2 string
-steersman.v1.NodeAddresses.name: 1 string
-steersman.v1.NodeAddresses.observed: 4 string
-steersman.v1.NodeBootstrap/Join: steersman.v1.JoinRequest -> steersman.v1.JoinResponse
-steersman.v1.NodeBootstrap/PrepareJoin: steersman.v1.PrepareJoinRequest -> steersman.v1.PrepareJoinResponse
-steersman.v1.NodeBootstrap/RenewExpired: steersman.v1.RenewExpiredRequest -> steersman.v1.JoinResponse
-steersman.v1.NodeGateway/AccountToken: steersman.v1.AccountTokenRequest -> steersman.v1.AccountTokenResponse
-steersman.v1.NodeGateway/KubeletAccess: steersman.v1.KubeletAccessRequest -> steersman.v1.KubeletAccessResponse
-steersman.v1.NodeGateway/MeshCertificate: steersman.v1.MeshCertificateRequest -> steersman.v1.JoinResponse
-steersman.v1.NodeGateway/Renew: steersman.v1.RenewRequest -> steersman.v1.JoinResponse
-steersman.v1.NodeGateway/ServingCertificate: steersman.v1.RenewRequest -> steersman.v1.JoinResponse
-steersman.v1.NodeGateway/Session: stream steersman.v1.AgentMessage -> stream steersman.v1.GatewayMessage
-steersman.v1.NodeGateway/Stream: stream steersman.v1.StreamFrame -> stream steersman.v1.StreamFrame
 steersman.v1.NodeRecovery.Step.text: 1 string
 steersman.v1.NodeRecovery.Step.total_bytes: 3 uint64
 steersman.v1.NodeRecovery.Step.warning: 2 bool
@@ -690,8 +438,6 @@ steersman.v1.OffersRequest.scheduler_name: 1 string
 steersman.v1.OffersRequest.wait_seconds: 2 int32
 steersman.v1.OffersResponse.offers: 2 repeated steersman.v1.Offer
 steersman.v1.OffersResponse.pods: 1 repeated steersman.v1.PendingPod
-steersman.v1.OpenStream.start: 2 steersman.v1.StreamFrame
-steersman.v1.OpenStream.stream_id: 1 string
 steersman.v1.PageHead.content_type: 2 string
 steersman.v1.PageHead.status: 1 int32
 steersman.v1.PageStart.node: 1 string
@@ -713,43 +459,13 @@ steersman.v1.PatchRequest.type: 1 steersman.v1.Type
 steersman.v1.PendingPod.nodes: 2 repeated string
 steersman.v1.PendingPod.pod: 1 steersman.v1.Object
 steersman.v1.PendingPod.refused: 3 string
-steersman.v1.PodNetworkProtection.allowed_sources: 1 repeated string
-steersman.v1.PodNetworkProtection.encrypt: 2 bool
-steersman.v1.PodNetworkProtection.key_rotation_seconds: 3 double
 steersman.v1.PodRange.capacity: 3 uint32
 steersman.v1.PodRange.cidr: 1 string
 steersman.v1.PodRange.nodes: 2 uint32
 steersman.v1.PodRangeRequest.cidr: 1 string
 steersman.v1.PodRanges.ranges: 1 repeated steersman.v1.PodRange
-steersman.v1.PodSample.containers: 4 repeated steersman.v1.ContainerSample
-steersman.v1.PodSample.name: 2 string
-steersman.v1.PodSample.namespace: 1 string
-steersman.v1.PodSample.uid: 3 string
-steersman.v1.PodStatus.name: 2 string
-steersman.v1.PodStatus.namespace: 1 string
-steersman.v1.PodStatus.observed_revision: 6 int64
-steersman.v1.PodStatus.status_json: 4 bytes
-steersman.v1.PodStatus.terminated: 5 bool
-steersman.v1.PodStatus.uid: 3 string
 steersman.v1.Preconditions.revision: 2 int64
 steersman.v1.Preconditions.uid: 1 string
-steersman.v1.PrepareJoinRequest.control: 3 bool
-steersman.v1.PrepareJoinRequest.has_joined: 5 bool
-steersman.v1.PrepareJoinRequest.name: 2 string
-steersman.v1.PrepareJoinRequest.take_keys: 4 bool
-steersman.v1.PrepareJoinRequest.token: 1 string
-steersman.v1.PrepareJoinResponse.KeysEntry.key: 1 string
-steersman.v1.PrepareJoinResponse.KeysEntry.value: 2 bytes
-steersman.v1.PrepareJoinResponse.ca_pem: 1 bytes
-steersman.v1.PrepareJoinResponse.external_members: 7 repeated string
-steersman.v1.PrepareJoinResponse.from_leader: 6 bool
-steersman.v1.PrepareJoinResponse.keys: 4 repeated steersman.v1.PrepareJoinResponse.KeysEntry
-steersman.v1.PrepareJoinResponse.members: 2 repeated string
-steersman.v1.PrepareJoinResponse.nodes: 10 repeated steersman.v1.NodeAddresses
-steersman.v1.PrepareJoinResponse.protection: 9 steersman.v1.PodNetworkProtection
-steersman.v1.PrepareJoinResponse.settings: 3 bytes
-steersman.v1.PrepareJoinResponse.source_address: 8 string
-steersman.v1.PrepareJoinResponse.time: 5 string
 steersman.v1.ProblemsRequest.namespace: 1 string
 steersman.v1.ProblemsRequest.since: 2 string
 steersman.v1.ProblemsResponse.json: 1 bytes
@@ -777,31 +493,9 @@ steersman.v1.RecoverNodeRequest.node: 2 string
 steersman.v1.RecoverNodeRequest.only_missing_data: 7 bool
 steersman.v1.RecoverNodeRequest.start_empty: 4 repeated string
 steersman.v1.RemoveMemberRequest.name: 1 string
-steersman.v1.RenewExpiredRequest.certificate_pem: 1 bytes
-steersman.v1.RenewExpiredRequest.csr_pem: 2 bytes
-steersman.v1.RenewRequest.csr_pem: 1 bytes
-steersman.v1.ReplacedData.claim_uid: 4 string
-steersman.v1.ReplacedData.data_id: 3 string
-steersman.v1.ReplacedData.uid: 2 string
-steersman.v1.ReplacedData.volume: 1 string
 steersman.v1.ReportEncryptionRequest.member: 1 steersman.v1.MemberEncryption
 steersman.v1.ReportPart.data: 1 bytes
 steersman.v1.ReportRequest.since: 1 string
-steersman.v1.RequestCounts.OpenEntry.key: 1 string
-steersman.v1.RequestCounts.OpenEntry.value: 2 uint32
-steersman.v1.RequestCounts.RatesEntry.key: 1 fixed64
-steersman.v1.RequestCounts.RatesEntry.value: 2 double
-steersman.v1.RequestCounts.open: 2 repeated steersman.v1.RequestCounts.OpenEntry
-steersman.v1.RequestCounts.query_id: 4 uint64
-steersman.v1.RequestCounts.rates: 1 repeated steersman.v1.RequestCounts.RatesEntry
-steersman.v1.RequestCounts.unreadable: 3 bool
-steersman.v1.RequestQuery.id: 1 uint64
-steersman.v1.ResourceSamples.age_ms: 2 uint64
-steersman.v1.ResourceSamples.claims: 5 repeated steersman.v1.ClaimSample
-steersman.v1.ResourceSamples.interval_ms: 1 uint64
-steersman.v1.ResourceSamples.node: 3 steersman.v1.UsageSample
-steersman.v1.ResourceSamples.pods: 4 repeated steersman.v1.PodSample
-steersman.v1.ResourceSamples.requests: 50 steersman.v1.RequestCounts
 steersman.v1.RevokeJoinTokenRequest.id: 1 string
 steersman.v1.RevokeUserRequest.keep_pem: 3 bytes
 steersman.v1.RevokeUserRequest.name: 1 string
@@ -861,16 +555,6 @@ steersman.v1.Status.message: 3 string
 steersman.v1.Status.name: 6 string
 steersman.v1.Status.reason: 2 string
 steersman.v1.Status.retry_after_seconds: 8 int32
-steersman.v1.StatusAck.errors: 3 repeated steersman.v1.Status
-steersman.v1.StatusAck.revision: 2 int64
-steersman.v1.StatusAck.sequence: 1 uint64
-steersman.v1.StatusReport.csi_drivers: 5 steersman.v1.CSIDrivers
-steersman.v1.StatusReport.events_json: 4 repeated bytes
-steersman.v1.StatusReport.expansions: 7 repeated steersman.v1.ClaimExpansion
-steersman.v1.StatusReport.grown_claims: 6 repeated steersman.v1.GrownClaim
-steersman.v1.StatusReport.node_status_json: 3 bytes
-steersman.v1.StatusReport.pods: 2 repeated steersman.v1.PodStatus
-steersman.v1.StatusReport.sequence: 1 uint64
 steersman.v1.StreamFrame.Refused.cause: 4 string
 steersman.v1.StreamFrame.Refused.code: 1 int32
 steersman.v1.StreamFrame.Refused.message: 3 string
@@ -908,15 +592,9 @@ steersman.v1.TerminalSize.width: 1 uint32
 steersman.v1.TraceRequest.change: 1 steersman.v1.ChangeName
 steersman.v1.TraceResponse.json: 1 bytes
 steersman.v1.TransferLeaderRequest.member: 1 string
-steersman.v1.TrashErasure.erased: 3 bool
-steersman.v1.TrashErasure.name: 1 string
-steersman.v1.TrashErasure.revision: 2 int64
 steersman.v1.Type.api_version: 1 string
 steersman.v1.Type.kind: 2 string
 steersman.v1.Type.resource: 3 string
-steersman.v1.UnansweredVolume.failover_problem: 3 string
-steersman.v1.UnansweredVolume.name: 1 string
-steersman.v1.UnansweredVolume.revision: 2 int64
 steersman.v1.UndoRequest.change: 1 steersman.v1.ChangeName
 steersman.v1.UndoRequest.confirm: 3 string
 steersman.v1.UndoRequest.dry_run: 2 bool
@@ -929,10 +607,6 @@ steersman.v1.UpdateRequest.object: 1 steersman.v1.Object
 steersman.v1.UpdateRequest.options: 2 steersman.v1.WriteOptions
 steersman.v1.UpdateRequest.subresource: 3 string
 steersman.v1.UpdateRequest.type: 4 steersman.v1.Type
-steersman.v1.UsageSample.cpu_ns: 1 uint64
-steersman.v1.UsageSample.memory_bytes: 2 uint64
-steersman.v1.UsageSample.window_cpu_ns: 4 uint64
-steersman.v1.UsageSample.window_ms: 3 uint64
 steersman.v1.User.certificates: 3 repeated steersman.v1.UserCertificate
 steersman.v1.User.name: 1 string
 steersman.v1.User.revoked: 2 string
@@ -973,7 +647,6 @@ steersman.v1.VolumesStart.spare_bytes: 6 uint64
 steersman.v1.VolumesStart.volumes: 2 repeated bytes
 steersman.v1.VolumesStart.wants_layers: 13 bool
 steersman.v1.VolumesStart.wants_lineage: 10 bool
-steersman.v1.WaitingRequests.services: 1 repeated string
 steersman.v1.WatchEvent.Kind.ADDED: '1'
 steersman.v1.WatchEvent.Kind.BOOKMARK: '4'
 steersman.v1.WatchEvent.Kind.DELETED: '3'
@@ -991,24 +664,6 @@ steersman.v1.WatchRequest.type: 1 steersman.v1.Type
 steersman.v1.WatchResponse.events: 1 repeated steersman.v1.WatchEvent
 steersman.v1.WatchResponse.revision: 2 int64
 steersman.v1.WatchResponse.synced: 3 bool
-steersman.v1.Welcome.ca_pem: 11 bytes
-steersman.v1.Welcome.cluster_cidr: 4 string
-steersman.v1.Welcome.cluster_cidrs: 20 repeated string
-steersman.v1.Welcome.cluster_domain: 7 string
-steersman.v1.Welcome.cluster_uid: 21 string
-steersman.v1.Welcome.confine_by_default: 14 bool
-steersman.v1.Welcome.dns_ip: 6 string
-steersman.v1.Welcome.fences_on_request: 9 bool
-steersman.v1.Welcome.heartbeat_seconds: 2 double
-steersman.v1.Welcome.ipv6_cluster_cidr: 31 string
-steersman.v1.Welcome.ipv6_pod_cidr: 30 string
-steersman.v1.Welcome.ipv6_service_cidr: 32 string
-steersman.v1.Welcome.lease_seconds: 1 double
-steersman.v1.Welcome.members: 8 repeated string
-steersman.v1.Welcome.pod_cidr: 3 string
-steersman.v1.Welcome.protection: 12 steersman.v1.PodNetworkProtection
-steersman.v1.Welcome.reconnect_seconds: 10 double
-steersman.v1.Welcome.service_cidr: 5 string
 steersman.v1.WhyRequest.at: 4 string
 steersman.v1.WhyRequest.client: 6 string
 steersman.v1.WhyRequest.name: 3 string
@@ -1020,9 +675,6 @@ steersman.v1.WhyRequest.type: 1 steersman.v1.Type
 steersman.v1.WhyRequest.url: 9 string
 steersman.v1.WhyRequest.verb: 7 string
 steersman.v1.WhyResponse.json: 1 bytes
-steersman.v1.Workload.kind: 1 string
-steersman.v1.Workload.name: 2 string
-steersman.v1.Workload.uid: 3 string
 steersman.v1.WriteOptions.FieldValidation.FIELD_VALIDATION_UNSPECIFIED: '0'
 steersman.v1.WriteOptions.FieldValidation.IGNORE: '1'
 steersman.v1.WriteOptions.FieldValidation.STRICT: '3'

@@ -1,28 +1,22 @@
-"""What programs import: the modules of `steersman` with their functions, classes and constants, each as it is called.
+"""The names that the SDK's reference shows, each as it is called.
 
-`steersman.cli` is left out: its commands are promised, its functions are not. `steersman.v1` is gRPC's (`protocol`).
-The generated models follow Kubernetes' stable API versions, and are not recorded.
+`steersman.v1` is gRPC's (`protocol`). The generated models follow Kubernetes' stable API versions, and are not recorded.
 """
 
 from __future__ import annotations
 
 import ast
 import inspect
-import pkgutil
-import warnings
+import re
 from collections.abc import Iterator
 from importlib import import_module
-from types import ModuleType
-from typing import Any, NamedTuple, ParamSpec, TypeVar
+from typing import Any, NamedTuple
 
 import steersman
-from steersman._moved import MOVED
+from steersman.document import Document
+from tests.reference import sdk as reference
 
-REMEDY = (
-    "keep the old name beside the new one: `steersman.deprecation` makes it work on, with a DeprecationWarning; "
-    "new parameters and fields come after the old ones and have a default"
-)
-OTHERS = ("steersman.cli.", "steersman.v1", "steersman.models.")
+REMEDY = "keep its name, and put new parameters and fields after the old ones, with a default"
 CLIENT_PARTS = ("steersman._client.", "steersman._blocking")  # recorded where they are inherited or exported
 TESTING_PARTS = "steersman._testing."  # likewise, in `steersman.testing`
 PROTOCOLS = ("aenter", "aiter", "await", "call", "contains", "enter", "getitem", "iter", "len")
@@ -30,35 +24,37 @@ PROTOCOLS = ("aenter", "aiter", "await", "call", "contains", "enter", "getitem",
 
 def entries() -> dict[str, Any]:
     found = {f"steersman.{name}": _description(getattr(steersman, name), "steersman") for name in steersman.__all__}
-    for info in pkgutil.walk_packages(steersman.__path__, "steersman."):
-        if info.name != "steersman.cli" and not info.name.startswith(OTHERS) and "._" not in info.name:
-            found[info.name] = "module"
-            with warnings.catch_warnings():
-                warnings.simplefilter("ignore", DeprecationWarning)
-                found.update(_module(info.name))
+    found["steersman.document.Document"] = _description(Document, "steersman.document")  # an alias of a built-in type
+    sections = re.split(r"^## (steersman\S+)$", "\n".join(reference.blocks()), flags=re.MULTILINE)
+    for module, text in zip(sections[1::2], sections[2::2], strict=True):
+        found[module] = "module"
+        found.update(_module(module, _names_in(text)))
     return found
 
 
-def _module(public_name: str) -> Iterator[tuple[str, str]]:
-    module, home = import_module(public_name), MOVED.get(public_name, public_name)
-    renamed = getattr(vars(module).get("__getattr__"), "renamed", {})
-    for name, value in {**vars(module), **{old: getattr(module, new) for old, new in renamed.items()}}.items():
-        ours = getattr(value, "__module__", "").startswith("steersman")
-        if name.startswith("_") or isinstance(value, ModuleType | TypeVar | ParamSpec) or not (ours or name.isupper()):
-            continue
-        if home != public_name and name == "warn_internal_module":
+def _names_in(section: str) -> set[str]:
+    """Return the names that a module's section of the reference has as a heading or as code."""
+    return set(re.findall(r"(?:^### |`)(\w+)(?:`|$)", section, re.MULTILINE))
+
+
+def _module(public_name: str, documented: set[str]) -> Iterator[tuple[str, str]]:
+    module = import_module(public_name)
+    for name, value in vars(module).items():
+        if name not in documented or not getattr(value, "__module__", "").startswith("steersman"):
             continue
         key = f"{public_name}.{name}"
-        is_part = ours and value.__module__.startswith(CLIENT_PARTS)
+        is_part = value.__module__.startswith(CLIENT_PARTS)
         if is_part and name not in getattr(module, "__all__", ()):
             continue
-        source = value.__module__ if is_part and public_name == "steersman.client" else home
+        source = value.__module__ if is_part and public_name == "steersman.client" else public_name
         if public_name in ("steersman.controller", "steersman.models"):  # they export the names of private modules
             source = value.__module__
-        if ours and value.__module__.startswith(TESTING_PARTS):
+        if value.__module__.startswith(TESTING_PARTS):
             source = value.__module__
+        if value.__module__ != source:  # only imported here
+            continue
         yield key, _description(value, source)
-        if inspect.isclass(value) and value.__module__ == source:
+        if inspect.isclass(value):
             yield from ((f"{key}.{member}", description) for member, description in _members(value))
 
 
@@ -159,10 +155,8 @@ def broken(old: str, new: str) -> str:
         elif now.defaults[name] != default and default:
             return f"the default of {name} was {default} and is {now.defaults[name] or 'none'}"
     for place, name in enumerate(before.placed):
-        # A parameter under a new name still takes what is given at its place; the old one is there by name.
         at = now.placed[place] if place < len(now.placed) else name if now.more else ""
-        if at != name and (not at or name in now.placed):
+        if at != name:
             return f"{name} is not parameter {place + 1} any more"
     required = [name for name, default in now.defaults.items() if not default and name not in before.defaults]
-    required = [name for name in required if name not in now.placed[: len(before.placed)]]
     return f"{', '.join(required)} must be given now" if required else ""

@@ -6,42 +6,16 @@ steersman.Client: steersman.sync.Client
 steersman.ObjectList: steersman._client.results.ObjectList
 steersman.WatchEvent: steersman._client.results.WatchEvent
 steersman.WriteResult: steersman._client.results.WriteResult
-steersman.annotations: module
-steersman.annotations.ACME_ENABLED: value
-steersman.annotations.AGENT_RESTARTED_AT: value
-steersman.annotations.ANNOUNCED_BY: value
-steersman.annotations.BY_LEASE: value
-steersman.annotations.DNS_ALIASES: value
-steersman.annotations.DNS_GROUP: value
-steersman.annotations.EVENT_CAUSE: value
-steersman.annotations.EVENT_CHECK: value
-steersman.annotations.EVENT_FIX: value
-steersman.annotations.EVENT_PULLED_IMAGE: value
-steersman.annotations.EVENT_SECRET: value
-steersman.annotations.EXPECTED_UNREADY: value
-steersman.annotations.FENCING: value
-steersman.annotations.JOB_FAILED: value
-steersman.annotations.KubeObject: steersman.types.meta.KubeObject
-steersman.annotations.OBSERVED_ADDRESS: value
-steersman.annotations.PUBLISH_ON_LOCALHOST: value
-steersman.annotations.ROLLBACK: value
-steersman.annotations.ROLLED_BACK: value
-steersman.annotations.WAIT_FOR_ATTACH: value
-steersman.annotations.fenced_by_lease: (pod)
 steersman.answers: module
 steersman.answers.Answer: 'class View (object, state, answer, cause='''', remedy='''', findings=(), looked_at=(), hidden=(), log=None, revision=0, time='''', undecided=False, problem='''', fix='''', command='''', severity='''', patch=None, managed_by='''', problems=(), notes=(), details=(), code='''', reason='''')'
 steersman.answers.Detail: 'class View (kind, text)'
 steersman.answers.Finding: 'class View (text, object='''', time='''', revision=0, findings=())'
 steersman.answers.LogReference: 'class View (pod, container, previous=False)'
-steersman.answers.ObjectReference: steersman.types.core.ObjectReference
 steersman.answers.Patch: 'class View (object, changes=(), body=..., generation=0, recreate=False, repairs=..., next_steps=())'
 steersman.answers.ProblemRecord: 'class View (object, start, first_start, count, namespace='''', end='''', reasons=(), warnings=(), change=None, log=None, command='''', affected=(), effects=())'
 steersman.answers.ProblemRecords: 'class View (time, records=(), full=())'
 steersman.answers.RecordedChange: 'class View (author, verb, object, time)'
-steersman.answers.View: steersman.types.meta.View
 steersman.cache: module
-steersman.cache.ApiError: steersman.errors.ApiError
-steersman.cache.AsyncClient: steersman.client.AsyncClient
 steersman.cache.Cache: 'class (client, kind, *, resource='''', namespace='''', labels='''', fields='''', indexes=None, skip=None, entropy=None, by_pages=False)'
 steersman.cache.Cache.__aenter__: async ()
 steersman.cache.Cache.__len__: ()
@@ -52,36 +26,12 @@ steersman.cache.Cache.get: '(namespace, name)'
 steersman.cache.Cache.index_labels: ()
 steersman.cache.Cache.is_synced: property
 steersman.cache.Cache.list: '(namespace='''', selector=...)'
-steersman.cache.Cache.on_gap: '(callback, *, teller)'
+steersman.cache.Cache.on_gap: (callback)
 steersman.cache.Cache.reached: 'async (revision, *, timeout=None)'
 steersman.cache.Cache.run: async ()
 steersman.cache.Cache.subscribe: (subscriber)
 steersman.cache.Cache.synced: 'async (*, timeout=None)'
-steersman.cache.EVERYTHING: value
-steersman.cache.Entropy: steersman.clock.Entropy
-steersman.cache.GATHER_S: value
-steersman.cache.KubeObject: steersman.types.meta.KubeObject
-steersman.cache.RESUME_BACKOFF_S: value
-steersman.cache.Selector: steersman.selectors.Selector
-steersman.cache.SystemEntropy: steersman.clock.SystemEntropy
-steersman.cache.decode: steersman._decoding.decode
-steersman.cache.renamed_parameters: steersman.deprecation.renamed_parameters
-steersman.cache.time_limit: steersman._timeouts.time_limit
-steersman.cancellation: module
-steersman.cancellation.cancel_all: async (*tasks)
-steersman.cancellation.cancel_and_wait: async (task)
-steersman.cancellation.is_cancelled: ()
-steersman.changes: module
-steersman.changes.ABSENT: value
-steersman.changes.Change: 'class (path, before, after)'
-steersman.changes.IGNORED: value
-steersman.changes.LAST_APPLIED: value
-steersman.changes.NAMES: value
-steersman.changes.changes: '(before, after)'
-steersman.changes.walk: '(node, path='''')'
 steersman.client: module
-steersman.client.Answer: steersman.answers.Answer
-steersman.client.ApiError: steersman.errors.ApiError
 steersman.client.AsyncClient: 'class (transport, *, namespace=''default'', actor='''', field_manager='''', entropy=None, lossless=True)'
 steersman.client.AsyncClient.__aenter__: async ()
 steersman.client.AsyncClient.acting_as: (actor)
@@ -106,7 +56,7 @@ steersman.client.AsyncClient.get: 'async (kind, name, namespace=None, *, subreso
 steersman.client.AsyncClient.history: 'async (kind, name, namespace=None, *, limit=0, timeout=30.0)'
 steersman.client.AsyncClient.kinds: 'async (*, timeout=30.0)'
 steersman.client.AsyncClient.list: 'async (kind, namespace='''', *, labels='''', fields='''', limit=0, continue_token='''', revision=0, at='''', stale_ok=False, timeout=30.0)'
-steersman.client.AsyncClient.logs: '(pod, namespace='''', *, container='''', follow=False, tail=None, since=None, previous=False, timestamps=False, timeout=None, request)'
+steersman.client.AsyncClient.logs: '(pod, namespace='''', *, container='''', follow=False, tail=None, since=None, previous=False, timestamps=False, timeout=None)'
 steersman.client.AsyncClient.members: 'async (*, timeout=30.0)'
 steersman.client.AsyncClient.modify: 'async (kind, name, change, namespace=None, *, subresource='''', dry_run=False, timeout=30.0)'
 steersman.client.AsyncClient.moment: 'async (at='''', *, timeout=30.0)'
@@ -138,239 +88,22 @@ steersman.client.AsyncClient.watch: '(kind, namespace='''', *, labels='''', fiel
 steersman.client.AsyncClient.watch_batches: '(kind, namespace='''', *, labels='''', fields='''', revision=0)'
 steersman.client.AsyncClient.why: 'async (kind, name, namespace=None, *, at='''', since='''', client='''', verb='''', refusal='''', timeout=30.0)'
 steersman.client.AsyncClient.why_url: 'async (url, namespace=''default'', *, timeout=30.0)'
-steersman.client.DEFAULT_TIMEOUT_S: value
-steersman.client.Duplex: steersman.transport.Duplex
-steersman.client.Entropy: steersman.clock.Entropy
-steersman.client.Finding: steersman.answers.Finding
-steersman.client.GrpcTransport: steersman.transport.GrpcTransport
-steersman.client.KubeObject: steersman.types.meta.KubeObject
 steersman.client.ObjectList: 'class (items, revision, continue_token='''')'
 steersman.client.ObjectList.__getitem__: (index)
 steersman.client.ObjectList.__iter__: ()
 steersman.client.ObjectList.__len__: ()
-steersman.client.RESUME_BACKOFF_S: value
-steersman.client.SystemEntropy: steersman.clock.SystemEntropy
-steersman.client.Trace: steersman.traces.Trace
-steersman.client.Transport: steersman.transport.Transport
-steersman.client.Undoing: steersman.undoing.Undoing
 steersman.client.WatchEvent: 'class (type, object, revision, cause)'
 steersman.client.WriteResult: 'class (outcome, object, warnings=(), error=None)'
 steersman.client.WriteResult.document: property
-steersman.client.encode: (obj)
-steersman.client.manifests: steersman.manifests.manifests
-steersman.client.type_of: (kind)
-steersman.clock: module
-steersman.clock.Clock: 'class (*args, **kwargs)'
-steersman.clock.Clock.monotonic: ()
-steersman.clock.Clock.now: ()
-steersman.clock.Entropy: 'class (*args, **kwargs)'
-steersman.clock.Entropy.jitter: ()
-steersman.clock.Entropy.suffix: (length=5)
-steersman.clock.Entropy.token: (length)
-steersman.clock.Entropy.uid: ()
-steersman.clock.ManualClock: class (start=None)
-steersman.clock.ManualClock.advance: (seconds)
-steersman.clock.ManualClock.monotonic: ()
-steersman.clock.ManualClock.now: ()
-steersman.clock.SUFFIX_ALPHABET: value
-steersman.clock.SeededEntropy: class (seed=0)
-steersman.clock.SeededEntropy.jitter: ()
-steersman.clock.SeededEntropy.suffix: (length=5)
-steersman.clock.SeededEntropy.token: (length)
-steersman.clock.SeededEntropy.uid: ()
-steersman.clock.SystemClock: class ()
-steersman.clock.SystemClock.monotonic: callable
-steersman.clock.SystemClock.now: ()
-steersman.clock.SystemClock.uptime: ()
-steersman.clock.SystemEntropy: class ()
-steersman.clock.SystemEntropy.jitter: ()
-steersman.clock.SystemEntropy.suffix: (length=5)
-steersman.clock.SystemEntropy.token: (length)
-steersman.clock.SystemEntropy.uid: ()
-steersman.clock.TOKEN_ALPHABET: value
-steersman.clock.nanoseconds: (moment)
-steersman.clock.parse_time: (text)
-steersman.clock.rfc3339: (moment)
-steersman.clock.rfc3339_micro: (moment)
-steersman.compose: module
-steersman.compose.builds: module
-steersman.compose.builds.ApiError: steersman.errors.ApiError
-steersman.compose.builds.ClusterConfig: steersman.config.ClusterConfig
-steersman.compose.builds.ClusterRegistry: steersman_storage.images.cluster_registry.ClusterRegistry
-steersman.compose.builds.Project: steersman_cli.compose.project.Project
-steersman.compose.builds.Publisher: steersman_cli.images.building.publishing.Publisher
-steersman.compose.builds.Registry: steersman_storage.images.cluster_registry.ClusterRegistry
-steersman.compose.builds.Request: steersman_cli.images.dockerfile.request.Request
-steersman.compose.builds.build_images: '(project, cluster, services, *, rebuild=False, say, anew=False)'
-steersman.compose.builds.digests: '(project, cluster)'
-steersman.compose.builds.ignoring: steersman_common.notfound.ignoring
-steersman.compose.builds.image_of: steersman_cli.compose.convert.image_of
-steersman.compose.builds.parse: steersman_common.images.reference.parse
-steersman.compose.builds.renamed_names: steersman.deprecation.renamed_names
-steersman.compose.builds.renamed_parameters: steersman.deprecation.renamed_parameters
-steersman.compose.containers: module
-steersman.compose.containers.GPU: value
-steersman.compose.containers.HEALTH_INTERVAL_S: value
-steersman.compose.containers.HEALTH_RETRIES: value
-steersman.compose.containers.HEALTH_TIMEOUT_S: value
-steersman.compose.containers.Notes: steersman_cli.compose.notes.Notes
-steersman.compose.containers.command_in: '(command, environment, directory)'
-steersman.compose.containers.container: '(name, service, image, notes)'
-steersman.compose.containers.gpu_count: steersman_cli.compose._gpus.gpu_count
-steersman.compose.containers.gpu_environment: steersman_cli.compose._gpus.gpu_environment
-steersman.compose.containers.health_command: steersman_common.pods.containeroptions.health_command
-steersman.compose.containers.parse_duration: steersman_common.text.durations.parse_duration
-steersman.compose.containers.seconds: '(text, default)'
-steersman.compose.convert: module
-steersman.compose.convert.BUILT: value
-steersman.compose.convert.CONFIG_HASH: value
-steersman.compose.convert.Conversion: 'class (namespace, shared, services, order, left_out, changed=(), sources=..., obstacles=..., findings=(), definitions=..., strict=False, image_volumes=..., publish=False)'
-steersman.compose.convert.Conversion.documents: property
-steersman.compose.convert.DNS_ALIASES: value
-steersman.compose.convert.Finding: steersman_cli.compose.notes.Finding
-steersman.compose.convert.IMAGE_DIGEST_ANNOTATION: value
-steersman.compose.convert.JOB_RESTART_POLICIES: value
-steersman.compose.convert.Notes: steersman_cli.compose.notes.Notes
-steersman.compose.convert.ONCE: value
-steersman.compose.convert.PROJECT: value
-steersman.compose.convert.PodStorage: steersman_cli.compose.storage.PodStorage
-steersman.compose.convert.Project: steersman_cli.compose.project.Project
-steersman.compose.convert.ProjectError: steersman_cli.compose.project.ProjectError
-steersman.compose.convert.SERVICE: value
-steersman.compose.convert.STOP_GRACE_S: value
-steersman.compose.convert.Storage: steersman_cli.compose.storage.Storage
-steersman.compose.convert.container: steersman_cli.compose.containers.container
-steersman.compose.convert.convert: '(project, *, local, namespace='''', built=None, claims=None, known=None, strict=False, allowed_sysctls=(), image_volumes=None, publish=False)'
-steersman.compose.convert.image_of: '(project, name)'
-steersman.compose.convert.object_name: steersman_cli.compose._claims.object_name
-steersman.compose.convert.published_ports: '(name, service, selector, labelled, *, local, isolated, strict=False)'
-steersman.compose.convert.renamed_names: steersman.deprecation.renamed_names
-steersman.compose.convert.seconds: steersman_cli.compose.containers.seconds
-steersman.compose.networking: module
-steersman.compose.networking.GROUP_PREFIX: value
-steersman.compose.networking.MAX_EXPOSED_PORTS: value
-steersman.compose.networking.NETWORK: value
-steersman.compose.networking.Notes: steersman_cli.compose.notes.Notes
-steersman.compose.networking.by_name: '(name, service, linked, selector, labelled)'
-steersman.compose.networking.check_network: '(network, notes)'
-steersman.compose.networking.check_service: '(service, notes, *, local)'
-steersman.compose.networking.dns_groups: '(project, networks)'
-steersman.compose.networking.docker_names: '(name, service, linked=())'
-steersman.compose.networking.headless_services: '(name, service, linked, selector, labelled)'
-steersman.compose.networking.labels: steersman_cli.compose._isolation.labels
-steersman.compose.networking.links: (project)
-steersman.compose.networking.names: '(name, service, linked=())'
-steersman.compose.networking.object_name: steersman_cli.compose._claims.object_name
-steersman.compose.networking.open_door: '(name, service, selector, labelled)'
-steersman.compose.networking.policies: steersman_cli.compose._isolation.policies
-steersman.compose.networking.published: '(name, service, selector, labelled, *, local)'
-steersman.compose.networking.published_name: (name)
-steersman.compose.networking.published_ports_policy: '(name, service, selector, labelled)'
-steersman.compose.networking.renamed_names: steersman.deprecation.renamed_names
-steersman.compose.networking.shared_aliases: '(project, name, service, container_names)'
-steersman.compose.networking.shared_labels: steersman_cli.compose._isolation.shared_labels
-steersman.compose.notes: module
-steersman.compose.notes.Finding: 'class (path, reason, ignored, unsafe)'
-steersman.compose.notes.Notes: 'class (service, found=..., changed=..., section=''services'', findings=...)'
-steersman.compose.notes.Notes.change: '(how, *path, unsafe=False)'
-steersman.compose.notes.Notes.leave_out: '(why, *path, unsafe=False)'
-steersman.compose.notes.Notes.unknown: '(given, known, *path)'
-steersman.compose.project: module
-steersman.compose.project.CADDY_KEY: value
-steersman.compose.project.DEFAULT_FILE_NAMES: value
-steersman.compose.project.PORTS_KEY: value
-steersman.compose.project.Project: 'class (name, document, files, inactive=..., included=())'
-steersman.compose.project.Project.all_services: property
-steersman.compose.project.Project.dependencies: (name)
-steersman.compose.project.Project.line: (*path)
-steersman.compose.project.Project.owners: (name)
-steersman.compose.project.Project.services: property
-steersman.compose.project.Project.with_dependencies: (names)
-steersman.compose.project.Project.with_service: '(name, **keys)'
-steersman.compose.project.ProjectError: callable
-steersman.compose.project.RESTART_CONDITION: value
-steersman.compose.project.RESTART_POLICY: value
-steersman.compose.project.TIMEOUT_S: value
-steersman.compose.project.USUAL: value
-steersman.compose.project.load: '(files=(), *, name='''', profiles=(), env_files=(), services=())'
-steersman.compose.project.renamed_names: steersman.deprecation.renamed_names
-steersman.compose.running: module
-steersman.compose.running.ApiError: steersman.errors.ApiError
-steersman.compose.running.AsyncClient: steersman.client.AsyncClient
-steersman.compose.running.BAD: value
-steersman.compose.running.Conversion: steersman_cli.compose.convert.Conversion
-steersman.compose.running.DNS_GROUP: value
-steersman.compose.running.FAILURE_REASONS: value
-steersman.compose.running.Job: steersman.types.batch.Job
-steersman.compose.running.KINDS: value
-steersman.compose.running.MANAGED_BY: value
-steersman.compose.running.MANAGER_NAME: value
-steersman.compose.running.OURS: value
-steersman.compose.running.POLL_S: value
-steersman.compose.running.PROJECT: value
-steersman.compose.running.Pod: steersman.types.core.Pod
-steersman.compose.running.Project: steersman_cli.compose.project.Project
-steersman.compose.running.ProjectRunner: 'class (client, project, namespace, say)'
-steersman.compose.running.ProjectRunner.check_mounts: 'async (conversion, name)'
-steersman.compose.running.ProjectRunner.down: 'async (*, volumes)'
-steersman.compose.running.ProjectRunner.ready: 'async (services, timeout_s, *, ended=False)'
-steersman.compose.running.ProjectRunner.up: 'async (conversion, project, wanted, timeout_s, options=...)'
-steersman.compose.running.Running: 'class (client, project, namespace, say)'
-steersman.compose.running.Running.check_mounts: 'async (conversion, name)'
-steersman.compose.running.Running.down: 'async (*, volumes)'
-steersman.compose.running.Running.ready: 'async (services, timeout_s, *, ended=False)'
-steersman.compose.running.Running.up: 'async (conversion, project, wanted, timeout_s, options=...)'
-steersman.compose.running.SERVICE: value
-steersman.compose.running.START_TIMEOUT_S: value
-steersman.compose.running.StartError: steersman_cli.compose._waiting.StartError
-steersman.compose.running.UpOptions: 'class (wait=True, no_deps=False, force_recreate=False, no_recreate=False, renew_anonymous_volumes=False, remove_orphans=False, only_dependencies=False, quiet=False)'
-steersman.compose.running.VOLUMES: value
-steersman.compose.running.renamed_names: steersman.deprecation.renamed_names
-steersman.compose.scheduling: module
-steersman.compose.scheduling.HOSTNAME: value
-steersman.compose.scheduling.Notes: steersman_cli.compose.notes.Notes
-steersman.compose.scheduling.OS_LABEL: value
-steersman.compose.scheduling.check_rollback: '(service, notes, *, is_job)'
-steersman.compose.scheduling.placement: '(service, selector, notes)'
-steersman.compose.scheduling.protect_data: '(service, pod, selector, notes)'
-steersman.compose.scheduling.replicas: (service)
-steersman.compose.scheduling.rolls_back: (service)
-steersman.compose.scheduling.strategy: '(service, *, keeps_data)'
-steersman.compose.scheduling.uses_gpus: steersman_cli.compose._gpus.uses_gpus
-steersman.compose.storage: module
-steersman.compose.storage.DEFAULT_CLAIM_SIZE: value
-steersman.compose.storage.FILE: value
-steersman.compose.storage.FILE_KEY: value
-steersman.compose.storage.MAX_COPIED_FILE_BYTES: value
-steersman.compose.storage.Notes: steersman_cli.compose.notes.Notes
-steersman.compose.storage.PodStorage: 'class (volumes=..., mounts=..., fill=..., tmpfs=..., sources=...)'
-steersman.compose.storage.PodStorage.add: '(name, source, target, **options)'
-steersman.compose.storage.ProjectError: steersman_cli.compose.project.ProjectError
-steersman.compose.storage.SIZE: value
-steersman.compose.storage.SMALL: value
-steersman.compose.storage.Storage: 'class (project, labelled, *, local, directory=None, existing=(), known=None, strict=False, image_volumes=None)'
-steersman.compose.storage.Storage.claim_of: (volume)
-steersman.compose.storage.Storage.claims: ()
-steersman.compose.storage.Storage.files: ()
-steersman.compose.storage.Storage.mount: '(name, service, notes)'
-steersman.compose.storage.Storage.of_service: '(name, service, notes)'
-steersman.compose.storage.TMPFS_OPTION: value
-steersman.compose.storage.object_name: steersman_cli.compose._claims.object_name
-steersman.compose.storage.renamed_names: steersman.deprecation.renamed_names
-steersman.compose.storage.replicas: steersman_cli.compose.scheduling.replicas
 steersman.config: module
 steersman.config.ClusterConfig: 'class (name, members, ca, certificate, key, namespace=''default'', server='''', login=None, image_namespace='''', local_address=None)'
 steersman.config.ConfigError: callable
-steersman.config.LoginError: steersman._tokens.LoginError
-steersman.config.TokenFile: steersman._tokens.TokenFile
 steersman.config.default_path: ()
 steersman.config.discover: (cluster='')
 steersman.config.forget: '(name, path=None)'
 steersman.config.load: '(path=None, cluster='''')'
 steersman.config.read: (path)
-steersman.config.read_text: steersman.texts.read_text
 steersman.config.save: '(cluster, path=None, *, make_current=True)'
-steersman.config.write_atomically: steersman._files.write_atomically
 steersman.controller: module
 steersman.controller.Context: class ()
 steersman.controller.Context.apply: (obj)
@@ -389,23 +122,8 @@ steersman.controller.Controller.on_error: (function)
 steersman.controller.controller: '(name, kind, *, owns=(), reads=(), namespace='''', labels='''', resync=600.0, workers=8, permissions=None)'
 steersman.controller.manifests: '(*controllers, image, namespace, client=None)'
 steersman.controller.run: '(*controllers, cluster='''')'
-steersman.csivolumes: module
-steersman.csivolumes.DETACHING: value
-steersman.csivolumes.KUBELET_DIR: value
-steersman.csivolumes.attachment_name: '(driver, handle, node)'
-steersman.csivolumes.name_on_node: '(driver, handle)'
-steersman.debian: module
-steersman.debian.INSTALL: value
-steersman.debian.can_install: ()
-steersman.debian.install: (*packages)
-steersman.deprecation: module
-steersman.deprecation.renamed: '(old, new)'
-steersman.deprecation.renamed_names: '(module, **names)'
-steersman.deprecation.renamed_parameters: (**names)
-steersman.deprecation.warn_internal_module: (module)
-steersman.deprecation.warn_moved_module: '(old, new)'
 steersman.document: module
-steersman.document.annotations_of: (document)
+steersman.document.Document: builtins.dict
 steersman.errors: module
 steersman.errors.ApiError: 'class Exception (reason, message, *, code=0, group='''', kind='''', name='''', causes=(), retry_after=0, continue_token='''')'
 steersman.errors.ApiError.from_proto: (status)
@@ -415,8 +133,6 @@ steersman.errors.ApiError.to_document: ()
 steersman.errors.ApiError.to_proto: ()
 steersman.errors.ApiError.trailer: ()
 steersman.errors.Cause: 'class (reason, message, field='''')'
-steersman.errors.DETAILS_KEY: value
-steersman.errors.REASONS: value
 steersman.errors.RolloutError: callable
 steersman.errors.already_exists: '(resource, name, *, group='''')'
 steersman.errors.bad_request: (message)
@@ -427,309 +143,6 @@ steersman.errors.invalid: '(kind, name, causes, *, group='''')'
 steersman.errors.not_found: '(resource, name, *, group='''')'
 steersman.errors.too_large: (message)
 steersman.errors.unavailable: '(message, *, retry_after=1)'
-steersman.eventloop: module
-steersman.eventloop.EventLoop: callable
-steersman.eventloop.EventLoop.add_reader: '(fd, callback, *args)'
-steersman.eventloop.GRPC_READER: value
-steersman.frames: module
-steersman.frames.IO: typing.IO
-steersman.frames.LENGTH: value
-steersman.frames.framed: (data)
-steersman.frames.read_frame: (stream)
-steersman.frames.write_frame: '(stream, data)'
-steersman.gojson: module
-steersman.gojson.go_json: (value)
-steersman.goyaml: module
-steersman.goyaml.BLANKS: value
-steersman.goyaml.CURLY_QUOTES: value
-steersman.goyaml.Loader: 'class (stream, node_limit=...)'
-steersman.goyaml.Loader.ascend_resolver: ()
-steersman.goyaml.Loader.descend_resolver: '(parent, _index)'
-steersman.goyaml.Loader.resolve: '(kind, value, implicit)'
-steersman.goyaml.MERGE: value
-steersman.goyaml.YamlTextError: steersman.yamlfaults.YamlTextError
-steersman.goyaml.documents: '(text, repeated=None)'
-steersman.goyaml.explained: steersman.yamlfaults.explained
-steersman.goyaml.key: (node)
-steersman.goyaml.load: (text)
-steersman.goyaml.number: (text)
-steersman.goyaml.plain: (text)
-steersman.goyaml.scalar: (node)
-steersman.images: module
-steersman.images.archives: module
-steersman.images.archives.Archive: class (root)
-steersman.images.archives.Archive.has: (place)
-steersman.images.archives.Archive.images: ()
-steersman.images.archives.Archive.open: (place)
-steersman.images.archives.Archive.pieces: (blob)
-steersman.images.archives.Archive.read: (place)
-steersman.images.archives.ArchiveError: callable
-steersman.images.archives.ArchiveWriter: class (out)
-steersman.images.archives.ArchiveWriter.abandon: ()
-steersman.images.archives.ArchiveWriter.add: '(digest, size, content)'
-steersman.images.archives.ArchiveWriter.finish: ()
-steersman.images.archives.ArchiveWriter.has: (digest)
-steersman.images.archives.ArchiveWriter.name: '(image, media_type, digest, size, own)'
-steersman.images.archives.Blob: 'class (digest, size, place)'
-steersman.images.archives.INDEXES: value
-steersman.images.archives.IO: typing.IO
-steersman.images.archives.Image: 'class (names, blobs, manifests)'
-steersman.images.archives.LAYER: value
-steersman.images.archives.NAME_ANNOTATIONS: value
-steersman.images.archives.OCI_CONFIG: value
-steersman.images.archives.OCI_INDEX: value
-steersman.images.archives.OCI_MANIFEST: value
-steersman.images.archives.PACKED: value
-steersman.images.archives.PIECE: value
-steersman.images.archives.Reference: steersman_common.images.reference.Reference
-steersman.images.archives.opened: '(source, check_room=...)'
-steersman.images.archives.total: (blobs)
-steersman.images.archives.unpacked: steersman_common.images.packing.unpacked
-steersman.images.buildah: module
-steersman.images.buildah.BUILD: value
-steersman.images.buildah.BuildError: callable
-steersman.images.buildah.Buildah: 'class (server, certificates, registries, cluster=None, program=''buildah'')'
-steersman.images.buildah.Buildah.build: '(context, names, options, variables=None)'
-steersman.images.buildah.Buildah.config_of: (name)
-steersman.images.buildah.Buildah.describe: (name)
-steersman.images.buildah.Buildah.give: (name)
-steersman.images.buildah.Buildah.pull: (name)
-steersman.images.buildah.Buildah.pull_from_cluster: (name)
-steersman.images.buildah.Buildah.push: '(name, to)'
-steersman.images.buildah.Buildah.push_to_cluster: (name)
-steersman.images.buildah.Buildah.remove: (name)
-steersman.images.buildah.Buildah.take: (name)
-steersman.images.buildah.ClusterConfig: steersman.config.ClusterConfig
-steersman.images.buildah.ClusterRegistry: steersman_storage.images.cluster_registry.ClusterRegistry
-steersman.images.buildah.LocalImage: steersman_cli.images.localimage.LocalImage
-steersman.images.buildah.REGISTRIES: value
-steersman.images.buildah.Reference: steersman_common.images.reference.Reference
-steersman.images.buildah.buildah: '(cluster, program=''buildah'')'
-steersman.images.buildah.ensure: (say)
-steersman.images.buildah.renamed: steersman.deprecation.renamed
-steersman.images.buildah.server_of: steersman.kubeconfig.server_of
-steersman.images.cluster_registry: module
-steersman.images.cluster_registry.ApiError: steersman.errors.ApiError
-steersman.images.cluster_registry.ClusterConfig: steersman.config.ClusterConfig
-steersman.images.cluster_registry.ClusterRegistry: 'class (server, tls, headers=None, server_name='''', namespace='''', fallback_namespace='''', other_servers=())'
-steersman.images.cluster_registry.ClusterRegistry.__enter__: ()
-steersman.images.cluster_registry.ClusterRegistry.blob: '(image, digest)'
-steersman.images.cluster_registry.ClusterRegistry.document: (path)
-steersman.images.cluster_registry.ClusterRegistry.has_blob: '(image, digest)'
-steersman.images.cluster_registry.ClusterRegistry.history: (image)
-steersman.images.cluster_registry.ClusterRegistry.host: property
-steersman.images.cluster_registry.ClusterRegistry.list: ()
-steersman.images.cluster_registry.ClusterRegistry.manifest: '(image, target='''')'
-steersman.images.cluster_registry.ClusterRegistry.member_version: ()
-steersman.images.cluster_registry.ClusterRegistry.nodes: ()
-steersman.images.cluster_registry.ClusterRegistry.objects: (path)
-steersman.images.cluster_registry.ClusterRegistry.of: (cluster)
-steersman.images.cluster_registry.ClusterRegistry.port: property
-steersman.images.cluster_registry.ClusterRegistry.put_blob: '(image, digest, size, content)'
-steersman.images.cluster_registry.ClusterRegistry.put_manifest: '(image, media_type, data, target='''')'
-steersman.images.cluster_registry.ClusterRegistry.remove: (image)
-steersman.images.cluster_registry.ClusterRegistry.roll_back: '(image, digest)'
-steersman.images.cluster_registry.ClusterRegistry.stored_name: (image)
-steersman.images.cluster_registry.ConfigError: steersman.config.ConfigError
-steersman.images.cluster_registry.ImageNameError: steersman_common.images.reference.ImageNameError
-steersman.images.cluster_registry.MANIFESTS: value
-steersman.images.cluster_registry.READ_TIMEOUT_S: value
-steersman.images.cluster_registry.Reference: steersman_common.images.reference.Reference
-steersman.images.cluster_registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''', in_use=())'
-steersman.images.cluster_registry.TagHistory: steersman_storage.images.history.TagHistory
-steersman.images.cluster_registry.parse: steersman_common.images.reference.parse
-steersman.images.cluster_registry.server_of: steersman.kubeconfig.server_of
-steersman.images.packing: module
-steersman.images.packing.IO: typing.IO
-steersman.images.packing.unpacked: '(file, allowed=0, check_room=...)'
-steersman.images.reference: module
-steersman.images.reference.DEFAULT_DOMAIN: value
-steersman.images.reference.ImageNameError: callable
-steersman.images.reference.Reference: 'class (domain, path, tag='''', digest='''')'
-steersman.images.reference.Reference.familiar: property
-steersman.images.reference.Reference.repository: property
-steersman.images.reference.Reference.target: property
-steersman.images.reference.parse: (text)
-steersman.images.registry: module
-steersman.images.registry.ApiError: steersman.errors.ApiError
-steersman.images.registry.ClusterConfig: steersman.config.ClusterConfig
-steersman.images.registry.ClusterRegistry: 'class (server, tls, headers=None, server_name='''', namespace='''', fallback_namespace='''', other_servers=())'
-steersman.images.registry.ClusterRegistry.__enter__: ()
-steersman.images.registry.ClusterRegistry.blob: '(image, digest)'
-steersman.images.registry.ClusterRegistry.document: (path)
-steersman.images.registry.ClusterRegistry.has_blob: '(image, digest)'
-steersman.images.registry.ClusterRegistry.history: (image)
-steersman.images.registry.ClusterRegistry.host: property
-steersman.images.registry.ClusterRegistry.list: ()
-steersman.images.registry.ClusterRegistry.manifest: '(image, target='''')'
-steersman.images.registry.ClusterRegistry.member_version: ()
-steersman.images.registry.ClusterRegistry.nodes: ()
-steersman.images.registry.ClusterRegistry.objects: (path)
-steersman.images.registry.ClusterRegistry.of: (cluster)
-steersman.images.registry.ClusterRegistry.port: property
-steersman.images.registry.ClusterRegistry.put_blob: '(image, digest, size, content)'
-steersman.images.registry.ClusterRegistry.put_manifest: '(image, media_type, data, target='''')'
-steersman.images.registry.ClusterRegistry.remove: (image)
-steersman.images.registry.ClusterRegistry.roll_back: '(image, digest)'
-steersman.images.registry.ClusterRegistry.stored_name: (image)
-steersman.images.registry.ConfigError: steersman.config.ConfigError
-steersman.images.registry.Held: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''', in_use=())'
-steersman.images.registry.ImageNameError: steersman_common.images.reference.ImageNameError
-steersman.images.registry.MANIFESTS: value
-steersman.images.registry.READ_TIMEOUT_S: value
-steersman.images.registry.Reference: steersman_common.images.reference.Reference
-steersman.images.registry.Registry: 'class (server, tls, headers=None, server_name='''', namespace='''', fallback_namespace='''', other_servers=())'
-steersman.images.registry.Registry.__enter__: ()
-steersman.images.registry.Registry.blob: '(image, digest)'
-steersman.images.registry.Registry.document: (path)
-steersman.images.registry.Registry.has_blob: '(image, digest)'
-steersman.images.registry.Registry.history: (image)
-steersman.images.registry.Registry.host: property
-steersman.images.registry.Registry.list: ()
-steersman.images.registry.Registry.manifest: '(image, target='''')'
-steersman.images.registry.Registry.member_version: ()
-steersman.images.registry.Registry.nodes: ()
-steersman.images.registry.Registry.objects: (path)
-steersman.images.registry.Registry.of: (cluster)
-steersman.images.registry.Registry.port: property
-steersman.images.registry.Registry.put_blob: '(image, digest, size, content)'
-steersman.images.registry.Registry.put_manifest: '(image, media_type, data, target='''')'
-steersman.images.registry.Registry.remove: (image)
-steersman.images.registry.Registry.roll_back: '(image, digest)'
-steersman.images.registry.Registry.stored_name: (image)
-steersman.images.registry.SILENT_S: value
-steersman.images.registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''', in_use=())'
-steersman.images.registry.TagHistory: steersman_storage.images.history.TagHistory
-steersman.images.registry.parse: steersman_common.images.reference.parse
-steersman.images.registry.server_of: steersman.kubeconfig.server_of
-steersman.images.transfer: module
-steersman.images.transfer.Archive: steersman_storage.images.archives.Archive
-steersman.images.transfer.ArchiveError: steersman_storage.images.archives.ArchiveError
-steersman.images.transfer.ArchiveWriter: steersman_storage.images.archives.ArchiveWriter
-steersman.images.transfer.ClusterRegistry: steersman_storage.images.cluster_registry.ClusterRegistry
-steersman.images.transfer.INDEXES: value
-steersman.images.transfer.IO: typing.IO
-steersman.images.transfer.Image: steersman_storage.images.archives.Image
-steersman.images.transfer.Reference: steersman_common.images.reference.Reference
-steersman.images.transfer.Registry: steersman_storage.images.cluster_registry.ClusterRegistry
-steersman.images.transfer.load: '(archive, registry, names, say)'
-steersman.images.transfer.renamed_names: steersman.deprecation.renamed_names
-steersman.images.transfer.save: '(registry, names, out, say)'
-steersman.images.transfer.tag: '(registry, source, name)'
-steersman.intree: module
-steersman.intree.DRIVERS: value
-steersman.kubeconfig: module
-steersman.kubeconfig.ClusterConfig: steersman.config.ClusterConfig
-steersman.kubeconfig.ConfigError: steersman.config.ConfigError
-steersman.kubeconfig.REST_PORT: value
-steersman.kubeconfig.default_path: ()
-steersman.kubeconfig.document: '(cluster, server='''')'
-steersman.kubeconfig.for_user: '(cluster, user, issued, server, namespace=''default'')'
-steersman.kubeconfig.merged: '(present, added)'
-steersman.kubeconfig.read: (path)
-steersman.kubeconfig.read_text: steersman.texts.read_text
-steersman.kubeconfig.server_of: (cluster)
-steersman.kubeconfig.without: '(present, name, successor='''')'
-steersman.kubeconfig.write: '(path, content)'
-steersman.kubeconfig.write_atomically: steersman._files.write_atomically
-steersman.labels: module
-steersman.labels.NODE_RESTRICTION: value
-steersman.labels.REGION_LABEL: value
-steersman.labels.ZONE_LABEL: value
-steersman.limits: module
-steersman.limits.allow_all_open_files: ()
-steersman.localvolumes: module
-steersman.localvolumes.ACTUAL_CAPACITY: value
-steersman.localvolumes.ADOPTED: value
-steersman.localvolumes.CLASS_MISMATCH: value
-steersman.localvolumes.COPIED_TO: value
-steersman.localvolumes.COPY_OF: value
-steersman.localvolumes.DATA_MISSING: value
-steersman.localvolumes.DATA_UNCONFIRMED: value
-steersman.localvolumes.DEFAULT_PARENT: value
-steersman.localvolumes.DIRECTORY: value
-steersman.localvolumes.DISK_FULL: value
-steersman.localvolumes.DISK_UNAVAILABLE: value
-steersman.localvolumes.FINALIZER: value
-steersman.localvolumes.FINGERPRINT: value
-steersman.localvolumes.IMAGE: value
-steersman.localvolumes.JOURNAL: value
-steersman.localvolumes.KubeObject: steersman.types.meta.KubeObject
-steersman.localvolumes.LAYOUT: value
-steersman.localvolumes.LEFT_ON: value
-steersman.localvolumes.LOSS_ACCEPTED: value
-steersman.localvolumes.LOW_ON_SPACE: value
-steersman.localvolumes.MOVED_FROM: value
-steersman.localvolumes.MOVING_TO: value
-steersman.localvolumes.NO_DISK: value
-steersman.localvolumes.OTHER_COPY: value
-steersman.localvolumes.OTHER_COPY_FOUND: value
-steersman.localvolumes.PROBLEM: value
-steersman.localvolumes.PROBLEMS: value
-steersman.localvolumes.PROBLEM_MESSAGE: value
-steersman.localvolumes.PROBLEM_REASON: value
-steersman.localvolumes.PROTECTION: value
-steersman.localvolumes.PROVISIONED_BY: value
-steersman.localvolumes.PROVISIONER: value
-steersman.localvolumes.READ_ONLY: value
-steersman.localvolumes.RESERVED: value
-steersman.localvolumes.RESIZE_ERROR: value
-steersman.localvolumes.RESIZE_FAILED: value
-steersman.localvolumes.SELECTED_NODE: value
-steersman.localvolumes.SHARED_PATH: value
-steersman.localvolumes.SIZE: value
-steersman.localvolumes.UNPROTECTED: value
-steersman.localvolumes.WATCHED: value
-steersman.localvolumes.is_local: (volume)
-steersman.localvolumes.journal_name: (volume)
-steersman.localvolumes.missing_message: '(volume, path)'
-steersman.localvolumes.moving_message: (volume)
-steersman.localvolumes.name_on_node: (volume)
-steersman.localvolumes.no_disk_message: '(volume, reason)'
-steersman.localvolumes.node_gone_message: (volume)
-steersman.localvolumes.node_of: (volume)
-steersman.localvolumes.shared_class: ()
-steersman.logs: module
-steersman.logs.LineFormatter: class ()
-steersman.logs.LineFormatter.default_msec_format: value
-steersman.logs.LineFormatter.default_time_format: value
-steersman.logs.fields: (**pairs)
-steersman.logs.setup: (level='INFO')
-steersman.manifests: module
-steersman.manifests.KubeObject: steersman.types.meta.KubeObject
-steersman.manifests.Resource: steersman.models._base.Resource
-steersman.manifests.YamlTextError: steersman.yamlfaults.YamlTextError
-steersman.manifests.decoded: steersman.texts.decoded
-steersman.manifests.documents: steersman.goyaml.documents
-steersman.manifests.flattened: (loaded)
-steersman.manifests.manifests: (source)
-steersman.manifests.number: steersman.goyaml.number
-steersman.manifests.parsed_text: '(text, repeated=None)'
-steersman.manifests.place: steersman.yamlfaults.place
-steersman.mesh: module
-steersman.mesh.API: value
-steersman.mesh.EJECT_AFTER: value
-steersman.mesh.ENABLED: value
-steersman.mesh.FAIL_CLOSED: value
-steersman.mesh.H2C_PROTOCOL: value
-steersman.mesh.HTTP: value
-steersman.mesh.HTTP_PORTS: value
-steersman.mesh.LABEL: value
-steersman.mesh.MAX_REQUESTS: value
-steersman.mesh.MODES: value
-steersman.mesh.OTHERS: value
-steersman.mesh.READY: value
-steersman.mesh.STRICT: value
-steersman.mesh.Service: steersman.types.core.Service
-steersman.mesh.ServicePort: steersman.types.core.ServicePort
-steersman.mesh.USUAL_EJECT_AFTER: value
-steersman.mesh.carries_http: (port)
-steersman.mesh.consumer_of: (name)
-steersman.mesh.count: '(service, annotation, default)'
-steersman.mesh.identity: '(domain, namespace, account)'
-steersman.mesh.is_table: (name)
-steersman.mesh.mode: '(service, labels)'
-steersman.mesh.table: '(service, port, consumer='''')'
 steersman.models: module
 steersman.models.Model: class (**values)
 steersman.models.Model.__contains__: (key)
@@ -751,116 +164,23 @@ steersman.models.Resource.name: property
 steersman.models.Resource.namespace: property
 steersman.models.Resource.uid: property
 steersman.models.field: '(*, default=None, name='''', required=False, column='''', **schema)'
-steersman.networkpolicies: module
-steersman.networkpolicies.Block: 'class (cidr, excepted=())'
-steersman.networkpolicies.Block.holds: (address)
-steersman.networkpolicies.DIRECTIONS: value
-steersman.networkpolicies.Decision: 'class (allowed, direction='''', policy='''', rule=None)'
-steersman.networkpolicies.EGRESS: value
-steersman.networkpolicies.EVERYBODY: value
-steersman.networkpolicies.EVERYTHING: value
-steersman.networkpolicies.Group: 'class (pods, namespace='''', namespaces=...)'
-steersman.networkpolicies.Group.holds: '(namespace, labels, labels_of)'
-steersman.networkpolicies.INGRESS: value
-steersman.networkpolicies.INTERNAL_NETWORK: value
-steersman.networkpolicies.IPBlock: steersman.types.networking.IPBlock
-steersman.networkpolicies.LAST_PORT: value
-steersman.networkpolicies.NOBODY: value
-steersman.networkpolicies.NOTHING: value
-steersman.networkpolicies.NetworkPolicy: steersman.types.networking.NetworkPolicy
-steersman.networkpolicies.NetworkPolicyPeer: steersman.types.networking.NetworkPolicyPeer
-steersman.networkpolicies.NetworkPolicyPort: steersman.types.networking.NetworkPolicyPort
-steersman.networkpolicies.ParsedNetworkPolicy: 'class (key, subjects, rules=..., is_internal=False)'
-steersman.networkpolicies.ParsedNetworkPolicy.groups: property
-steersman.networkpolicies.ParsedNetworkPolicy.names_ports: property
-steersman.networkpolicies.Party: 'class (address, pod='''', namespace='''', labels=..., ports=...)'
-steersman.networkpolicies.Policy: 'class (key, subjects, rules=..., is_internal=False)'
-steersman.networkpolicies.Policy.groups: property
-steersman.networkpolicies.Policy.names_ports: property
-steersman.networkpolicies.Ports: 'class (protocol, first=0, last=65535, name='''')'
-steersman.networkpolicies.Rule: 'class (peers=None, ports=None)'
-steersman.networkpolicies.Selector: steersman.selectors.Selector
-steersman.networkpolicies.decide: '(policies, source, destination, protocol, port, labels_of)'
-steersman.networkpolicies.evaluate: '(policies, direction, subject, other, at, labels_of)'
-steersman.networkpolicies.from_label_selector: steersman.selectors.from_label_selector
-steersman.networkpolicies.judge: '(policies, direction, subject, other, at, labels_of)'
-steersman.networkpolicies.opens: '(rule, protocol, port, destination)'
-steersman.networkpolicies.read: (policy)
-steersman.otlp: module
-steersman.otlp.Span: steersman.traces.Span
-steersman.otlp.Trace: steersman.traces.Trace
-steersman.otlp.export: '(found, now)'
-steersman.otlp.nanoseconds: steersman.clock.nanoseconds
-steersman.packages: module
-steersman.packages.charts: module
-steersman.packages.charts.ChartError: callable
-steersman.packages.charts.ChartName: 'class (reference, repository=None)'
-steersman.packages.charts.chart_name: '(text, repository='''')'
-steersman.packages.charts.merged: '(first, second)'
-steersman.packages.charts.read_text: steersman.texts.read_text
-steersman.packages.charts.read_values: (files)
-steersman.packages.charts.repositories: steersman_cli.packages.repositories.repositories
-steersman.packages.repositories: module
-steersman.packages.repositories.path: ()
-steersman.packages.repositories.repositories: ()
-steersman.packages.repositories.save: (entries)
-steersman.packages.repositories.write_atomically: steersman._files.write_atomically
 steersman.policies: module
-steersman.policies.FUNCTIONS: value
 steersman.policies.Function: 'class (name, role, resources=(), operations=())'
 steersman.policies.Function.described: ()
 steersman.policies.Request: 'class (operation=''CREATE'', user='''', groups=(), namespace='''', old=None, dry_run=False)'
-steersman.policies.WRITES: value
 steersman.policies.controller: (resource)
 steersman.policies.mutate: '(*resources, operations=(''CREATE'', ''UPDATE''))'
 steersman.policies.node_filter: (function)
 steersman.policies.node_score: (function)
 steersman.policies.validate: '(*resources, operations=(''CREATE'', ''UPDATE''))'
-steersman.policyworker: module
-steersman.policyworker.CLONE_NEWNET: value
-steersman.policyworker.COMMAND: value
-steersman.policyworker.IO: typing.IO
-steersman.policyworker.NOBODY: value
-steersman.policyworker.OPEN_FILES: value
-steersman.policyworker.PR_SET_NO_NEW_PRIVS: value
-steersman.policyworker.SHOWN: value
-steersman.policyworker.TRACEBACK_FRAMES: value
-steersman.policyworker.main: ()
-steersman.policyworker.read_frame: (stream)
-steersman.policyworker.renamed_names: steersman.deprecation.renamed_names
-steersman.policyworker.write_frame: '(stream, value)'
 steersman.quantity: module
-steersman.quantity.ROUND_CEILING: value
 steersman.quantity.amount: '(resource, text)'
 steersman.quantity.canonical: (text)
 steersman.quantity.millis: (text)
 steersman.quantity.parse: (text)
 steersman.quantity.render: '(resource, value)'
 steersman.quantity.units: (text)
-steersman.references: module
-steersman.references.Pod: steersman.types.core.Pod
-steersman.references.Reference: 'class (kind, name, key='''', optional=False, in_environment=False)'
-steersman.references.Reference.resource: property
-steersman.references.Volume: steersman.types.core.Volume
-steersman.references.claim_name: '(pod, volume)'
-steersman.references.claim_names: (pod)
-steersman.references.config_map_names: (pod)
-steersman.references.driver_secrets: (source)
-steersman.references.environment_references: (container)
-steersman.references.pod_references: '(spec, pod_name=None)'
-steersman.references.secret_names: (pod)
 steersman.selectors: module
-steersman.selectors.ABSENT: value
-steersman.selectors.EQUALS: value
-steersman.selectors.EVERYTHING: value
-steersman.selectors.EXISTS: value
-steersman.selectors.GREATER: value
-steersman.selectors.IN: value
-steersman.selectors.LESS: value
-steersman.selectors.LabelSelector: steersman.types.meta.LabelSelector
-steersman.selectors.NOTHING: value
-steersman.selectors.NOT_EQUALS: value
-steersman.selectors.NOT_IN: value
 steersman.selectors.Requirement: 'class (key, operator, values=...)'
 steersman.selectors.Requirement.matches: (labels)
 steersman.selectors.Selector: class (requirements=())
@@ -873,11 +193,6 @@ steersman.selectors.parse: (text)
 steersman.selectors.parse_fields: (text)
 steersman.selectors.value_problem: (value)
 steersman.simulation: module
-steersman.simulation.ApiError: steersman.errors.ApiError
-steersman.simulation.AsyncClient: steersman.client.AsyncClient
-steersman.simulation.DEFAULT_TIMEOUT_S: value
-steersman.simulation.Duplex: steersman.transport.Duplex
-steersman.simulation.METHODS: value
 steersman.simulation.SimulatedTransport: class (stream)
 steersman.simulation.SimulatedTransport.ask: async (request)
 steersman.simulation.SimulatedTransport.close: async ()
@@ -891,44 +206,18 @@ steersman.simulation.Simulation.kill_nodes: async (*names)
 steersman.simulation.Simulation.pause: async (seconds)
 steersman.simulation.simulate: (client)
 steersman.snapshots: module
-steersman.snapshots.CHUNK: value
-steersman.snapshots.ETCD_MARK: value
-steersman.snapshots.ETCD_MARK_AT: value
-steersman.snapshots.FORMAT: value
-steersman.snapshots.FRAME: value
-steersman.snapshots.Floor: steersman_common.volumes.room.Floor
-steersman.snapshots.HEADER: value
-steersman.snapshots.MAGIC: value
-steersman.snapshots.MAX_FRAME_BYTES: value
-steersman.snapshots.Report: 'class (header, chunks, bytes, records, keys, sealed, sha256)'
 steersman.snapshots.SnapshotFileError: callable
-steersman.snapshots.TRAILER: value
-steersman.snapshots.open_atomically: steersman._files.open_atomically
-steersman.snapshots.read: (path)
-steersman.snapshots.save: 'async (parts, path, progress=..., floor=None)'
-steersman.snapshots.verify: (path)
+steersman.snapshots.save: 'async (parts, path, progress=...)'
 steersman.streams: module
-steersman.streams.ApiError: steersman.errors.ApiError
-steersman.streams.CHUNK: value
-steersman.streams.CLIENT_GONE: value
 steersman.streams.Completed: 'class (code, stdout, stderr)'
 steersman.streams.Completed.text: property
-steersman.streams.Duplex: steersman.transport.Duplex
-steersman.streams.FRAME_BYTES: value
-steersman.streams.IO: typing.IO
-steersman.streams.PortForward: 'class (client, pod, ports, *, namespace='''', addresses=(''127.0.0.1'',), on_message=..., failed=..., told=...)'
+steersman.streams.PortForward: 'class (client, pod, ports, *, namespace='''', addresses=(''127.0.0.1'',), on_message=..., failed=...)'
 steersman.streams.PortForward.__aenter__: async ()
-steersman.streams.TYPE_CHECKING: value
 steersman.streams.copy_from: 'async (client, pod, source, target, *, namespace='''', container='''')'
 steersman.streams.copy_to: 'async (client, pod, source, target, *, namespace='''', container='''', preserve=True, only_contents=False)'
 steersman.streams.ended: (frame)
-steersman.streams.renamed_parameters: steersman.deprecation.renamed_parameters
 steersman.streams.run: 'async (client, pod, command, *, namespace='''', container='''', stdin=None)'
-steersman.streams.send_input: steersman._streamframes.send_input
 steersman.sync: module
-steersman.sync.Answer: steersman.answers.Answer
-steersman.sync.ApiError: steersman.errors.ApiError
-steersman.sync.AsyncClient: steersman.client.AsyncClient
 steersman.sync.Client: class (make=None)
 steersman.sync.Client.__enter__: ()
 steersman.sync.Client.acting_as: (actor)
@@ -952,7 +241,7 @@ steersman.sync.Client.get: '(kind, name, namespace=None, *, subresource='''', re
 steersman.sync.Client.history: '(kind, name, namespace=None, *, limit=0, timeout=30.0, **options)'
 steersman.sync.Client.kinds: '(*, timeout=30.0)'
 steersman.sync.Client.list: '(kind, namespace='''', *, labels='''', fields='''', limit=0, continue_token='''', revision=0, at='''', stale_ok=False, timeout=30.0, **options)'
-steersman.sync.Client.logs: '(pod, namespace='''', *, container='''', follow=False, tail=None, since=None, previous=False, timestamps=False, timeout=None, request)'
+steersman.sync.Client.logs: '(pod, namespace='''', *, container='''', follow=False, tail=None, since=None, previous=False, timestamps=False, timeout=None)'
 steersman.sync.Client.members: '(*, timeout=30.0)'
 steersman.sync.Client.modify: '(kind, name, change, namespace=None, *, subresource='''', dry_run=False, timeout=30.0)'
 steersman.sync.Client.moment: '(at='''', *, timeout=30.0, **options)'
@@ -984,18 +273,7 @@ steersman.sync.Client.watch: '(kind, namespace='''', *, labels='''', fields=''''
 steersman.sync.Client.watch_batches: '(kind, namespace='''', *, labels='''', fields='''', revision=0)'
 steersman.sync.Client.why: '(kind, name, namespace=None, *, at='''', since='''', client='''', verb='''', refusal='''', timeout=30.0, **options)'
 steersman.sync.Client.why_url: '(url, namespace=''default'', *, timeout=30.0, **options)'
-steersman.sync.Finding: steersman.answers.Finding
-steersman.sync.KubeObject: steersman.types.meta.KubeObject
-steersman.sync.ObjectList: steersman._client.results.ObjectList
-steersman.sync.Trace: steersman.traces.Trace
-steersman.sync.Undoing: steersman.undoing.Undoing
-steersman.sync.WatchEvent: steersman._client.results.WatchEvent
-steersman.sync.WriteResult: steersman._client.results.WriteResult
 steersman.testing: module
-steersman.testing.ApiError: steersman.errors.ApiError
-steersman.testing.AsyncClient: steersman.client.AsyncClient
-steersman.testing.BEGINS: value
-steersman.testing.Client: steersman.sync.Client
 steersman.testing.Cluster: 'class (kubeconfig, process, cleanups)'
 steersman.testing.Cluster.add_node: '(name='''', *, labels=None, taints=(), resources=None)'
 steersman.testing.Cluster.client: value
@@ -1017,102 +295,28 @@ steersman.testing.Cluster.set_pod_ready: '(name, namespace=None, *, ready, conta
 steersman.testing.Cluster.simulate_pods: '(namespace, *, labels='''', image='''', container='''', first_runs=None, exit_code=None, run_seconds=None, keep_running=False, reason=None, message=None, ready=None, log='''', pull_error=None, stop_seconds=None)'
 steersman.testing.Cluster.take_warnings: ()
 steersman.testing.NotSimulatedError: callable
-steersman.testing.START_TIME: value
 steersman.testing.SimulatedCluster: class (process)
 steersman.testing.SimulatedCluster.kill_nodes: (*names)
 steersman.testing.SimulatedCluster.pause: (seconds)
 steersman.testing.SimulatedCluster.settle: ()
-steersman.testing.SimulatedTransport: steersman.simulation.SimulatedTransport
 steersman.testing.existing_cluster: '(path=None, name='''', *, manifests=())'
 steersman.testing.local_cluster: '(*, nodes=1, manifests=(), system_pod=False, probe_delays=False)'
-steersman.testing.read_frame: steersman.frames.read_frame
-steersman.testing.renamed_names: steersman.deprecation.renamed_names
 steersman.testing.simulated_cluster: '(*, nodes=3, policies=(), controllers=())'
-steersman.testing.write_frame: steersman.frames.write_frame
-steersman.texts: module
-steersman.texts.SIZE_LIMIT: value
-steersman.texts.decoded: (data)
-steersman.texts.read_text: (path)
 steersman.traces: module
 steersman.traces.Span: 'class View (name, kind, start, end='''', object='''', revision=0, spans=())'
 steersman.traces.Trace: 'class View (revision, actor, span, seconds, done, shares=..., summary='''')'
-steersman.traces.View: steersman.types.meta.View
 steersman.transport: module
-steersman.transport.ApiError: steersman.errors.ApiError
-steersman.transport.CHANNEL_OPTIONS: value
-steersman.transport.CONNECT_TIMEOUT_S: value
-steersman.transport.Clock: steersman.clock.Clock
-steersman.transport.ClusterConfig: steersman.config.ClusterConfig
-steersman.transport.ConfigError: steersman.config.ConfigError
-steersman.transport.DEFAULT_TIMEOUT_S: value
-steersman.transport.DETAILS_KEY: value
 steersman.transport.Duplex: 'class (*args, **kwargs)'
 steersman.transport.Duplex.cancel: ()
 steersman.transport.Duplex.receive: async ()
 steersman.transport.Duplex.send: async (frame)
-steersman.transport.Entropy: steersman.clock.Entropy
-steersman.transport.FIRST_BACKOFF_S: value
-steersman.transport.FIXED_WINDOW: value
-steersman.transport.GrpcDuplex: 'class (call, address=''this address'')'
-steersman.transport.GrpcDuplex.cancel: ()
-steersman.transport.GrpcDuplex.receive: async ()
-steersman.transport.GrpcDuplex.send: async (frame)
-steersman.transport.GrpcTransport: 'class (members, credentials, *, metadata=(), clock=None, entropy=None, limit_s=..., patience_s=..., connect_timeout_s=3.0, login=None)'
-steersman.transport.GrpcTransport.close: async ()
-steersman.transport.GrpcTransport.duplex: '(service, method)'
-steersman.transport.GrpcTransport.from_config: '(config, *, metadata=(), limit_s=..., patience_s=..., connect_timeout_s=3.0)'
-steersman.transport.GrpcTransport.member: property
-steersman.transport.GrpcTransport.stream: '(service, method, request)'
-steersman.transport.GrpcTransport.unary: 'async (service, method, request, *, timeout=30.0, idempotent=True)'
-steersman.transport.GrpcTransport.use_members: (members)
-steersman.transport.Login: steersman._contexts.Login
-steersman.transport.LoginError: steersman._tokens.LoginError
-steersman.transport.MAX_BACKOFF_S: value
-steersman.transport.MAX_RETIRED: value
-steersman.transport.PATIENT_OPTIONS: value
-steersman.transport.SystemClock: steersman.clock.SystemClock
-steersman.transport.SystemEntropy: steersman.clock.SystemEntropy
 steersman.transport.Transport: 'class (*args, **kwargs)'
 steersman.transport.Transport.close: async ()
 steersman.transport.Transport.duplex: '(service, method)'
 steersman.transport.Transport.stream: '(service, method, request)'
 steersman.transport.Transport.unary: 'async (service, method, request, *, timeout=30.0, idempotent=True)'
-steersman.transport.credentials: '(ca, certificate, key)'
-steersman.types: module
-steersman.types.ConfigMap: steersman.types.core.ConfigMap
-steersman.types.ControllerRevision: steersman.types.apps.ControllerRevision
-steersman.types.CronJob: steersman.types.batch.CronJob
-steersman.types.DaemonSet: steersman.types.apps.DaemonSet
-steersman.types.Deployment: steersman.types.apps.Deployment
-steersman.types.EndpointSlice: steersman.types.apps.EndpointSlice
-steersman.types.Event: steersman.types.core.Event
-steersman.types.HorizontalPodAutoscaler: steersman.types.autoscaling.HorizontalPodAutoscaler
-steersman.types.Ingress: steersman.types.ingress.Ingress
-steersman.types.IngressClass: steersman.types.ingress.IngressClass
-steersman.types.Job: steersman.types.batch.Job
-steersman.types.KINDS: value
-steersman.types.KubeObject: steersman.types.meta.KubeObject
-steersman.types.Lease: steersman.types.apps.Lease
-steersman.types.Namespace: steersman.types.core.Namespace
-steersman.types.NetworkPolicy: steersman.types.networking.NetworkPolicy
-steersman.types.Node: steersman.types.core.Node
-steersman.types.ObjectMeta: steersman.types.meta.ObjectMeta
-steersman.types.OwnerReference: steersman.types.meta.OwnerReference
-steersman.types.PartialObject: steersman.types.meta.PartialObject
-steersman.types.PersistentVolume: steersman.types.storage.PersistentVolume
-steersman.types.PersistentVolumeClaim: steersman.types.storage.PersistentVolumeClaim
-steersman.types.Pod: steersman.types.core.Pod
-steersman.types.PodDisruptionBudget: steersman.types.policy.PodDisruptionBudget
-steersman.types.ReplicaSet: steersman.types.apps.ReplicaSet
-steersman.types.ReplicationController: steersman.types.apps.ReplicationController
-steersman.types.Secret: steersman.types.core.Secret
-steersman.types.Service: steersman.types.core.Service
-steersman.types.StatefulSet: steersman.types.apps.StatefulSet
-steersman.types.StorageClass: steersman.types.storage.StorageClass
-steersman.types.View: steersman.types.meta.View
 steersman.types.apps: module
 steersman.types.apps.ClaimRetentionPolicy: 'class View (when_deleted=''Retain'', when_scaled=''Retain'')'
-steersman.types.apps.Condition: steersman.types.meta.Condition
 steersman.types.apps.ControllerRevision: 'class KubeObject (metadata=..., revision=0, data=...)'
 steersman.types.apps.ControllerRevision.API_VERSION: value
 steersman.types.apps.ControllerRevision.KIND: value
@@ -1141,15 +345,11 @@ steersman.types.apps.EndpointSlice.KIND: value
 steersman.types.apps.EndpointSlice.PLURAL: value
 steersman.types.apps.ForNode: class View (name)
 steersman.types.apps.ForZone: class View (name)
-steersman.types.apps.KubeObject: steersman.types.meta.KubeObject
-steersman.types.apps.LabelSelector: steersman.types.meta.LabelSelector
 steersman.types.apps.Lease: 'class KubeObject (metadata=..., spec=...)'
 steersman.types.apps.Lease.API_VERSION: value
 steersman.types.apps.Lease.KIND: value
 steersman.types.apps.Lease.PLURAL: value
 steersman.types.apps.LeaseSpec: 'class View (holder_identity=None, lease_duration_seconds=None, acquire_time=None, renew_time=None, lease_transitions=None)'
-steersman.types.apps.ObjectReference: steersman.types.core.ObjectReference
-steersman.types.apps.PodTemplateSpec: steersman.types.core.PodTemplateSpec
 steersman.types.apps.ReplicaSet: 'class KubeObject (metadata=..., spec=..., status=...)'
 steersman.types.apps.ReplicaSet.API_VERSION: value
 steersman.types.apps.ReplicaSet.KIND: value
@@ -1172,9 +372,7 @@ steersman.types.apps.StatefulSetOrdinals: class View (start=0)
 steersman.types.apps.StatefulSetSpec: 'class View (replicas=1, selector=..., template=..., volume_claim_templates=(), service_name='''', pod_management_policy=''OrderedReady'', update_strategy=..., revision_history_limit=10, min_ready_seconds=0, persistent_volume_claim_retention_policy=..., ordinals=...)'
 steersman.types.apps.StatefulSetStatus: 'class View (observed_generation=0, replicas=0, ready_replicas=0, available_replicas=0, current_replicas=0, updated_replicas=0, current_revision='''', update_revision='''', collision_count=None)'
 steersman.types.apps.StatefulSetUpdateStrategy: 'class View (type=''RollingUpdate'', rolling_update=None)'
-steersman.types.apps.View: steersman.types.meta.View
 steersman.types.autoscaling: module
-steersman.types.autoscaling.Condition: steersman.types.meta.Condition
 steersman.types.autoscaling.CrossVersionObjectReference: 'class View (kind='''', name='''', api_version='''')'
 steersman.types.autoscaling.HPAScalingPolicy: 'class View (type=''Pods'', value=0, period_seconds=15)'
 steersman.types.autoscaling.HPAScalingRules: 'class View (stabilization_window_seconds=None, select_policy=''Max'', policies=(), tolerance=None)'
@@ -1185,16 +383,12 @@ steersman.types.autoscaling.HorizontalPodAutoscaler.PLURAL: value
 steersman.types.autoscaling.HorizontalPodAutoscalerBehavior: 'class View (scale_up=None, scale_down=None)'
 steersman.types.autoscaling.HorizontalPodAutoscalerSpec: 'class View (scale_target_ref=..., min_replicas=1, max_replicas=1, metrics=(), behavior=None)'
 steersman.types.autoscaling.HorizontalPodAutoscalerStatus: 'class View (observed_generation=None, last_scale_time=None, current_replicas=0, desired_replicas=0, conditions=())'
-steersman.types.autoscaling.KubeObject: steersman.types.meta.KubeObject
-steersman.types.autoscaling.LabelSelector: steersman.types.meta.LabelSelector
 steersman.types.autoscaling.MetricIdentifier: 'class View (name='''', selector=None)'
 steersman.types.autoscaling.MetricSource: 'class View (metric=..., target=..., described_object=None)'
 steersman.types.autoscaling.MetricSpec: 'class View (type='''', resource=None, container_resource=None, pods=None, object=None, external=None)'
 steersman.types.autoscaling.MetricTarget: 'class View (type='''', average_utilization=None, average_value=None, value=None)'
 steersman.types.autoscaling.ResourceMetricSource: 'class View (name='''', container='''', target=...)'
-steersman.types.autoscaling.View: steersman.types.meta.View
 steersman.types.batch: module
-steersman.types.batch.Condition: steersman.types.meta.Condition
 steersman.types.batch.CronJob: 'class KubeObject (metadata=..., spec=..., status=...)'
 steersman.types.batch.CronJob.API_VERSION: value
 steersman.types.batch.CronJob.KIND: value
@@ -1210,25 +404,18 @@ steersman.types.batch.JobStatus: 'class View (active=0, ready=None, succeeded=0,
 steersman.types.batch.JobStatus.finished: property
 steersman.types.batch.JobStatus.holds: (condition)
 steersman.types.batch.JobTemplateSpec: 'class View (metadata=..., spec=...)'
-steersman.types.batch.KubeObject: steersman.types.meta.KubeObject
-steersman.types.batch.LabelSelector: steersman.types.meta.LabelSelector
-steersman.types.batch.ObjectMeta: steersman.types.meta.ObjectMeta
-steersman.types.batch.ObjectReference: steersman.types.core.ObjectReference
 steersman.types.batch.PodFailurePolicy: class View (rules=())
 steersman.types.batch.PodFailurePolicyOnExitCodes: 'class View (operator=''In'', values=(), container_name='''')'
 steersman.types.batch.PodFailurePolicyOnPodCondition: 'class View (type='''', status=''True'')'
 steersman.types.batch.PodFailurePolicyRule: 'class View (action=''Count'', on_exit_codes=None, on_pod_conditions=())'
-steersman.types.batch.PodTemplateSpec: steersman.types.core.PodTemplateSpec
 steersman.types.batch.SuccessPolicy: class View (rules=())
 steersman.types.batch.SuccessPolicyRule: 'class View (succeeded_indexes=None, succeeded_count=None)'
 steersman.types.batch.UncountedTerminatedPods: 'class View (succeeded=(), failed=())'
-steersman.types.batch.View: steersman.types.meta.View
 steersman.types.core: module
 steersman.types.core.Affinity: 'class View (node_affinity=None, pod_affinity=None, pod_anti_affinity=None)'
 steersman.types.core.AppArmorProfile: 'class View (type, localhost_profile='''')'
 steersman.types.core.Capabilities: 'class View (add=(), drop=())'
 steersman.types.core.ClientIPConfig: class View (timeout_seconds=10800)
-steersman.types.core.Condition: steersman.types.meta.Condition
 steersman.types.core.ConfigMap: 'class KubeObject (metadata=..., data=..., binary_data=..., immutable=False)'
 steersman.types.core.ConfigMap.API_VERSION: value
 steersman.types.core.ConfigMap.KIND: value
@@ -1268,7 +455,6 @@ steersman.types.core.HostPathVolumeSource: 'class View (path, type='''')'
 steersman.types.core.ImageVolumeSource: 'class View (reference='''', pull_policy='''')'
 steersman.types.core.KeySelector: 'class View (key, name='''', optional=False)'
 steersman.types.core.KeyToPath: 'class View (key, path, mode=None)'
-steersman.types.core.KubeObject: steersman.types.meta.KubeObject
 steersman.types.core.Lifecycle: 'class View (post_start=None, pre_stop=None, stop_signal='''')'
 steersman.types.core.LifecycleHandler: 'class View (exec=None, http_get=None, tcp_socket=None, sleep=None)'
 steersman.types.core.LoadBalancerIngress: 'class View (ip='''', hostname='''', ip_mode=''VIP'', ports=())'
@@ -1343,8 +529,6 @@ steersman.types.core.Taint: 'class View (key, effect, value='''', time_added=Non
 steersman.types.core.TemplateMeta: 'class View (labels=..., annotations=...)'
 steersman.types.core.Toleration: 'class View (key='''', operator=''Equal'', value='''', effect='''', toleration_seconds=None)'
 steersman.types.core.TopologySpreadConstraint: 'class View (max_skew, topology_key, when_unsatisfiable, label_selector=None, min_domains=None, node_affinity_policy=''Honor'', node_taints_policy=''Ignore'')'
-steersman.types.core.UNSET: value
-steersman.types.core.View: steersman.types.meta.View
 steersman.types.core.Volume: 'class View (name, empty_dir=None, config_map=None, secret=None, host_path=None, downward_api=None, projected=None, persistent_volume_claim=None, image=None, ephemeral=None, csi=None, nfs=None)'
 steersman.types.core.VolumeDevice: 'class View (name, device_path)'
 steersman.types.core.VolumeMount: 'class View (name, mount_path, read_only=False, sub_path='''', sub_path_expr='''', mount_propagation=''None'', recursive_read_only=''Disabled'')'
@@ -1368,11 +552,9 @@ steersman.types.ingress.IngressServiceBackend: 'class View (name='''', port=...)
 steersman.types.ingress.IngressSpec: 'class View (ingress_class_name='''', default_backend=None, tls=(), rules=())'
 steersman.types.ingress.IngressStatus: class View (load_balancer=...)
 steersman.types.ingress.IngressTLS: 'class View (hosts=(), secret_name='''')'
-steersman.types.ingress.KubeObject: steersman.types.meta.KubeObject
 steersman.types.ingress.LoadBalancerIngress: 'class View (ip='''', hostname='''', ports=())'
 steersman.types.ingress.LoadBalancerStatus: class View (ingress=())
 steersman.types.ingress.ServiceBackendPort: 'class View (name='''', number=0)'
-steersman.types.ingress.View: steersman.types.meta.View
 steersman.types.meta: module
 steersman.types.meta.Condition: 'class View (type, status, reason='''', message='''', last_transition_time='''', last_heartbeat_time='''', last_probe_time=None, last_update_time='''', observed_generation=0)'
 steersman.types.meta.KubeObject: class View (metadata=...)
@@ -1402,10 +584,7 @@ steersman.types.meta.View.encode: ()
 steersman.types.meta.View.from_dict: (document)
 steersman.types.meta.View.to_dict: ()
 steersman.types.networking: module
-steersman.types.networking.ContainerPort: steersman.types.core.ContainerPort
 steersman.types.networking.IPBlock: 'class View (cidr, except_=())'
-steersman.types.networking.KubeObject: steersman.types.meta.KubeObject
-steersman.types.networking.LabelSelector: steersman.types.meta.LabelSelector
 steersman.types.networking.NetworkPolicy: 'class KubeObject (metadata=..., spec=...)'
 steersman.types.networking.NetworkPolicy.API_VERSION: value
 steersman.types.networking.NetworkPolicy.KIND: value
@@ -1419,63 +598,19 @@ steersman.types.networking.PodPeer: 'class KubeObject (metadata=..., address='''
 steersman.types.networking.PodPeer.API_VERSION: value
 steersman.types.networking.PodPeer.KIND: value
 steersman.types.networking.PodPeer.PLURAL: value
-steersman.types.networking.View: steersman.types.meta.View
 steersman.types.node: module
-steersman.types.node.KubeObject: steersman.types.meta.KubeObject
 steersman.types.node.RuntimeClass: 'class KubeObject (metadata=..., handler='''')'
 steersman.types.node.RuntimeClass.API_VERSION: value
 steersman.types.node.RuntimeClass.KIND: value
 steersman.types.node.RuntimeClass.NAMESPACED: value
 steersman.types.node.RuntimeClass.PLURAL: value
 steersman.types.policy: module
-steersman.types.policy.Condition: steersman.types.meta.Condition
 steersman.types.policy.DisruptionBudgetSpec: 'class View (selector=None, min_available=None, max_unavailable=None)'
 steersman.types.policy.DisruptionBudgetStatus: 'class View (disruptions_allowed=0, current_healthy=0, desired_healthy=0, expected_pods=0, observed_generation=0, disrupted_pods=..., conditions=())'
-steersman.types.policy.KubeObject: steersman.types.meta.KubeObject
-steersman.types.policy.LabelSelector: steersman.types.meta.LabelSelector
 steersman.types.policy.PodDisruptionBudget: 'class KubeObject (metadata=..., spec=..., status=...)'
 steersman.types.policy.PodDisruptionBudget.API_VERSION: value
 steersman.types.policy.PodDisruptionBudget.KIND: value
 steersman.types.policy.PodDisruptionBudget.PLURAL: value
-steersman.types.policy.View: steersman.types.meta.View
-steersman.types.proxy: module
-steersman.types.proxy.ASLEEP: value
-steersman.types.proxy.AddressBlock: 'class View (cidr, excepted=())'
-steersman.types.proxy.Backend: 'class View (service='''', port='''', address='''', weight=1, protocol='''', tls=None, connect_timeout=5.0, sticky=False, request_headers=None, response_headers=None, near=False, origin='''', egress=None, hostname='''')'
-steersman.types.proxy.BackendTLS: 'class View (hostname='''', verified=False, authorities=(), names=(), certificate='''')'
-steersman.types.proxy.BasicAuth: 'class View (secret, realm='''', by_user=False)'
-steersman.types.proxy.Chain: 'class View (name, server_names=(), tls=False, certificates=(), table='''', backends=(), listener='''', client_validation=None)'
-steersman.types.proxy.ClientSettings: 'class View (proxy_protocol=False, trusted=(), address_header='''', forwarded_headers=False, full_forwarded_for=False, drop_underscores=False)'
-steersman.types.proxy.ClientValidation: 'class View (authorities, optional=False)'
-steersman.types.proxy.CrossOrigin: 'class View (origins=(''*'',), methods=(), headers=(), exposed=(), max_age=0, credentials=False, every_response=False)'
-steersman.types.proxy.ExternalAuth: 'class View (backend, host, path, method=''GET'', signin='''', signin_parameter=''rd'', forward=(), request_redirect='''', always_set_cookie=False)'
-steersman.types.proxy.HashBy: 'class View (kind, name='''', ttl=None, path='''', attributes=(), persistent=False)'
-steersman.types.proxy.HeaderChanges: 'class View (set=(), add=(), remove=())'
-steersman.types.proxy.KubeObject: steersman.types.meta.KubeObject
-steersman.types.proxy.LISTENER_HEADER: value
-steersman.types.proxy.Mirror: 'class View (backend, per_million=1000000)'
-steersman.types.proxy.PORTS: value
-steersman.types.proxy.PathMatch: 'class View (value=''/'', kind=''prefix'', ignore_case=False)'
-steersman.types.proxy.Port: 'class View (number, protocol=''TCP'', chains=(), clients=..., gateway='''', gateway_port=0)'
-steersman.types.proxy.Port.public_number: property
-steersman.types.proxy.ProxyHost: 'class KubeObject (metadata=..., routes=())'
-steersman.types.proxy.ProxyHost.API_VERSION: value
-steersman.types.proxy.ProxyHost.KIND: value
-steersman.types.proxy.ProxyHost.PLURAL: value
-steersman.types.proxy.ProxyPorts: 'class KubeObject (metadata=..., ports=(), hosts=(), excluded=())'
-steersman.types.proxy.ProxyPorts.API_VERSION: value
-steersman.types.proxy.ProxyPorts.KIND: value
-steersman.types.proxy.ProxyPorts.NAMESPACED: value
-steersman.types.proxy.ProxyPorts.PLURAL: value
-steersman.types.proxy.RateLimit: 'class View (requests, seconds=1, burst=0, status=503)'
-steersman.types.proxy.Redirect: 'class View (scheme='''', host='''', port=0, path='''', prefix=None, code=302, pattern='''', location='''')'
-steersman.types.proxy.RequestMatch: 'class View (path=..., method='''', headers=(), query=())'
-steersman.types.proxy.Retries: 'class View (attempts=1, codes=(), backoff=0.0, idempotent_only=False, after_reset=False)'
-steersman.types.proxy.Rewrite: 'class View (host='''', path='''', prefix=None, pattern='''', host_header='''', uri='''')'
-steersman.types.proxy.Route: 'class View (name, match=..., backends=(), redirect=None, status=0, rewrite=None, request_headers=None, response_headers=None, timeout=0.0, try_timeout=0.0, idle_timeout=0.0, retries=None, mirrors=(), hash_by=(), cors=None, allowed=(), denied=(), limits=(), external_auth=None, basic_auth=None, max_body=0, max_connections=0, body='''', merge_slashes=False, uid='''', hold=0.0, monitor_paths=(), workload='''')'
-steersman.types.proxy.STOPPED: value
-steersman.types.proxy.TextMatch: 'class View (name, value='''', kind=''exact'', inverted=False)'
-steersman.types.proxy.View: steersman.types.meta.View
 steersman.types.storage: module
 steersman.types.storage.AttachmentError: 'class View (message='''', error_code=None)'
 steersman.types.storage.AttachmentSource: class View (persistent_volume_name='')
@@ -1499,13 +634,9 @@ steersman.types.storage.CSIVolumeSource: 'class View (driver='''', volume_handle
 steersman.types.storage.ClaimReference: 'class View (namespace='''', name='''', uid='''')'
 steersman.types.storage.ClaimStatus: 'class View (phase='''', capacity=..., current_volume_attributes_class_name='''', modify_volume_status=None, conditions=(), allocated_resource_statuses=..., allocated_resources=...)'
 steersman.types.storage.ClaimStatus.grows_on_node: property
-steersman.types.storage.Condition: steersman.types.meta.Condition
 steersman.types.storage.DataSource: 'class View (api_group=None, kind='''', name='''')'
-steersman.types.storage.KubeObject: steersman.types.meta.KubeObject
-steersman.types.storage.LabelSelector: steersman.types.meta.LabelSelector
 steersman.types.storage.ModifyVolumeStatus: class View (target_volume_attributes_class_name='')
 steersman.types.storage.NodeDriver: 'class View (name='''', allocatable=None)'
-steersman.types.storage.NodeSelector: steersman.types.core.NodeSelector
 steersman.types.storage.PathSource: class View (path='')
 steersman.types.storage.PersistentVolume: 'class KubeObject (metadata=..., spec=..., status=...)'
 steersman.types.storage.PersistentVolume.API_VERSION: value
@@ -1520,7 +651,6 @@ steersman.types.storage.PersistentVolumeClaimSpec: 'class View (access_modes=(),
 steersman.types.storage.PersistentVolumeClaimSpec.storage_class_name: property
 steersman.types.storage.PersistentVolumeSpec: 'class View (capacity=..., access_modes=(), claim_ref=None, storage_class_name='''', volume_mode=''Filesystem'', node_affinity=None, persistent_volume_reclaim_policy=''Retain'', csi=None, local=None, host_path=None, volume_attributes_class_name='''')'
 steersman.types.storage.PhaseStatus: class View (phase='')
-steersman.types.storage.ResourceRequirements: steersman.types.core.ResourceRequirements
 steersman.types.storage.SecretReference: 'class View (name='''', namespace='''')'
 steersman.types.storage.StorageClass: 'class KubeObject (metadata=..., provisioner='''', parameters=..., reclaim_policy=''Delete'', volume_binding_mode=''Immediate'', mount_options=(), allowed_topologies=())'
 steersman.types.storage.StorageClass.API_VERSION: value
@@ -1530,7 +660,6 @@ steersman.types.storage.StorageClass.PLURAL: value
 steersman.types.storage.TokenRequest: 'class View (audience='''', expiration_seconds=None)'
 steersman.types.storage.TopologySelectorRequirement: 'class View (key='''', values=())'
 steersman.types.storage.TopologySelectorTerm: class View (match_label_expressions=())
-steersman.types.storage.View: steersman.types.meta.View
 steersman.types.storage.VolumeAttachment: 'class KubeObject (metadata=..., spec=..., status=...)'
 steersman.types.storage.VolumeAttachment.API_VERSION: value
 steersman.types.storage.VolumeAttachment.KIND: value
@@ -1541,18 +670,6 @@ steersman.types.storage.VolumeAttachmentStatus: 'class View (attached=False, att
 steersman.types.storage.VolumeLimit: class View (count=None)
 steersman.types.storage.VolumeNodeAffinity: class View (required=None)
 steersman.undoing: module
-steersman.undoing.CONFIRM_ALL: value
 steersman.undoing.Loss: 'class View (object, reason)'
-steersman.undoing.ObjectReference: steersman.types.core.ObjectReference
 steersman.undoing.Step: 'class View (object, action, fields=(), conflicts=(), error='''', warnings=())'
 steersman.undoing.Undoing: 'class View (revision, actor, time, steps=(), done=False, undone_by=0, losses=(), hidden_losses=0, forecast_error='''', confirmation='''')'
-steersman.undoing.View: steersman.types.meta.View
-steersman.version: module
-steersman.version.KUBERNETES_VERSION: value
-steersman.version.VERSION: value
-steersman.yamlfaults: module
-steersman.yamlfaults.BLANKS: value
-steersman.yamlfaults.CURLY_QUOTES: value
-steersman.yamlfaults.YamlTextError: callable
-steersman.yamlfaults.explained: '(text, error)'
-steersman.yamlfaults.place: '(text, at)'

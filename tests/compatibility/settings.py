@@ -18,7 +18,7 @@ import yaml
 from steersman_cli.framework.groups import ExtensibleGroup
 from steersman_cli.main import steer
 
-REMEDY = "read the old name where the new one is not given"
+REMEDY = "keep its name and default"
 ROOT = Path(__file__).resolve().parents[2]
 ROLES = ("steersman", "control", "node", "monitoring")
 

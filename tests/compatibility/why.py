@@ -13,7 +13,7 @@ from control.insight.health import Reason, State
 from steersman.answers import Answer, ProblemRecords
 from tests.reference.causes import RETIRED, declarations
 
-REMEDY = "keep the released name and its meaning, and add a new one beside it"
+REMEDY = "keep its name and meaning"
 ROOT = Path(__file__).resolve().parents[2]
 
 

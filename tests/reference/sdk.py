@@ -8,18 +8,16 @@ import inspect
 import re
 import textwrap
 from collections.abc import Iterator
-from importlib import import_module
 from pathlib import Path
 from types import ModuleType
 
 from steersman import controller, models
-from steersman._moved import DEPRECATED, MOVED, RENAMED
 from tests.reference.blocking import client_methods
 from tests.reference.markdown import code_block, code_list, link_to_heading, prose, summary, table
 
 SDK = Path(__file__).resolve().parents[2] / "sdk"
 
-# The modules that programs usually need are described in full. Every other public module gets one line.
+# What this page shows is promised to users. These modules are described in full.
 MAIN_MODULES = tuple(
     f"steersman.{name}"
     for name in (
@@ -41,8 +39,16 @@ MAIN_MODULES = tuple(
         "undoing",
     )
 )
-TYPES = "steersman.types."
-NOT_PUBLIC = re.compile(r"\._|^steersman\.(cli|v1|models\.\w+_v\d\w*)\b")
+# Of these modules, only the names that a program needs with the client are described.
+PARTS_OF_MODULES = {
+    "steersman.document": (),  # `Document` is an alias, which the module's docstring describes
+    "steersman.snapshots": ("save", "SnapshotFileError"),
+    "steersman.transport": ("Transport", "Duplex"),
+}
+TYPE_MODULES = tuple(
+    f"steersman.types.{name}"
+    for name in ("apps", "autoscaling", "batch", "core", "ingress", "meta", "networking", "node", "policy", "storage")
+)
 SECTION = re.compile(r"(Args|Attributes|Raises|Returns|Yields):\n")
 SIGNATURE_WIDTH = 110  # characters; a longer signature gets one parameter on each line
 
@@ -50,23 +56,36 @@ Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
 def blocks() -> Iterator[str]:
-    modules = dict(_public_modules())
+    modules = _described_modules()
+    yield "## Modules"
+    yield table(("Module", "Description"), ((link_to_heading(name), _summary(modules[name])) for name in modules))
+    for name, module in modules.items():
+        yield f"## {name}"
+        yield from _docstring_blocks(module)
+        yield from _type_blocks(module) if name in TYPE_MODULES else _module_blocks(module)
+
+
+def _described_modules() -> dict[str, ast.Module]:
+    modules = {name: _parse(name) for name in (*MAIN_MODULES, *PARTS_OF_MODULES, *TYPE_MODULES)}
     _add_client_parts(modules["steersman.client"])
     modules["steersman.controller"] = _exports(controller, controller.__all__)
     modules["steersman.models"] = _exports(models, ["Model", "Resource", "field"])
     _add_testing_parts(modules["steersman.testing"])
-    types = [name for name in modules if name.startswith(TYPES)]
-    described = [*MAIN_MODULES, *types]
-    yield "## Modules"
-    yield table(("Module", "Description"), ((link_to_heading(name), _summary(modules[name])) for name in described))
-    for name in described:
-        yield f"## {name}"
-        yield from _docstring_blocks(modules[name])
-        yield from _type_blocks(modules[name]) if name in types else _module_blocks(modules[name])
-    yield "## Other public modules"
-    yield "`steer` and the servers are built from these modules. Use Python's `help()` to read their documentation."
-    others = [name for name in modules if name not in described]
-    yield table(("Module", "Description"), ((f"`{name}`", _summary(modules[name])) for name in others))
+    for name, described in PARTS_OF_MODULES.items():
+        modules[name] = _part(modules[name], described)
+    return modules
+
+
+def _parse(name: str) -> ast.Module:
+    path = SDK.joinpath(*name.split("."))
+    return ast.parse((path / "__init__.py" if path.is_dir() else path.with_suffix(".py")).read_text())
+
+
+def _part(module: ast.Module, names: tuple[str, ...]) -> ast.Module:
+    """Return some of a module's definitions, under the first paragraph of its docstring."""
+    introduction = (ast.get_docstring(module) or "").partition("\n\n")[0]
+    definitions = [node for node in _definitions(module) if node.name in names]
+    return ast.Module([ast.Expr(ast.Constant(introduction)), *definitions], [])
 
 
 def _add_client_parts(module: ast.Module) -> None:
@@ -91,19 +110,6 @@ def _add_testing_parts(module: ast.Module) -> None:
 def _exports(package: ModuleType, names: list[str]) -> ast.Module:
     """Return a package's source, followed by the definitions of some names that it exports."""
     return ast.parse("\n".join(map(inspect.getsource, (package, *(getattr(package, name) for name in names)))))
-
-
-def _public_modules() -> Iterator[tuple[str, ast.Module]]:
-    """Every public module that defines something and is not deprecated."""
-    paths = {".".join(path.relative_to(SDK).with_suffix("").parts): path for path in (SDK / "steersman").rglob("*.py")}
-    for old, new in MOVED.items():
-        if old not in RENAMED and old.removeprefix("steersman.") not in DEPRECATED:
-            paths[old] = Path(str(import_module(new).__file__))
-    for name, path in sorted(paths.items()):
-        if not NOT_PUBLIC.search(name):
-            module = ast.parse(path.read_text())
-            if any(_definitions(module)):
-                yield name, module
 
 
 def _definitions(parent: ast.Module | ast.ClassDef) -> Iterator[ast.ClassDef | Function]:

@@ -179,7 +179,7 @@ def test_server_commands_in_the_client_wheel_ask_for_the_full_installation(wheel
         script = (
             "import importlib.metadata as m, runpy; "
             "m.distributions = lambda: m.Distribution.discover(path=['.']); "
-            "runpy.run_module('steersman.cli', run_name='__main__', alter_sys=True)"
+            "runpy.run_module('steersman_cli', run_name='__main__', alter_sys=True)"
         )
         environment = {"PYTHONPATH": str(Path(click.__file__).parents[1]), "HOME": str(tmp_path)}
         argv = [sys.executable, "-S", "-c", script, *words]
@@ -196,9 +196,3 @@ def test_server_commands_of_each_group_match_its_entry_points() -> None:
     points = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["entry-points"]
     for group in map(resolve_name, ("steersman_cli.main:steer", "steersman_cli.commands.admin.cluster:cluster")):
         assert set(group.server_commands) == set(points[group.extensions])
-
-
-def test_all_wheels_have_typing_stubs_for_the_moved_modules(wheels: dict[str, ZipFile]) -> None:
-    for wheel in wheels.values():
-        assert wheel.read("steersman/images/__init__.pyi") == b""
-        assert b"from steersman_common.images.reference import *" in wheel.read("steersman/images/reference.pyi")

@@ -1,4 +1,4 @@
-"""Programs written for a released version work with this one: nothing that they can use is gone or means something else."""
+"""A program that follows the manual of the previous release keeps working, or the changelog says what it must change."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ from types import ModuleType
 import click
 import pytest
 
-from steersman.deprecation import renamed_parameters
-from tests.compatibility import commands, protocol, rest, sdk, surface
+from tests.compatibility import commands, peers, protocol, rest, sdk, surface
 
 
 @cache
@@ -20,28 +19,34 @@ def present(name):
 @pytest.mark.parametrize("name", surface.PARTS)
 def test_what_a_released_version_offers_works_on(name):
     part = surface.PARTS[name]
-    lost = surface.lost(part, surface.recorded(name), present(name))
+    lost = surface.lost(part, surface.recorded(name), present(name), surface.CHANGELOG.read_text())
     listing = "".join(f"\n  {key}: {why}" for key, why in lost.items())
-    assert not lost, f"programs that use released versions would break:{listing}\nTo mend it, {part.REMEDY}"
+    assert not lost, (
+        f"programs that use released versions would break:{listing}\nEither {part.REMEDY}, or, {surface.LAST_RESORT}"
+    )
 
 
 @pytest.mark.parametrize("name", surface.PARTS)
-def test_the_record_has_what_is_new(name):
+def test_the_record_is_current(name):
     before = surface.recorded(name)
-    after = surface.grown(surface.PARTS[name], before, present(name))
-    lacks = "".join(f"\n  {key}" for key, value in after.items() if before.get(key) != value)
-    assert not lacks, f"run scripts/record-surface and commit tests/compatibility/{name}.yaml, which lacks:{lacks}"
+    after = surface.updated(surface.PARTS[name], before, present(name), surface.CHANGELOG.read_text())
+    stale = "".join(f"\n  {key}" for key in sorted(before.keys() | after.keys()) if before.get(key) != after.get(key))
+    assert not stale, f"run scripts/record-surface and commit tests/compatibility/{name}.yaml, because of:{stale}"
 
 
-def lost(part: ModuleType, before, now):
-    return surface.lost(part, before, now)
+def changelog(unreleased="", released=""):
+    return f"# Changelog\n\n## Unreleased\n\n{unreleased}\n\n## 1.0.0\n\n{released}\n"
+
+
+def lost(part: ModuleType, before, now, unreleased=""):
+    return surface.lost(part, before, now, changelog(unreleased))
 
 
 @pytest.mark.parametrize(
     ("old", "new", "why"),
     [
         ("(name, *, limit=1)", "(name, *, limit=1, more=None)", ""),
-        ("(name, limit=1)", "(name, size=1, *, limit=1)", ""),  # renamed, the old name kept
+        ("(name, limit=1)", "(name, size=1, *, limit=1)", "limit is not parameter 2"),
         ("(name, *, limit)", "(name, *, limit=1)", ""),
         ("(name)", "(name, **more)", ""),
         ("(name, limit=1)", "(name)", "limit is gone"),
@@ -58,13 +63,6 @@ def test_a_function_may_take_more_and_never_less(old, new, why):
     broken = sdk.broken(old, new)
     assert why in broken
     assert bool(why) == bool(broken)
-
-
-def test_a_parameter_that_was_renamed_by_the_helper_is_not_lost():
-    before = "(what, timeout=30)"
-    now = sdk._description(renamed_parameters(timeout="timeout_s")(lambda what, timeout_s=30: what), "")
-    assert sdk.broken(before, now) == ""
-    assert sdk.broken(before, "(what, timeout_s=30)") == "the parameter timeout is gone"
 
 
 def test_a_command_line_that_was_right_stays_right():
@@ -97,7 +95,57 @@ def test_messages_and_kinds_keep_what_they_had():
     assert rest.broken(pods, pods | {"verbs": ["get"]}) == "verbs: list is gone"
 
 
-def test_the_recorder_adds_and_never_forgets():
-    before = {"Client.get": "(name)", "Client.list": "()"}
+def test_the_recorder_keeps_an_entry_that_is_lost_without_a_word():
+    before = {"Client.get": "(name)", "Client.list": "()", "Client.find": "()"}
     now = {"Client.get": "(name, kind)", "Client.list": "(limit=1)", "Client.watch": "()"}
-    assert surface.grown(sdk, before, now) == {"Client.get": "(name)", "Client.list": "(limit=1)", "Client.watch": "()"}
+    assert surface.updated(sdk, before, now, changelog()) == now | {"Client.get": "(name)", "Client.find": "()"}
+
+
+COMMANDS = {
+    "steer": {"does": "group"},
+    "steer get": {"does": "command"},
+    "steer get <1>": {"takes": "text"},
+    "steer get --watch": {"takes": "nothing"},
+}
+
+
+@pytest.mark.parametrize(
+    ("line", "is_announced"),
+    [
+        ("`steer get` has lost `--watch`.", True),
+        ("`steer get --watch` is gone.", True),
+        ("`steer logs --watch` is gone.", False),
+        ("`steer get` is faster.", False),
+        ("`steer get --watch-only` is gone.", False),
+        ("`steer get` is faster.\n`--watch` is gone.", False),
+        ("steer get --watch is gone.", False),
+    ],
+)
+def test_a_flag_may_go_if_one_line_names_it_with_its_command(line, is_announced):
+    now = {key: facts for key, facts in COMMANDS.items() if key != "steer get --watch"}
+    assert surface.updated(commands, COMMANDS, now, changelog(line)) == (now if is_announced else COMMANDS)
+
+
+def test_an_announced_command_takes_its_parameters_along():
+    assert lost(commands, COMMANDS, {"steer": COMMANDS["steer"]}, "`steer get` is gone.") == {}
+
+
+def test_a_released_section_announces_nothing():
+    now = {"steer": COMMANDS["steer"]}
+    assert surface.updated(commands, COMMANDS, now, changelog(released="`steer get` is gone.")) == COMMANDS
+
+
+def test_hidden_flags_and_undocumented_names_are_not_recorded():
+    assert "steer cluster upgrade --dry-run" in present("commands")
+    assert "steer cluster upgrade --for-playbook" not in present("commands")
+    documented = {"steersman.snapshots.save", "steersman.document.Document", "steersman.transport.Transport"}
+    assert documented <= present("sdk").keys()
+    assert present("sdk").keys().isdisjoint({"steersman.transport.GrpcTransport", "steersman.types.proxy"})
+
+
+def test_a_field_between_our_programs_may_go_only_if_its_number_stays_reserved():
+    before = {"Hello.1": "string", "Hello.2": "bool"}
+    assert lost(peers, before, before | {"Hello.2": "reserved"}) == {}
+    assert lost(peers, before, {}) == {}
+    assert lost(peers, before, {"Hello.1": "string"}) == {"Hello.2": "it is gone"}
+    assert lost(peers, before | {"Hello.2": "reserved"}, before) == {"Hello.2": "it was reserved and is bool"}

@@ -14,10 +14,12 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.types import Pod
 from steersman_cli.compose import _binds
+from steersman_cli.compose._claims import SERVICE
 from steersman_cli.compose._states import ONE_OFF, POLL_S, Container
-from steersman_cli.compose.convert import SERVICE, Conversion, published_ports
+from steersman_cli.compose._waiting import StartError
+from steersman_cli.compose.convert import Conversion, published_ports
 from steersman_cli.compose.project import Project
-from steersman_cli.compose.running import START_TIMEOUT_S, StartError
+from steersman_cli.compose.running import START_TIMEOUT_S
 
 
 def with_overrides(project: Project, name: str, keys: Document) -> Project:

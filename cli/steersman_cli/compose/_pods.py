@@ -11,9 +11,10 @@ import msgspec
 
 from steersman.document import Document
 from steersman_cli.compose import _privileges
+from steersman_cli.compose._claims import object_name
 from steersman_cli.compose._sharing import Sharing
 from steersman_cli.compose.notes import Notes
-from steersman_cli.compose.storage import PodStorage, object_name
+from steersman_cli.compose.storage import PodStorage
 from steersman_common.annotations import PUBLISH_ON_LOCALHOST
 from steersman_common.pods import sysctls
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, HOST_GATEWAY, ContainerOptions, Healthcheck

@@ -17,11 +17,19 @@ from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman_cli import sleeping
 from steersman_cli.compose import _binds, _claimdeletion, _hosts, _ownership, _pinning, _states
-from steersman_cli.compose._claims import MANAGED_BY, VOLUME, Claims, is_implicit, project_of, volumes_of
+from steersman_cli.compose._claims import (
+    MANAGED_BY,
+    PROJECT,
+    SERVICE,
+    VOLUME,
+    Claims,
+    is_implicit,
+    project_of,
+    volumes_of,
+)
 from steersman_cli.compose._colocation import placement_claims
 from steersman_cli.compose._inspection import INSPECTS
 from steersman_cli.compose._states import POLL_S, STOPPED, Service
-from steersman_cli.compose.convert import PROJECT, SERVICE
 from steersman_cli.compose.project import Project
 from steersman_common import scaledtozero
 from steersman_common.backups.savedobjects import mappings

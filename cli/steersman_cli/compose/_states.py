@@ -12,8 +12,9 @@ from steersman.document import Document
 from steersman.types import Pod
 from steersman.types.core import ContainerStatus
 from steersman_cli.compose import _ownership
+from steersman_cli.compose._claims import PROJECT, SERVICE
 from steersman_cli.compose._gpus import GPU
-from steersman_cli.compose.convert import CONFIG_HASH, PROJECT, SERVICE
+from steersman_cli.compose.convert import CONFIG_HASH
 from steersman_common.notfound import ignoring
 from steersman_common.pods import compose, exits, failover
 from steersman_common.pods.containeroptions import HEALTHY, valid_options_of

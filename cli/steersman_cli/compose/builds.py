@@ -6,7 +6,6 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from steersman.config import ClusterConfig
-from steersman.deprecation import renamed_names, renamed_parameters
 from steersman.errors import ApiError
 from steersman_cli.compose import _platforms
 from steersman_cli.compose.convert import image_of
@@ -20,7 +19,6 @@ from steersman_common.notfound import ignoring
 from steersman_storage.images.cluster_registry import ClusterRegistry
 
 
-@renamed_parameters(anew="rebuild")
 def build_images(
     project: Project,
     cluster: ClusterConfig,
@@ -113,6 +111,3 @@ def _secrets(project: Project) -> dict[str, str]:
 def _dockerfile(section: dict[str, Any]) -> str:
     path: str = section.get("dockerfile") or "Dockerfile"
     return path if path.startswith("/") else f"{section['context'].rstrip('/')}/{path}"
-
-
-__getattr__ = renamed_names(__name__, Registry="ClusterRegistry")

@@ -30,7 +30,6 @@ from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import Final
 
-from steersman.deprecation import renamed_names
 from steersman.document import Document
 from steersman_cli.compose import (
     _binds,
@@ -47,12 +46,12 @@ from steersman_cli.compose import (
     networking,
     scheduling,
 )
-from steersman_cli.compose._claims import PROJECT as PROJECT  # noqa: PLC0414 - a released name here
-from steersman_cli.compose._claims import SERVICE as SERVICE  # noqa: PLC0414 - a released name here
+from steersman_cli.compose._claims import PROJECT, SERVICE, object_name
+from steersman_cli.compose._isolation import Labelled
 from steersman_cli.compose.containers import container, seconds
 from steersman_cli.compose.notes import Finding, Notes
 from steersman_cli.compose.project import Project, ProjectError
-from steersman_cli.compose.storage import PodStorage, Storage, object_name
+from steersman_cli.compose.storage import PodStorage, Storage
 from steersman_common.annotations import DNS_ALIASES
 from steersman_common.pods import compose
 
@@ -190,7 +189,7 @@ def published_ports(
     name: str,
     service: Document,
     selector: Document,
-    labelled: networking.Labelled,
+    labelled: Labelled,
     *,
     local: bool,
 ) -> list[Document]:
@@ -252,7 +251,7 @@ class _ServiceConverter:
     """
 
     project: Project
-    labelled: networking.Labelled
+    labelled: Labelled
     storage_objects: Sequence[Document]
     digests: Mapping[str, str]
     hosts: Mapping[str, list[_hosts.Host]]
@@ -427,6 +426,3 @@ def _writes_data(template: Document) -> bool:
     }
     mounts = spec["containers"][0].get("volumeMounts", ())
     return any(mount["name"] in persistent and not mount.get("readOnly") for mount in mounts)
-
-
-__getattr__ = renamed_names(__name__, ONCE="JOB_RESTART_POLICIES", BUILT="IMAGE_DIGEST_ANNOTATION")

@@ -8,16 +8,11 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
-from steersman.deprecation import renamed_names
 from steersman.document import Document
 from steersman_cli.compose import _isolation
-from steersman_cli.compose._isolation import NETWORK as NETWORK  # noqa: PLC0414 - a released name here
-from steersman_cli.compose._isolation import Labelled as Labelled  # noqa: PLC0414 - a released name here
-from steersman_cli.compose._isolation import labels as labels  # noqa: PLC0414 - a released name here
-from steersman_cli.compose._isolation import policies as policies  # noqa: PLC0414 - a released name here
-from steersman_cli.compose._isolation import shared_labels as shared_labels  # noqa: PLC0414 - a released name here
+from steersman_cli.compose._claims import object_name
+from steersman_cli.compose._isolation import Labelled
 from steersman_cli.compose.notes import Notes
-from steersman_cli.compose.storage import object_name
 from steersman_common.text import shell
 
 GROUP_PREFIX: Final = "compose-"  # prefix of the DNS groups that represent shared networks
@@ -196,6 +191,3 @@ def published_ports_policy(name: str, service: Document, selector: Document, lab
         "ingress": [{"ports": ports}],
     }
     return policy
-
-
-__getattr__ = renamed_names(__name__, open_door="published_ports_policy", by_name="headless_services")

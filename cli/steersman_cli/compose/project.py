@@ -12,9 +12,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
-from steersman.deprecation import renamed_names
 from steersman_cli.compose import _keytable, _limits, _runner, _sources
-from steersman_cli.compose._runner import TIMEOUT_S as TIMEOUT_S  # noqa: PLC0414 - a released name here
 from steersman_common.pods.containeroptions import NamespaceKind
 from steersman_common.text import terminal
 
@@ -252,6 +250,3 @@ def _default_files() -> tuple[Path, ...]:
                 )
                 return (directory / name, *(file for file in override if file.exists()))
     return ()
-
-
-__getattr__ = renamed_names(__name__, USUAL="DEFAULT_FILE_NAMES")

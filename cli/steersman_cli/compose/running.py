@@ -9,10 +9,8 @@ from pathlib import Path
 from typing import Final
 
 from steersman.client import AsyncClient
-from steersman.deprecation import renamed_names
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.types import Job, Pod  # noqa: F401 - released names of this module
 from steersman_cli.compose import (
     _binds,
     _claims,
@@ -29,11 +27,11 @@ from steersman_cli.compose import (
     _waiting,
     networking,
 )
-from steersman_cli.compose._claims import MANAGED_BY  # noqa: F401 - a released name here
-from steersman_cli.compose._removal import MANAGER_NAME, VOLUMES  # noqa: F401 - a released name here
+from steersman_cli.compose._claims import PROJECT, SERVICE
+from steersman_cli.compose._removal import VOLUMES
 from steersman_cli.compose._states import POLL_S
-from steersman_cli.compose._waiting import StartError as StartError  # noqa: PLC0414 - a released name here
-from steersman_cli.compose.convert import PROJECT, SERVICE, Conversion
+from steersman_cli.compose._waiting import StartError
+from steersman_cli.compose.convert import Conversion
 from steersman_cli.compose.project import Project
 from steersman_common import notfound
 from steersman_common.annotations import DNS_GROUP
@@ -486,6 +484,3 @@ def _prepare_sources(service: str, sources: dict[str, bool]) -> None:
             continue  # the node may have the permission that this user lacks
         except OSError as error:
             raise StartError(f"service {service} cannot mount {source}: {error.strerror}") from None
-
-
-__getattr__ = renamed_names(__name__, BAD="FAILURE_REASONS", OURS="MANAGER_NAME", Running="ProjectRunner")

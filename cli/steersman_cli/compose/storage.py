@@ -12,10 +12,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from steersman.deprecation import renamed_names
 from steersman.document import Document
 from steersman_cli.compose import _binds, _claims, _drivers, _imagevolumes, _privileges
-from steersman_cli.compose._claims import object_name as object_name  # noqa: PLC0414 - a released name here
+from steersman_cli.compose._claims import object_name
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.project import ProjectError
 from steersman_cli.compose.scheduling import replicas
@@ -366,6 +365,3 @@ def _data(kind: str, data: bytes) -> Document:
         return {"data": {FILE_KEY: data.decode()}}
     except UnicodeDecodeError:
         return {"binaryData": {FILE_KEY: encoded}}
-
-
-__getattr__ = renamed_names(__name__, SMALL="MAX_COPIED_FILE_BYTES", SIZE="DEFAULT_CLAIM_SIZE", FILE="FILE_KEY")

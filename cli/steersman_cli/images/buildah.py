@@ -20,7 +20,6 @@ from typing import Any
 
 from steersman import errors
 from steersman.config import ClusterConfig
-from steersman.deprecation import renamed
 from steersman.kubeconfig import server_of
 from steersman_cli.images import bases as image_bases
 from steersman_cli.images.localimage import LocalImage
@@ -199,9 +198,6 @@ class Buildah:
             except errors.ApiError as error:
                 raise BuildError(f"cannot use the cluster's registry: {error}") from None
         return f"{self._server}/{name}"
-
-    give = renamed("Buildah.give", push_to_cluster)
-    take = renamed("Buildah.take", pull_from_cluster)
 
     def pull(self, name: Reference) -> None:
         """Fetch an image from the registry in its name. Raises BuildError."""

@@ -17,7 +17,6 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Final
 
-from steersman import deprecation
 from steersman.selectors import EVERYTHING, NOTHING, Selector, from_label_selector
 from steersman.types.networking import IPBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort
 from steersman_common.network import ipfamilies
@@ -230,9 +229,6 @@ def evaluate(
                 return Decision(True, direction, policy.key, number)
         isolating_policy = isolating_policy or policy.key
     return Decision(False, direction, isolating_policy) if isolating_policy else Decision(True)
-
-
-judge = deprecation.renamed("judge", evaluate)
 
 
 def _matches_peer(rule: Rule, other: Party, labels_of: NamespaceLabels) -> bool:

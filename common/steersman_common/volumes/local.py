@@ -6,7 +6,6 @@ from pathlib import PurePath
 from typing import Any, Final
 
 from steersman.types import KubeObject
-from steersman_common import wellknown
 from steersman_common.nodes import recovery
 from steersman_common.text import shell
 
@@ -19,7 +18,6 @@ WATCHED: Final = "watched"  # value of SIZE: the size is monitored but not enfor
 RESERVED: Final = "reserved"  # value of SIZE: the disk space is always allocated in advance
 COPY_OF: Final = "steersman.io/copy-of"  # annotation of a cloned volume: the path of its source
 FINALIZER: Final = "steersman.io/local-volume"  # keeps a volume until its node has deleted the directory
-PROTECTION: Final = wellknown.VOLUME_FINALIZER  # a released name here
 DEFAULT_PARENT: Final = "/var/lib/steersman/volumes"  # on the nodes; a class's parameter `path` names another directory
 
 # Annotations in which a node reports the state of a local volume. A volume without them has not been used yet, or its

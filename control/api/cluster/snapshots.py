@@ -25,8 +25,8 @@ from control.store import snapshot
 from control.store.embedded import EmbeddedStore
 from control.store.interface import StoreError
 from steersman.clock import Clock
+from steersman.snapshots import FORMAT
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.backups.snapshots import FORMAT
 
 
 class Raft(Protocol):

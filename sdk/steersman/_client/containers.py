@@ -28,7 +28,6 @@ from steersman._client.pods import PodReference
 from steersman._client.reads import Reads
 from steersman._streamframes import POD_STARTING
 from steersman._timeouts import time_limit
-from steersman.deprecation import renamed_parameters
 from steersman.errors import ApiError
 from steersman.transport import Duplex
 from steersman.v1 import streams_pb2
@@ -61,7 +60,6 @@ class Containers(Reads):
     ) -> AsyncIterator[str]: ...
     @overload
     def logs(self, pod: streams_pb2.LogsRequest) -> AsyncIterator[streams_pb2.LogsResponse]: ...
-    @renamed_parameters(request="pod")
     def logs(
         self,
         pod: PodReference | streams_pb2.LogsRequest,

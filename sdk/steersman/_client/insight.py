@@ -18,8 +18,6 @@ from steersman.v1 import objects_pb2 as pb
 
 
 class Insight(Reads):
-    moment = Reads.moment  # released versions define it in this class
-
     async def history(
         self,
         kind: Kind,

@@ -22,7 +22,6 @@ import msgspec
 
 from steersman import _skew, types
 from steersman.config import ClusterConfig
-from steersman.config import ConfigError as ConfigError  # noqa: PLC0414 - released programs import it from here
 from steersman.errors import ApiError
 from steersman.kubeconfig import server_of
 from steersman_common.cluster import versions

@@ -9,13 +9,11 @@ from dataclasses import replace
 from functools import partial
 from typing import IO, Any
 
-from steersman.deprecation import renamed_names
 from steersman_common.images import errors, platforms
 from steersman_common.images import manifests as image_manifests
 from steersman_common.images.reference import Reference
 from steersman_storage.images import retries, stored
 from steersman_storage.images.archives import (
-    INDEXES,  # noqa: F401 - a released name of this module
     Archive,
     ArchiveError,
     ArchiveWriter,
@@ -106,6 +104,3 @@ def _digest(data: bytes) -> str:
 
 def _mb(size: int) -> str:
     return f"{size / 1e6:.1f} MB"
-
-
-__getattr__ = renamed_names(__name__, Registry="ClusterRegistry")

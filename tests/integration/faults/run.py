@@ -34,11 +34,10 @@ from typing import Any
 
 import aiohttp
 
-from steersman import AsyncClient
+from steersman import AsyncClient, snapshots
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.backups import snapshots
 from tests.integration.faults.clients import KEYS, BrokenPromiseError, Change, Watcher, Writer
 from tests.integration.faults.hosts import CLIENT, Host, Site
 from tests.sim.linearizability import History

@@ -30,8 +30,8 @@ from installer.commands import recovery as recovery_cli
 from installer.host import InstallError
 from installer.peers import Peer
 from installer.units import MEMBER
+from steersman import snapshots
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.backups import snapshots
 from steersman_storage.backup.contents import catalog
 from steersman_storage.backup.repository.restic import Restic
 from steersman_storage.backup.restoring.restore import Outcome

@@ -33,8 +33,7 @@ KERNELS = {
 POLICY = """
 import ctypes, datetime, decimal, fcntl, hashlib, ipaddress, mmap, os, random, resource, socket, subprocess, uuid, yaml
 from urllib import parse
-from steersman.compose import notes
-from steersman.images import reference
+from steersman import quantity
 from steersman.policies import validate
 
 @validate("pods")
@@ -67,7 +66,7 @@ ALLOWED = {
     "yaml.safe_load('a: 1')": {"a": 1},
     "len(hashlib.sha256(uuid.uuid4().bytes).hexdigest())": 64,
     "parse.urlsplit('https://bücher.example/').hostname.encode('idna')": b"xn--bcher-kva.example",
-    "reference.parse('nginx').domain": "docker.io",
+    "int(quantity.parse('1Ki'))": 1024,
     "float(fractions.Fraction(1, 2))": 0.5,
 }
 

@@ -10,9 +10,10 @@ import pytest
 
 from control.simulation.pods.host import Behavior
 from steersman_cli.compose._removal import Remover
+from steersman_cli.compose._waiting import StartError
 from steersman_cli.compose.convert import convert
 from steersman_cli.compose.project import Project
-from steersman_cli.compose.running import ProjectRunner, StartError, UpOptions
+from steersman_cli.compose.running import ProjectRunner, UpOptions
 from steersman_common.changes import LAST_APPLIED
 from tests.sim.undo.world import simulated
 

@@ -16,6 +16,7 @@ from typing import Any
 import click
 
 from steersman import config as configuration
+from steersman import snapshots
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
@@ -25,7 +26,7 @@ from steersman_cli.framework.confirmation import yes_option
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_rows
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
-from steersman_common.backups import snapshots
+from steersman_common.backups.snapshotfloor import within_floor
 from steersman_common.text.shell import shell_command
 from steersman_storage.backup.repository.room import floor_for
 
@@ -64,9 +65,8 @@ def save(session: Session, file: Path, output: str) -> None:
         columns = (TextColumn("{task.description}"), BarColumn(), DownloadColumn(), TransferSpeedColumn())
         with Progress(*columns, console=Console(stderr=True), transient=True) as progress:
             task = progress.add_task("saving", total=None)
-            return await snapshots.save(
-                client.snapshot_parts(), file, lambda done: progress.update(task, completed=done), floor
-            )
+            parts = within_floor(client.snapshot_parts(), file, floor)
+            return await snapshots.save(parts, file, lambda done: progress.update(task, completed=done))
 
     try:
         header = session.run(work)

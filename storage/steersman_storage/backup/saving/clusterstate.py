@@ -8,10 +8,11 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from steersman import snapshots
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman_common.backups import snapshots
+from steersman_common.backups.snapshotfloor import within_floor
 from steersman_common.process.scratch import scratch_directory
 from steersman_storage.backup.contents import catalog
 from steersman_storage.backup.contents.catalog import Omission
@@ -36,7 +37,7 @@ async def read_snapshot(client: AsyncClient) -> bytes:
         path = Path(directory, catalog.STATE)
         floor = await room.floor_for(client, path.parent, lower=True)
         try:
-            await snapshots.save(client.snapshot_parts(), path, floor=floor)
+            await snapshots.save(within_floor(client.snapshot_parts(), path, floor), path)
         except snapshots.SnapshotFileError as error:
             raise BackupError(str(error)) from None
         return await asyncio.to_thread(path.read_bytes)

@@ -22,8 +22,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
+from steersman import snapshots
 from steersman.document import Document
-from steersman_common.backups import snapshots
 from steersman_common.process.scratch import scratch_directory
 from steersman_storage.backup.contents import catalog
 from steersman_storage.backup.contents.catalog import CLUSTER_FILE, STATE, Backup, DamagedError, Manifest, Omission

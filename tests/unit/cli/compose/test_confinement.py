@@ -8,7 +8,7 @@ from steersman.types import Node
 from steersman.types.networking import NetworkPolicy
 from steersman.version import VERSION
 from steersman_cli.compose import _cluster
-from steersman_cli.compose.convert import PROJECT
+from steersman_cli.compose._claims import PROJECT
 from steersman_common.network.networkpolicies import read
 from tests.unit.cli.compose.conftest import container_of, converted, one, options_of, pod_of, template_of
 

@@ -4,7 +4,8 @@ import pytest
 
 from steersman_cli.compose import scheduling
 from steersman_cli.compose._binds import DISPOSABLE
-from steersman_cli.compose.convert import PROJECT, SERVICE, convert
+from steersman_cli.compose._claims import PROJECT, SERVICE
+from steersman_cli.compose.convert import convert
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.project import Project
 from tests.unit.cli.compose.conftest import container_of, converted, one, pod_of

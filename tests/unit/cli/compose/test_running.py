@@ -8,9 +8,10 @@ import pytest
 from steersman import streams
 from steersman.types import Pod
 from steersman_cli.compose import _states
+from steersman_cli.compose._waiting import StartError
 from steersman_cli.compose.convert import CONFIG_HASH, convert
 from steersman_cli.compose.project import Project
-from steersman_cli.compose.running import ProjectRunner, StartError, UpOptions
+from steersman_cli.compose.running import ProjectRunner, UpOptions
 from tests.unit.cli.compose.conftest import converted
 
 RUNNING = {"state": {"running": {}}, "started": True}

@@ -2,8 +2,8 @@
 
 import pytest
 
+from steersman_cli.compose._claims import PROJECT, SERVICE
 from steersman_cli.compose._sharing import missing_owner
-from steersman_cli.compose.convert import PROJECT, SERVICE
 from steersman_cli.compose.project import Project, ProjectError, _check_cycles
 from tests.unit.cli.compose.conftest import converted, options_of, template_of, unsafe_keys
 

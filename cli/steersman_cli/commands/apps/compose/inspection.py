@@ -13,8 +13,7 @@ from steersman.config import ConfigError
 from steersman_cli.commands.apps.compose import findings
 from steersman_cli.commands.apps.compose.invocation import Invocation, converted
 from steersman_cli.compose import _publication, _states
-from steersman_cli.compose.convert import PROJECT, SERVICE
-from steersman_cli.compose.storage import object_name
+from steersman_cli.compose._claims import PROJECT, SERVICE, object_name
 from steersman_cli.framework.output import (
     DATA_FORMATS,
     format_option,

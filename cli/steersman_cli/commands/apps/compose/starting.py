@@ -18,9 +18,10 @@ from steersman_cli.commands.apps.compose.invocation import Invocation, allow_uns
 from steersman_cli.commands.apps.compose.logs import LogFollower, LogStyle
 from steersman_cli.commands.apps.compose.stopping import stop_services, timeout_option
 from steersman_cli.compose import _publication
+from steersman_cli.compose._claims import SERVICE
 from steersman_cli.compose._sharing import missing_owner
 from steersman_cli.compose._states import POLL_S, not_stopped
-from steersman_cli.compose.convert import SERVICE, Conversion
+from steersman_cli.compose.convert import Conversion
 from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
 from steersman_cli.framework.interrupt import sigterm_as_ctrl_c
 from steersman_cli.framework.output import print_line, print_warnings

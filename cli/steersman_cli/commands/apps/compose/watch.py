@@ -17,9 +17,10 @@ from steersman_cli.commands.apps.compose import imagevolumes
 from steersman_cli.commands.apps.compose.images import build_services
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, say
 from steersman_cli.compose import _imagevolumes, _transfer
+from steersman_cli.compose._waiting import StartError
 from steersman_cli.compose._watching import Rule
 from steersman_cli.compose.containers import command_in
-from steersman_cli.compose.running import START_TIMEOUT_S, StartError, UpOptions
+from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
 from steersman_cli.framework.output import json_option, print_line, print_warnings
 from steersman_storage.errors import OperationError
 

@@ -28,7 +28,6 @@ from google.protobuf.message import DecodeError
 
 from steersman._files import open_atomically
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.volumes.room import Floor
 
 FORMAT: Final = 1  # raise it when the meaning of the bytes changes, and keep reading the older ones
 MAGIC: Final = b"STEERSNAPSHOT\n"
@@ -61,24 +60,18 @@ async def save(
     parts: AsyncIterable[pb.SnapshotPart],
     path: Path,
     progress: Callable[[int], None] = lambda _: None,
-    floor: Floor | None = None,
 ) -> pb.SnapshotHeader:
-    """Write the stream of `SaveSnapshot` to a new file. `progress` is called with the number of bytes so far.
+    """Write the stream of `AsyncClient.snapshot_parts` to a new file. `progress` is called with the number of bytes so far.
 
     Raises:
         SnapshotFileError: the stream ended early or is corrupt.
-        OSError: the file exists, cannot be written, or would leave less than `floor` free.
+        OSError: the file exists, or cannot be written.
     """
     if path.exists():  # noqa: ASYNC240 - a single stat call
         raise FileExistsError(f"{path} already exists: choose another name")
 
-    def advance(written: int) -> None:
-        if floor and (problem := floor.problem(path.absolute().parent)):
-            raise OSError(f"the snapshot was not saved: {problem}")
-        progress(written)
-
     with open_atomically(path, 0o600, durable=True) as file:
-        return await _write(parts, file, advance)
+        return await _write(parts, file, progress)
 
 
 async def _write(

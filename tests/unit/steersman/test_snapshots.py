@@ -9,9 +9,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from steersman import snapshots
+from steersman.snapshots import SnapshotFileError
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.backups import snapshots
-from steersman_common.backups.snapshots import SnapshotFileError
+from steersman_common.backups.snapshotfloor import within_floor
 from steersman_common.volumes.room import Floor, Space
 
 
@@ -111,6 +112,7 @@ async def test_a_file_is_never_overwritten(tmp_path):
 
 
 async def test_a_snapshot_that_would_go_below_the_floor_leaves_no_file(tmp_path) -> None:
+    limited = within_floor(stream(parts()), tmp_path / "s", Floor("node-1", Space(1 << 60, 0)))
     with pytest.raises(OSError, match="not saved: not enough free space"):
-        await snapshots.save(stream(parts()), tmp_path / "s", floor=Floor("node-1", Space(1 << 60, 0)))
+        await snapshots.save(limited, tmp_path / "s")
     assert list(tmp_path.iterdir()) == []
