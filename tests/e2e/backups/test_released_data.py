@@ -1,7 +1,7 @@
-"""Backups and trash that a released version wrote are restored whole by this version.
+"""This version takes over each release's stopped lab with its backups and trash, and restores each release's snapshot.
 
-All releases save the cluster's state in a snapshot. Backups of volumes exist since 0.3.0, and the trash since 0.4.0.
-Each release is installed from Git's history, so this runs only with STEERSMAN_RELEASED=1.
+Each release is installed from Git's history, so this runs only with STEERSMAN_RELEASED=1. The quicker tests of stored
+data use the samples of tests/compatibility/released_data.py.
 """
 
 from __future__ import annotations
@@ -15,11 +15,10 @@ from pathlib import Path
 
 import pytest
 
-from node.volumes.transfer.changes import RECENT_S
 from steersman.document import Document
-from tests.e2e import raised as labs
-from tests.e2e.labs import raised
-from tests.e2e.raised import BUSYBOX, Lab, eventually
+from tests.compatibility.released_data import BACKUPS_SINCE, TRASH_SINCE
+from tests.e2e.raised import BUSYBOX, STEER, Lab, eventually
+from tests.e2e.releasedlab import released_lab
 from tests.e2e.sampledata import repository_flags
 from tests.support.ports import free_ports
 from tests.support.releases import RELEASES, released_steer, releases_since
@@ -54,7 +53,7 @@ def in_volumes(lab: Lab, namespace: str, script: str) -> str:
     volumes = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in ("image", "directory", "block")]
     spec = {"terminationGracePeriodSeconds": 1, "containers": [container], "volumes": volumes}
     lab.apply({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "user"}, "spec": spec}, namespace=namespace)
-    lab.wait_ready(namespace, "user")
+    lab.steer("wait", "pod/user", "-n", namespace, "--for=condition=Ready", "--timeout=2m")
     output = lab.in_pod(namespace, "user", script)
     lab.steer("delete", "pod/user", "-n", namespace)
     return output
@@ -81,131 +80,40 @@ def install(lab: Lab, namespace: str) -> str:
     return in_volumes(lab, namespace, f"{FILL}; {DESCRIBE}")
 
 
-@pytest.mark.parametrize("version", releases_since("0.3.0"))  # earlier versions have only snapshots
-def test_released_backups_and_trash_restore_whole(
-    version: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    old, flags, has_trash = released_steer(RELEASES[version]), repository_flags(tmp_path), version != "0.3.0"
-    monkeypatch.setattr(labs, "STEER", old)
-    monkeypatch.setattr(labs, "ROOT", old.parents[2])
-    with raised("rd", 1, 2, tmp_path, "--offline") as lab:
-        monkeypatch.undo()
+@pytest.mark.parametrize("version", releases_since(BACKUPS_SINCE))
+def test_released_backups_and_trash_restore_whole(version: str, tmp_path: Path) -> None:
+    flags = repository_flags(tmp_path)
+    has_trash = version in releases_since(TRASH_SINCE)
+    with released_lab(version, 1, tmp_path) as lab:
 
-        def old_steer(*arguments: str) -> None:
-            subprocess.run([old, *arguments], env=lab.environment, cwd=tmp_path, check=True)
+        def await_trash(what: str) -> list[Document]:
+            eventually(lambda: len(lab.get("trashedvolumes")["items"]) == 3, f"{what} in the trash", every=0.5)
+            return lab.get("trashedvolumes")["items"]
+
+        def prune(*more: str) -> int:
+            return len(json.loads(lab.steer("backup", "prune", "--keep=1", "-o", "json", *more, *flags))["deleted"])
 
         saved = install(lab, "shop")
-        lab.steer("volume", "move", "image", "directory", "block", "-n", "shop")
-        assert "Orphaned" not in lab.steer("volume", "list")
-        old_steer("backup", "create", *flags)
-        in_volumes(lab, "shop", FILL)
-        mixed = lab.run("backup", "restore", "-n", "shop", "--overwrite", *flags)
-        keeps_replaced_data = version not in ("0.3.0", "0.4.0")
-        assert (mixed.returncode, "too old to keep" not in mixed.stderr) == (0, keeps_replaced_data), mixed.stderr
-        if keeps_replaced_data:
-            eventually(lambda: len(lab.client.list("trashedvolumes").items) == 3, "the replaced data is in the trash")
-            lab.steer("delete", "trashedvolumes", "--field-selector", "spec.namespace=shop")
+        lab.steer("backup", "create", *flags)
         if has_trash:
             deleted = install(lab, "gone")
             lab.steer("delete", "pvc", "--all", "-n", "gone")
-            eventually(lambda: len(lab.client.list("trashedvolumes").items) == 3, "the volumes are in the trash")
-        old_steer("lab", "stop", "--name", lab.topology.name)
-        lab.command("start")
+            trash = await_trash("the deleted volumes are")
+        lab.upgrade()
 
         assert "data of claim shop/image unchanged" in lab.steer("backup", "restore", "-n", "shop", *flags)
         lab.steer("backup", "restore", "-n", "shop", "--into", "copy", *flags)
         assert in_volumes(lab, "shop", DESCRIBE) == in_volumes(lab, "copy", DESCRIBE) == saved
         if has_trash:
-            for trashed in lab.client.list("trashedvolumes"):
+            for trashed in trash:
                 lab.steer("volume", "restore", trashed["metadata"]["name"])
             assert in_volumes(lab, "gone", DESCRIBE) == deleted
 
-        old_steer("backup", "restore", "-n", "shop", "--into", "older", *flags)
-        assert in_volumes(lab, "older", DESCRIBE) == saved
         lab.steer("backup", "create", *flags)
         lab.steer("backup", "restore", "-n", "shop", "--overwrite", *flags)
-        eventually(lambda: len(lab.client.list("trashedvolumes").items) == 3, "the replaced data is in the trash")
-
-        def prune(*more: str) -> int:
-            return len(json.loads(lab.steer("backup", "prune", "--keep=1", "-o", "json", *more, *flags))["deleted"])
-
-        has_lineage = version not in ("0.3.0", "0.4.0", "0.5.0")  # otherwise no later copy is known to descend from it
+        await_trash("the replaced data is")
+        has_lineage = version in releases_since("0.6.0")  # otherwise no later copy is known to descend from the backup
         assert (prune(), prune("--keep-deleted=0s")) == ((1, 0) if has_lineage else (0, 1))
-
-        def descriptions() -> str:
-            files = lab.topology.directory.glob("hosts/*/state/volumes/.pvc-*.json")
-            volumes = [volume["metadata"]["name"] for volume in lab.client.list("persistentvolumes")]
-            return "".join(file.read_text() for file in files if file.stem.lstrip(".") in volumes)
-
-        # An agent of 0.5.0 or older records no writes, so it must not keep a lineage.
-        assert "versions" in descriptions()
-        lab.command("stop")
-        old_steer("lab", "start", "--name", lab.topology.name)
-        if not has_lineage:
-            eventually(lambda: "versions" not in descriptions(), "the released agents have dropped the lineages")
-        assert in_volumes(lab, "copy", DESCRIBE) == saved
-
-
-def test_the_last_release_without_layers_neither_misreads_nor_damages_them(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    old, flags = released_steer(RELEASES["0.7.0"]), repository_flags(tmp_path)
-    monkeypatch.setattr(labs, "STEER", old)
-    monkeypatch.setattr(labs, "ROOT", old.parents[2])
-    with raised("rl", 1, 1, tmp_path, "--offline") as lab:
-        monkeypatch.undo()
-
-        def old_steer(*arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
-            command = [old, *arguments]
-            return subprocess.run(
-                command, env=lab.environment, cwd=tmp_path, stderr=subprocess.PIPE, text=True, check=check
-            )
-
-        def back_up() -> str:
-            return json.loads(lab.steer("backup", "create", "-o", "json", *flags))["id"]
-
-        def restored(backup_id: str, namespace: str) -> str:
-            lab.steer("backup", "restore", backup_id, "-n", "shop", "--into", namespace, *flags)
-            return in_volumes(lab, namespace, DESCRIBE)
-
-        def layers() -> set[str]:
-            command = ["restic", *flags[:-1], "--no-cache", "snapshots", "--json", "--tag=steersman-layer"]
-            return {snapshot["id"] for snapshot in json.loads(subprocess.check_output(command)) or []}
-
-        def statuses() -> dict[str, str]:
-            listed = json.loads(lab.steer("backup", "list", "-o", "json", *flags))["backups"]
-            return {backup["id"]: backup["status"] for backup in listed}
-
-        saved = install(lab, "shop")
-        plain = back_up()
-        assert not layers(), "released agents send plain archives"
-        old_steer("backup", "verify", plain, *flags)
-        old_steer("lab", "stop", "--name", lab.topology.name)
-        lab.command("start")
-
-        in_volumes(lab, "shop", f"sleep {RECENT_S}")
-        back_up()
-        changed = in_volumes(lab, "shop", f"echo new | tee /image/new /directory/new >/dev/null; {DESCRIBE}")
-        incremental, stored = back_up(), layers()
-        assert len(stored) == 4
-        for arguments in (("verify",), ("restore", "-n", "shop", "--into", "refused"), ("prune", "--keep=1")):
-            refusal = old_steer("backup", *arguments, *flags, check=False)
-            assert (refusal.returncode, "newer version" in refusal.stderr) == (1, True), refusal.stderr
-        assert list(statuses().values()) == ["Complete"] * 3
-        assert not lab.client.list("persistentvolumeclaims", "refused").items
-        lab.command("stop")
-        old_steer("lab", "start", "--name", lab.topology.name)
-        assert restored(plain, "plain") == saved
-
-        old_steer("backup", "create", *flags)
-        old_steer("backup", "prune", "--keep=2", *flags, check=False)  # it refuses if it has to open a newer backup
-        assert (statuses()[incremental], layers()) == ("Complete", stored)
-        assert restored(incremental, "incremental") == changed
-
-        old_steer("backup", "prune", "--keep=1", *flags, check=False)
-        assert set(statuses().values()) == {"Complete"}
-        assert layers() == stored
-        lab.steer("backup", "verify", *flags)
 
 
 class Member:
@@ -253,7 +161,7 @@ class Member:
 
 @pytest.mark.parametrize("version", RELEASES)
 def test_a_released_snapshot_restores_whole(version: str, tmp_path: Path) -> None:
-    old, new = released_steer(RELEASES[version]), labs.STEER
+    old, new = released_steer(RELEASES[version]), STEER
     member = Member(old, tmp_path)
     documents = [{"apiVersion": "v1", "metadata": {"name": "saved"}, **document} for document in STATE]
     (tmp_path / "state.yaml").write_text("\n---\n".join(map(json.dumps, documents)))

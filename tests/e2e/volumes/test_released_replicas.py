@@ -1,13 +1,12 @@
-"""Replicated volumes and their failover copies keep working through an upgrade from 0.8.0, and a rollback to it.
+"""The failover copies of 0.8.0, which are reserved, keep flowing in this version, and beside the previous release.
 
-That release is installed from Git's history, so this runs only with STEERSMAN_RELEASED=1.
+Both releases are installed from Git's history, so this runs only with STEERSMAN_RELEASED=1.
 """
 
 from __future__ import annotations
 
 import json
 import os
-import subprocess
 import tempfile
 from contextlib import suppress
 from pathlib import Path
@@ -15,12 +14,12 @@ from pathlib import Path
 import pytest
 
 from node.volumes.diskimages import diskimage
+from steersman_common.cluster.versions import PREVIOUS_RELEASE
 from steersman_common.volumes import failover, local
 from steersman_common.wellknown import HOSTNAME
-from tests.e2e import raised as labs
 from tests.e2e.datahistories import btrfsimages
-from tests.e2e.labs import raised
-from tests.e2e.raised import BUSYBOX, Lab, eventually
+from tests.e2e.raised import BUSYBOX, eventually
+from tests.e2e.releasedlab import ReleasedLab, released_lab
 from tests.support.releases import RELEASES, released_steer
 
 pytestmark = pytest.mark.skipif(not os.environ.get("STEERSMAN_RELEASED"), reason="set STEERSMAN_RELEASED=1")
@@ -30,7 +29,7 @@ OTHER_NODE = {"node-1": "node-2", "node-2": "node-1"}
 CLAIMS = {"old": "node-1", "new-1": "node-1", "new-2": "node-2"}
 
 
-def create(lab: Lab, name: str) -> None:
+def create(lab: ReleasedLab, name: str) -> None:
     """Create a replicated claim, and a pod of the same name that mounts it at /data."""
     spec = {"accessModes": ["ReadWriteOnce"], "storageClassName": failover.CLASS}
     spec["resources"] = {"requests": {"storage": "16Mi"}}
@@ -48,11 +47,11 @@ def create(lab: Lab, name: str) -> None:
     lab.apply({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})
 
 
-def volume_of(lab: Lab, name: str) -> str:
-    return lab.client.get("pvc", name, NAMESPACE)["spec"]["volumeName"]
+def volume_of(lab: ReleasedLab, name: str) -> str:
+    return lab.get("pvc", name)["spec"]["volumeName"]
 
 
-def images_of(lab: Lab, name: str) -> tuple[Path, Path]:
+def images_of(lab: ReleasedLab, name: str) -> tuple[Path, Path]:
     """Return the images of a claim's volume and of its copy."""
     volume, hosts = volume_of(lab, name), lab.topology.directory / "hosts"
     return (
@@ -61,7 +60,7 @@ def images_of(lab: Lab, name: str) -> tuple[Path, Path]:
     )
 
 
-def copied_rows(lab: Lab, name: str) -> str:
+def copied_rows(lab: ReleasedLab, name: str) -> str:
     image = images_of(lab, name)[1]
     with suppress(OSError), tempfile.TemporaryDirectory() as directory:
         number = json.loads(image.with_suffix(".json").read_bytes())["copy"]["number"]
@@ -70,7 +69,7 @@ def copied_rows(lab: Lab, name: str) -> str:
     return ""
 
 
-def append_and_await_copies(lab: Lab, rows: dict[str, str], row: str) -> None:
+def append_and_await_copies(lab: ReleasedLab, rows: dict[str, str], row: str) -> None:
     """Check that each volume has its `rows`, and that its copy gets one more."""
     for name in list(rows):
         eventually(lambda name=name: lab.run("exec", name, "--", "true").returncode == 0, f"{name} runs", every=1)
@@ -82,32 +81,23 @@ def append_and_await_copies(lab: Lab, rows: dict[str, str], row: str) -> None:
         )
 
 
-def has_reserved_copy(lab: Lab, name: str) -> bool:
+def has_reserved_copy(lab: ReleasedLab, name: str) -> bool:
     """The volume's own image is so small that its margin covers all of it."""
     return not diskimage.unallocated(images_of(lab, name)[1])
 
 
-def versions(lab: Lab) -> set[str]:
-    return {node["status"]["nodeInfo"]["kubeletVersion"] for node in lab.client.list("nodes")}
+def versions(lab: ReleasedLab) -> set[str]:
+    return {node["status"]["nodeInfo"]["kubeletVersion"] for node in lab.get("nodes")["items"]}
 
 
-def test_volumes_open_and_copies_flow_beside_version_0_8_0(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    old = released_steer(RELEASES["0.8.0"])
-    monkeypatch.setattr(labs, "STEER", old)
-    monkeypatch.setattr(labs, "ROOT", old.parents[2])
-    with raised("rr", 1, 2, tmp_path, "--offline") as lab:
-        monkeypatch.undo()
-
-        def old_lab(*arguments: str) -> None:
-            command = [old, "lab", *arguments, "--name", lab.topology.name]
-            subprocess.run(command, env=lab.environment, cwd=tmp_path, check=True)
-
+def test_volumes_open_and_copies_flow_after_an_upgrade_and_a_rollback(tmp_path: Path) -> None:
+    previous = released_steer(RELEASES[PREVIOUS_RELEASE])
+    with released_lab("0.8.0", 2, tmp_path) as lab:
         rows = {"old": ""}
         create(lab, "old")
         append_and_await_copies(lab, rows, "released")
 
-        old_lab("stop")
-        lab.command("start")
+        lab.upgrade()
         for name in ("new-1", "new-2"):
             create(lab, name)
             rows[name] = ""
@@ -117,11 +107,12 @@ def test_volumes_open_and_copies_flow_beside_version_0_8_0(tmp_path: Path, monke
         eventually(lambda: not has_reserved_copy(lab, "old"), "the copy gives up its reservation")
 
         lab.command("kill", "node-2")
-        old_lab("start", "node-2")
+        lab.released = previous
+        lab.command("start", "node-2")
         eventually(lambda: len(versions(lab)) == 2, "node-2 runs the released agent")
         append_and_await_copies(lab, rows, "mixed")
 
         lab.command("stop")
-        old_lab("start")
+        lab.command("start")
         eventually(lambda: len(versions(lab)) == 1, "both nodes run the released agent")
         append_and_await_copies(lab, rows, "rolled-back")
