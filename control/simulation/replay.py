@@ -6,6 +6,9 @@ on every machine and in a debugger.
 
 Each write that a controller made in the cluster is compared with the decisions. A write that is not reproduced came
 from another version, or depended on data outside the log, such as pod metrics or responses of webhooks and drivers.
+
+The name of a ReplicaSet or a ControllerRevision ends in the hash of its template, which the report's markers change.
+Such a creation is therefore compared by its template.
 """
 
 from __future__ import annotations
@@ -28,6 +31,7 @@ from control.api.audit.messages import OBJECT_METHODS, attributes_of
 from control.api.local import LocalTransport
 from control.api.reports import FORMAT, Header
 from control.controllers.nodes import nodelifecycle
+from control.controllers.workloads.rollout import template_hash
 from control.scheduler import service as scheduler
 from control.simulation.cluster import SimulatedCluster
 from control.simulation.loop import SimulatedLoop
@@ -46,6 +50,7 @@ STEP_S: Final = 1e-5  # the shortest pause in simulated time; it lets all contro
 AFTER_S: Final = 1.0  # how long the replay continues after the last write
 EVENTS: Final = "/core/events/"
 ALWAYS_ALLOWED_BYTES: Final = 64 << 20  # any report may decompress to this size; its records are held in memory
+HASHED: Final = ("replicasets.apps", "controllerrevisions.apps")
 WRITES_SHOWN: Final = 20  # list at most this many of the writes that were not reproduced
 
 
@@ -95,6 +100,8 @@ class Replay:
         """Load a report. Raises ValueError if the file is not a report, is damaged, or expands too much."""
         self.decisions: list[Decision] = []
         self.written: list[Written] = []
+        self._created_templates: dict[Written, tuple[str, ...]] = {}
+        self._decided_templates: set[tuple[str, ...]] = set()
         try:
             with file.open("rb") as packed, unpacked(packed, ALWAYS_ALLOWED_BYTES) as stream:
                 self.header = msgspec.json.decode(read_frame(stream), type=Header)
@@ -179,7 +186,10 @@ class Replay:
                     registry.decode_stored(version)["spec"].get("nodeName", "") for version in (before.value, value)
                 )
                 node = new_node if not old_node else ""
-            self.written.append(Written(revision, actor, resource.qualified, namespace, name, node))
+            write = Written(revision, actor, resource.qualified, namespace, name, node)
+            self.written.append(write)
+            if resource.qualified in HASHED and before is None and not deleted:
+                self._created_templates[write] = _template_identity(resource.qualified, namespace, value)
 
     def _record_decision(self, method: str, request: Any) -> None:
         kinds = self._cluster.context.registry
@@ -192,6 +202,8 @@ class Replay:
             elif verb == "create" and not name:
                 name = msgspec.json.decode(body)["metadata"].get("generateName", "")
             qualified = f"{attributes.resource}.{attributes.group}" if attributes.group else attributes.resource
+            if qualified in HASHED and verb == "create":
+                self._decided_templates.add(_template_identity(qualified, attributes.namespace, body))
             actor = request.options.cause.actor
             revision = self._cluster.store.revision
             self.decisions.append(Decision(revision, actor, verb, qualified, attributes.namespace, name, document))
@@ -207,11 +219,23 @@ class Replay:
         decisions: dict[tuple[str, str], list[Decision]] = {}
         for decision in self.decisions:
             decisions.setdefault((decision.actor, decision.resource), []).append(decision)
-        return [
-            write
-            for write in self.written
-            if not any(write.is_decided(decision) for decision in decisions.get((write.actor, write.resource), ()))
-        ]
+        others = []
+        for write in self.written:
+            candidates = decisions.get((write.actor, write.resource), ())
+            is_same_template = (
+                write in self._created_templates and self._created_templates[write] in self._decided_templates
+            )
+            if not is_same_template and not any(write.is_decided(decision) for decision in candidates):
+                others.append(write)
+        return others
+
+
+def _template_identity(resource: str, namespace: str, document: bytes) -> tuple[str, ...]:
+    """Identify one of the `HASHED` objects without the hash in its name."""
+    content = msgspec.json.decode(document)
+    template = content.get("data", content).get("spec", {}).get("template", {})
+    stem = content["metadata"]["name"].rpartition("-")[0]
+    return resource, namespace, stem, template_hash(msgspec.Raw(msgspec.json.encode(template)))
 
 
 def _frames(stream: IO[bytes]) -> Iterator[bytes]:

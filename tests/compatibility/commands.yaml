@@ -1993,6 +1993,7 @@ steer replay --output: {takes: choice, choices: [text, json], default: text}
 steer replay -o: {takes: choice, choices: [text, json], default: text}
 steer replay <1>: {takes: file, required: true}
 steer report: {does: command}
+steer report --include-values: {takes: nothing}
 steer report --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer report --since: {takes: text}
 steer report -o: {takes: choice, choices: [text, json, yaml], default: text}

@@ -495,6 +495,7 @@ steersman.v1.RecoverNodeRequest.start_empty: 4 repeated string
 steersman.v1.RemoveMemberRequest.name: 1 string
 steersman.v1.ReportEncryptionRequest.member: 1 steersman.v1.MemberEncryption
 steersman.v1.ReportPart.data: 1 bytes
+steersman.v1.ReportRequest.include_values: 2 bool
 steersman.v1.ReportRequest.since: 1 string
 steersman.v1.RevokeJoinTokenRequest.id: 1 string
 steersman.v1.RevokeUserRequest.keep_pem: 3 bytes

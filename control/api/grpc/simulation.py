@@ -46,6 +46,6 @@ class SimulationServicer:
     async def Report(  # noqa: N802
         self, request: simulation_pb2.ReportRequest, _context: Any, _caller: Caller
     ) -> AsyncIterator[simulation_pb2.ReportPart]:
-        async with aclosing(self._reports.parts(request.since)) as parts:
+        async with aclosing(self._reports.parts(request.since, include_values=request.include_values)) as parts:
             async for data in parts:
                 yield simulation_pb2.ReportPart(data=data)
