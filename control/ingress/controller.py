@@ -268,11 +268,10 @@ class IngressController:
             assignment.proxy_ports,
             holds(gateways.listeners),
         )
-        if claims or ports or self._ledger_store.exists:
-            await self._ledger_store.save(
-                replace(self._ledger, seniority=ownership.contested_seniority()),
-                has_listener_sets=any(entry.owner is not entry.gateway for entry in gateways.listeners),
-            )
+        await self._ledger_store.save(
+            replace(self._ledger, seniority=ownership.contested_seniority()),
+            has_listener_sets=any(entry.owner is not entry.gateway for entry in gateways.listeners),
+        )
         await self._keep_services(gateways)
         writes = await self._ingress_addresses.withdrawals(filter(rule.is_switched_off, self._ingresses.list()))
         writes += self._address_writes(translated, addresses, taken)

@@ -1,7 +1,7 @@
 """Stores the order of claims on contested hosts and ports, so that a new leader makes the same decisions.
 
-The ledger is a ConfigMap, created with the first Ingress or Gateway. If Ingresses or Gateways exist without a ledger,
-they come from an earlier version, and all their routes continue to be served.
+The ledger is a ConfigMap, which the first leader creates before a policy or a webhook can refuse it. If Ingresses or
+Gateways exist without a ledger, they come from an earlier version, and all their routes continue to be served.
 """
 
 from __future__ import annotations
@@ -47,10 +47,6 @@ class LedgerStore:
     def __init__(self, client: AsyncClient) -> None:
         self._client = client
         self._stored: Ledger | None = None
-
-    @property
-    def exists(self) -> bool:
-        return self._stored is not None
 
     async def load(self) -> Ledger | None:
         """Read the ledger. Return None if the cluster has never had one. Raises ApiError."""
