@@ -1,7 +1,8 @@
 """Restricts new `externalIPs`. A Service can name any address there, and then receives the cluster's traffic to it.
 
 The hardened profile refuses them all, as Kubernetes' DenyServiceExternalIPs does. Otherwise an address and port stay
-with the namespace that uses them. What a Service already has can be kept or removed.
+with the namespace that uses them, and a user who is confined to a namespace by Pod Security can add none.
+What a Service already has can be kept or removed.
 """
 
 from __future__ import annotations
@@ -10,11 +11,13 @@ from collections.abc import Iterator
 from typing import Final
 
 from control.admission.chain import DELETE, Request, View
+from control.admission.podsecuritylevels import policy_of
 from steersman.errors import ApiError
 from steersman.types import Service
 from steersman_common.network.holders import held_ports
 from steersman_common.network.ipfamilies import canonical
 from steersman_common.network.nodebalancer import PROXY_SERVICE, RESERVED_PORTS, port_name, reserved_web_ports
+from steersman_common.pods.securitystandards import PRIVILEGED
 
 CLUSTER_PORTS: Final = {port_name(number, "TCP") for number in RESERVED_PORTS - {22}}  # SSH may have been moved
 MAX_ENDPOINTS: Final = 50_000  # addresses times ports of one Service: every node has a rule for each
@@ -30,6 +33,12 @@ def validate(request: Request, view: View) -> ApiError | None:
             "spec.externalIPs, and use a Service of type LoadBalancer or NodePort"
         )
     ports, had = _ports(new), _external_ips(old)
+    if not _external_ips(new) <= had and _is_confined(request, view):
+        return request.forbidden(
+            "spec.externalIPs would receive other namespaces' traffic, so in a namespace that enforces Pod Security, "
+            "only a user who may create Services in all namespaces can add one. Use a Service of type LoadBalancer or "
+            "NodePort, or ask an administrator"
+        )
     if len(ports) * len(_external_ips(new)) > max(MAX_ENDPOINTS, len(_ports(old)) * len(had)):
         return request.forbidden(
             f"spec.externalIPs and spec.ports have more than {MAX_ENDPOINTS} combinations: list fewer"
@@ -58,6 +67,12 @@ def validate(request: Request, view: View) -> ApiError | None:
                 )
             request.warnings.append(f"Service {other.name} also uses {endpoint}, and only one of them gets the traffic")
     return None
+
+
+def _is_confined(request: Request, view: View) -> bool:
+    labels = (view.namespace or {}).get("metadata", {}).get("labels") or {}
+    levels, _ = policy_of(labels, view.config.pod_security.defaults)
+    return levels.enforce.level != PRIVILEGED and not view.is_allowed(request.caller, "create", "services", "", "")
 
 
 def _in_use(service: Service, wanted: dict[str, set[str]], nodes: set[str]) -> Iterator[str]:

@@ -70,6 +70,18 @@ async def test_the_user_can_run_a_pod_but_none_that_uses_the_host(site, steer, a
             await user.create(pod("plain"), namespace=team)
 
 
+async def test_only_the_owner_can_route_an_outside_address_into_the_namespace(site, steer, admin, team):
+    site.keep(team, (await steer("user", "add", team, "-n", team, "--role", "edit")).out)
+    await site.everywhere(team, 200, f"/api/v1/namespaces/{team}/pods")
+    spec = {"externalIPs": ["192.0.2.7"], "ports": [{"port": 443}]}
+    service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "outside", "namespace": team}, "spec": spec}
+    async with site.grpc(user=team) as user:
+        with pytest.raises(ApiError, match="other namespaces' traffic"):
+            await user.create(service)
+        await admin.create(service)
+        await user.patch("services", "outside", {"metadata": {"labels": {"a": "b"}}}, team)
+
+
 @pytest.mark.parametrize(
     ("rule", "expected"),
     [
