@@ -1,11 +1,13 @@
-"""How a PythonPolicy's failure shows in messages and in its status."""
+"""How a PythonPolicy's faults show in messages, in its status and in its spec."""
 
 from __future__ import annotations
 
 import re
-from typing import Final
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
 
 from steersman.document import Document
+from steersman.v1.objects_pb2 import KindInfo
 from steersman_common.text.shell import shell_command
 
 FAILURE: Final = re.compile(r"policy '(?P<policy>[\w.-]{1,253})' \(\w{1,999}\) failed: ")  # finds a `failure_message`
@@ -34,3 +36,35 @@ def reported_failure(policy: Document) -> str | None:
         if condition["type"] == "Working" and condition["status"] == "False":
             return str(condition.get("message") or "it failed")
     return None
+
+
+def admission_functions(policy: Document) -> list[Document]:
+    """Return the functions that see writes."""
+    return [function for function in policy["spec"]["functions"] if function["role"] in ("validate", "mutate")]
+
+
+class UnknownResource(NamedTuple):
+    """A name in a function's decorator that no request has. `meant` is the full name of a resource that it resembles."""
+
+    function: str
+    resource: str
+    meant: str | None
+
+    def __str__(self) -> str:
+        fix = f"write {self.meant!r}" if self.meant else "name a resource of this cluster, such as 'deployments.apps'"
+        return f"{self.function} is never called for {self.resource!r}: {fix}"
+
+
+def unknown_resources(policy: Document, kinds: Sequence[KindInfo]) -> Iterator[UnknownResource]:
+    """Find the names in a policy that are not the full name of one of the cluster's resources."""
+    full_names: dict[str, str] = {}
+    served = set()
+    for kind in reversed(kinds):
+        group = kind.api_version.rpartition("/")[0]
+        full_name = f"{kind.plural}.{group}" if group else kind.plural
+        served.add(full_name)
+        full_names |= dict.fromkeys((full_name, kind.plural, kind.singular, *kind.short_names), full_name)
+    for function in admission_functions(policy):
+        for resource in function.get("resources", ()):
+            if resource not in served:
+                yield UnknownResource(function["name"], resource, full_names.get(resource.lower()))

@@ -39,7 +39,7 @@ from steersman_common.checks.findings import Finding, Status, error, ok, skipped
 from steersman_common.cluster.relocation import FIND_MEMBERS
 from steersman_common.images.proxies import proxy_for
 from steersman_common.notfound import or_none
-from steersman_common.pythonpolicies import how_to_repair, reported_failure
+from steersman_common.pythonpolicies import how_to_repair, reported_failure, unknown_resources
 
 STATUS_TIMEOUT_S: Final = 3.0  # longer than a leader election
 LIST_TIMEOUT_S: Final = 15.0  # long enough to list thousands of nodes
@@ -116,7 +116,7 @@ async def check(
             _attempt(volumes.CHECK, volumes.check(client)),
             _attempt(replication.CHECK, replication.check(client)),
             _attempt(addons.CHECK, addons.check(client)),
-            _attempt("policies", _failing_policies(client)),
+            _attempt("policies", _policies(client)),
             _attempt("elections", _elections(client, clock)),
             _attempt(receivers.CHECK, receivers.check(client)),
         )
@@ -213,12 +213,15 @@ async def _live_copies(client: AsyncClient) -> list[Finding]:
     return findings
 
 
-async def _failing_policies(client: AsyncClient) -> list[Finding]:
+async def _policies(client: AsyncClient) -> list[Finding]:
+    policies = await or_none(client.list("steersman.io/v1/PythonPolicy", timeout=LIST_TIMEOUT_S)) or ()
+    kinds = await client.kinds() if policies else ()
     findings = []
-    for policy in await or_none(client.list("steersman.io/v1/PythonPolicy", timeout=LIST_TIMEOUT_S)) or ():
-        if failure := reported_failure(policy):
-            name = policy["metadata"]["name"]
-            findings.append(warning("policies", f"PythonPolicy {name}: {failure}", how_to_repair(name)))
+    for policy in policies:
+        name = policy["metadata"]["name"]
+        misspelled = [str(unknown) for unknown in unknown_resources(policy, kinds) if unknown.meant]
+        for problem in filter(None, (reported_failure(policy), *misspelled)):
+            findings.append(warning("policies", f"PythonPolicy {name}: {problem}", how_to_repair(name)))
     return findings
 
 

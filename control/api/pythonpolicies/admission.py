@@ -143,6 +143,9 @@ class PythonPolicies:
         """Call a function if it handles this operation. Raises ApiError if it fails, unless the request is exempt."""
         if request.operation not in function.get("operations", ()):
             return None
+        if policy.is_stalled and _is_exempt(request):  # otherwise a batch of such writes would time out
+            request.warnings.append(f"policy {policy.name!r} was skipped, because it does not respond")
+            return None
         summary = {
             "operation": request.operation,
             "user": request.user,

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Final
 
-from control.api.pythonpolicies.process import PolicyError, PolicyProcess
+from control.api.pythonpolicies.process import LoadError, PolicyError, PolicyProcess, TimeLimitError
 from steersman.clock import Clock
 from steersman.document import Document
 
@@ -19,6 +19,7 @@ FAILURE_KEPT_S: Final = (
     1200.0  # longer than a controller's back-off, so a failure that repeats is reported without gaps
 )
 FAILURE_RENEWED_S: Final = 60.0  # so that a stream of different failures causes few status writes
+STALLED_S: Final = 60.0  # how long a policy counts as stalled after a failure that took time
 Function = Mapping[str, Any]
 
 
@@ -47,6 +48,12 @@ class LoadedPythonPolicy:
         self._calls = 0
         self.last_failure: str | None = None
         self._failed_at = 0.0
+        self._stalled_until = float("-inf")
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether a call has just timed out or failed to load the file, so that the next may be slow too."""
+        return self._clock.monotonic() < self._stalled_until
 
     @property
     def recent_failure(self) -> str | None:
@@ -63,6 +70,8 @@ class LoadedPythonPolicy:
         try:
             return await self._ask_in_turn({"function": function["name"], **arguments})
         except PolicyError as error:
+            if isinstance(error, LoadError | TimeLimitError):
+                self._stalled_until = self._clock.monotonic() + STALLED_S
             self._record_failure(f"{function['name']} failed: {error}")
             raise
         finally:
@@ -75,7 +84,7 @@ class LoadedPythonPolicy:
             async with asyncio.timeout(WAIT_S):
                 await self._turn.acquire()
         except TimeoutError:
-            raise PolicyError("too many requests are waiting for the policy") from None
+            raise TimeLimitError("too many requests are waiting for the policy") from None
         try:
             return await asyncio.get_running_loop().run_in_executor(self._threads, self._process.ask, call)
         finally:

@@ -29,6 +29,10 @@ class PolicyError(Exception):
     """A policy failed, timed out or exited. The message gives the details."""
 
 
+class TimeLimitError(PolicyError):
+    """A call was not answered in time."""
+
+
 class LoadError(PolicyError):
     """The policy's file cannot be loaded, so every call fails."""
 
@@ -98,7 +102,7 @@ class PolicyProcess:
             response = json.loads(self._read(int.from_bytes(self._read(LENGTH, limit), "big"), limit))
         except TimeoutError:
             self._kill()
-            raise PolicyError(f"the policy did not respond within {timeout_s:g} s") from None
+            raise TimeLimitError(f"the policy did not respond within {timeout_s:g} s") from None
         except (OSError, EOFError, ValueError):
             self._kill()
             raise PolicyError("the policy's process exited") from None

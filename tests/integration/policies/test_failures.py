@@ -11,19 +11,25 @@ import pytest
 
 from control.api.pythonpolicies.loaded import LoadedPythonPolicy
 from control.api.pythonpolicies.process import PolicyProcess
+from control.ingress import ledger
+from control.member.member import Member
+from control.registry import REGISTRY
 from steersman import ApiError
-from steersman._policyfile import policy_functions
-from steersman.clock import SystemClock
+from steersman._policyfile import OPERATIONS, policy_functions
+from steersman.clock import SystemClock, SystemEntropy
 from steersman.testing import Cluster, local_cluster
 from steersman_cli.main import run
+from tests.integration.served import InProcessCluster
 from tests.support.objects import pod
 from tests.support.patience import wait_until
 
+CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
+POLICIES = "/apis/steersman.io/v1/pythonpolicies"
 ALLOWS = "from steersman.policies import validate\n@validate('pods')\ndef check(pod): pass\n"
 FAILS_FOR_MEMBERS = """
 from steersman.policies import validate
 
-@validate("pods", "nodes", "leases.coordination.k8s.io", "pythonpolicies.steersman.io", operations=["UPDATE", "DELETE"])
+@validate("pods", "nodes", "deployments", "pythonpolicies.steersman.io", operations=["UPDATE", "DELETE"])
 def check(document, request):
     if request.user.startswith("system:member:") or document["kind"] != "Pod":
         raise ValueError("a bug")
@@ -60,7 +66,9 @@ def test_an_agent_can_remove_its_pod_and_the_owner_can_repair_the_policy(cluster
 
     wait_until(lambda: client.get("pythonpolicies", "bug").get("status"))
     steer(cluster, "doctor")
-    assert "PythonPolicy bug: check failed: ValueError: a bug" in capfd.readouterr().out
+    findings = " ".join(capfd.readouterr().out.split())
+    assert "PythonPolicy bug: check failed: ValueError: a bug" in findings
+    assert "check is never called for 'deployments'" in findings
 
     (tmp_path / "bug.py").write_text(ALLOWS)
     assert steer(cluster, "policy", "apply", tmp_path / "bug.py") == 0
@@ -73,7 +81,7 @@ def test_an_agent_can_remove_its_pod_and_the_owner_can_repair_the_policy(cluster
         ("@validate('namespaces')\ndef check(namespace): namespace['labels']", "fails on namespaces"),
         ("@validate('deployments')\ndef check(deployment): pass", "write 'deployments.apps'"),
         ("@validate('Pod')\ndef check(pod): pass", "write 'pods'"),
-        ("@validate('pods/exec')\ndef check(pod): pass", "would never be called"),
+        ("@validate('pods/exec')\ndef check(pod): pass", "is never called"),
         ("@validate('pods', operations=['create'])\ndef check(pod): pass", "CREATE, UPDATE, DELETE"),
         ("@validate('pods', operations='DELETE')\ndef check(pod): pass", "must be a list"),
         ("@validate\ndef check(pod): pass", "name a resource"),
@@ -84,6 +92,35 @@ def test_policy_apply_refuses_a_function_that_fails_or_would_never_be_called(clu
     assert steer(cluster, "policy", "apply", tmp_path / "wrong.py") == 1
     assert error in capfd.readouterr().err
     assert not cluster.client.list("pythonpolicies", fields="metadata.name=wrong").items
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("source", ["import removed_module", "while True: pass"])
+async def test_a_member_restarts_and_leads_although_a_policy_fails_on_everything(tmp_path, source):
+    site = InProcessCluster(tmp_path, 1)
+    config = site.members[0].config
+    async with site:
+        admin = site.members[0].client
+        await site.rest().until(f"{CONFIG_MAPS}/{ledger.NAME}", lambda answer: answer.status == 200)
+        await site.rest().until(POLICIES, lambda answer: answer.status == 200)
+        await admin.delete("clusterroles", "system:heapster")  # the next leader tries to bring it back
+        resources = [resource.qualified for resource in REGISTRY.resources]
+        function = {"name": "check", "role": "validate", "resources": resources, "operations": list(OPERATIONS)}
+        spec = {"source": source, "functions": [function]}
+        policy = {"apiVersion": "steersman.io/v1", "kind": "PythonPolicy", "metadata": {"name": "bug"}, "spec": spec}
+        await site.rest().made(POLICIES, policy)
+    site.members = [Member(config, SystemClock(), SystemEntropy())]
+    async with site:
+        rest = site.rest()
+        assert (await rest.ask("POST", CONFIG_MAPS, {"metadata": {"name": "a"}})).status == 403
+        await rest.until(f"{POLICIES}/bug", lambda answer: "status" in answer.json)  # the leader's tasks run
+        leases = [
+            {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": f"node-{number}"}}
+            for number in range(100)
+        ]
+        await site.members[0].client.apply(leases, namespace="default", check=True)
+        assert (await rest.ask("DELETE", f"{POLICIES}/bug")).status == 200
+        await rest.made(CONFIG_MAPS, {"metadata": {"name": "a"}})
 
 
 async def test_calls_wait_for_a_workers_start_and_outlive_a_change_of_the_policy():

@@ -22,7 +22,7 @@ from steersman_cli.framework.options import dry_run_flag
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import FLOAT_SECONDS, MEBIBYTES
-from steersman_common.pythonpolicies import FAILURE
+from steersman_common.pythonpolicies import FAILURE, admission_functions, unknown_resources
 
 MAX_OBJECTS_TESTED: Final = 500  # per kind
 SERVER_METADATA: Final = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "selfLink")
@@ -79,7 +79,8 @@ def apply(session: Session, file: Path, name: str, timeout: float, memory: int, 
     }
 
     async def work(client: AsyncClient) -> tuple[Counter[str], simulation_pb2.Forecast]:
-        await _check_resource_names(client, document)
+        if unknown := next(unknown_resources(document, await client.kinds()), None):
+            raise click.ClickException(f"the policy was not applied because {unknown}")
         async with simulate(client) as copy:
             await copy.client.apply(document, check=True)
             refused = await count_rejections(copy, document)
@@ -108,30 +109,11 @@ def apply(session: Session, file: Path, name: str, timeout: float, memory: int, 
             print_line(f"  {line}")
 
 
-async def _check_resource_names(client: AsyncClient, document: Document) -> None:
-    """Refuse a function that would never be called. Raises click.ClickException."""
-    full_names: dict[str, str] = {}
-    for kind in reversed(await client.kinds()):
-        group = kind.api_version.rpartition("/")[0]
-        full_name = f"{kind.plural}.{group}" if group else kind.plural
-        full_names |= dict.fromkeys((full_name, kind.plural, kind.singular, *kind.short_names), full_name)
-    for function in _admission_functions(document):
-        for resource in function.get("resources", ()):
-            if resource not in full_names.values():
-                meant = full_names.get(resource.lower())
-                fix = f"write {meant!r}" if meant else "name a resource of this cluster, such as 'deployments.apps'"
-                raise click.ClickException(f"{function['name']} would never be called for {resource!r}: {fix}")
-
-
-def _admission_functions(document: Document) -> list[Document]:
-    return [function for function in document["spec"]["functions"] if function["role"] in ("validate", "mutate")]
-
-
 async def count_rejections(copy: Simulation, document: Document) -> Counter[str]:
     """Count the existing objects that the policy would reject, by reason. Raises click.ClickException if the policy
     fails.
     """
-    functions = _admission_functions(document)
+    functions = admission_functions(document)
     refused: Counter[str] = Counter()
     for resource in sorted({resource for function in functions for resource in function.get("resources", ())}):
         page = await copy.client.list(resource, limit=MAX_OBJECTS_TESTED)
