@@ -62,7 +62,7 @@
     - name: Check that no application would break # noqa: run-once[task]
       ansible.builtin.command:
         cmd: >-
-          {{ steersman_steer }} cluster upgrade --for-playbook {{ '--check' if ansible_check_mode else '' }}
+          {{ steersman_steer }} cluster upgrade --for-playbook {{ '--dry-run' if ansible_check_mode else '' }}
           --ignore-check={{ [ignore_checks | default([])] | flatten | join(',') | quote }}
         stdin: "{{ dict(ansible_play_hosts | zip(ansible_play_hosts | map('extract', hostvars, 'upgrade_facts'))) | to_json }}"
       delegate_to: localhost

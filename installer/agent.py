@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import http.client
 from collections.abc import Callable, Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from pathlib import Path
 from typing import Final
 
@@ -16,7 +16,6 @@ from installer.units import AGENT, MEMBER, PODS
 from net.firewall import privateports
 from node.controlplane import credentials
 from node.controlplane.credentials import Identity, IdentityFile
-from node.metrics import formerport
 from node.settings.listening import DEFAULTS, METRICS_FLAG
 from steersman import Client
 from steersman.client import AsyncClient
@@ -183,24 +182,19 @@ def readiness_problem(host: Host, flags: Flags) -> str:
 
 
 def health_problem(flags: Flags, timeout_s: float) -> str:
-    """Ask the agent's loopback listener. After a rollback, the agent has an earlier release's default port."""
-    defaults = [DEFAULTS[METRICS_FLAG], f"{formerport.HOST}:{formerport.PORT}"]
+    """Ask the agent's loopback listener why the agent is unhealthy. Return "" if it is healthy."""
     is_configured = any(flag.name == METRICS_FLAG for flag in flags)
-    addresses = [flags.get(METRICS_FLAG).replace("0.0.0.0", "127.0.0.1")] if is_configured else defaults
-    problem = "the agent has not joined the cluster"
-    for address in addresses:
-        with (
-            suppress(OSError, http.client.HTTPException),
-            closing(http.client.HTTPConnection(address, timeout=timeout_s)) as connection,
-        ):
+    address = flags.get(METRICS_FLAG).replace("0.0.0.0", "127.0.0.1") if is_configured else DEFAULTS[METRICS_FLAG]
+    try:
+        with closing(http.client.HTTPConnection(address, timeout=timeout_s)) as connection:
             connection.request("GET", "/metrics")
             if SESSION_IS_UP not in connection.getresponse().read():
-                problem = "the agent has no session with the control plane"
-                continue
+                return "the agent has no session with the control plane"
             connection.request("GET", "/healthz")
             health = connection.getresponse().read().decode()
-            return "" if health == "ok" else health
-    return problem
+    except (OSError, http.client.HTTPException):
+        return "the agent has not joined the cluster"
+    return "" if health == "ok" else health
 
 
 def label_control_host(host: Host, member: Client, name: str) -> None:

@@ -336,7 +336,7 @@ def run(
         standby.start(data_dir)
         _prepare_csi(kubelet_dir)
         podlogs.bind_mount(config.logs_dir)
-        listeners.open(data_dir, has_joined=IdentityFile(data_dir).load() is not None)
+        listeners.open()
         config = replace(config, kubelet_port=listeners.kubelet_port)
         from steersman_common.process.eventloop import EventLoop  # noqa: PLC0415
 

@@ -176,7 +176,6 @@ def join(server: str, control: bool, token_file: str, output: str, **given: Any)
 )
 @click.option("--rollback", is_flag=True, help="Go back to the previous release.")
 @dry_run_flag("Only print what an upgrade to this steer's release would affect.")
-@click.option("--check", is_flag=True, hidden=True, help="The former name of --dry-run.")
 @click.option("--ignore-check", multiple=True, metavar="NAME,…", help="Continue even if these checks report errors.")
 @click.option("--for-playbook", is_flag=True, hidden=True, help="Run the checks with host facts from standard input.")
 @click.option(
@@ -195,7 +194,6 @@ def upgrade(
     archive: Path | None,
     rollback: bool,
     dry_run: bool,
-    check: bool,
     ignore_check: tuple[str, ...],
     for_playbook: bool,
     ssh: list[str],
@@ -220,7 +218,6 @@ def upgrade(
     """
     if archive and rollback:
         raise click.UsageError("use either ARCHIVE or --rollback")
-    dry_run = dry_run or check
     if dry_run and (archive or rollback):
         raise click.UsageError("--dry-run takes no ARCHIVE or --rollback: run it with the steer of the new release")
     from installer.commands.upgradecheck import Checks

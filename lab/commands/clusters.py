@@ -173,7 +173,7 @@ def describe(name: str, output: str) -> None:
 @click.argument("name")
 @click.option("--num-nodes", type=int, required=True, help="Desired number of nodes.")
 @click.option("--delete-volumes", is_flag=True, help="Remove nodes even if they have volumes. Their data is lost.")
-@yes_option(former=("-q", "--quiet"))
+@yes_option()
 def resize(name: str, num_nodes: int, delete_volumes: bool, yes: bool) -> None:
     """Change the number of nodes in a lab or Vagrant cluster.
 
@@ -239,7 +239,7 @@ def start(name: str, output: str) -> None:
 
 @click.command(cls=_Cluster)
 @click.argument("names", nargs=-1, required=True, metavar="NAME…")
-@yes_option(former=("-q", "--quiet"))
+@yes_option()
 def delete(names: tuple[str, ...], yes: bool) -> None:
     """Delete labs or Vagrant clusters with all their data.
 

@@ -374,7 +374,7 @@ def start(name: str, host: str | None, timeout: float | None, output: str) -> No
 
 @click.command()
 @which_lab
-@yes_option(former=("-q", "--quiet"))
+@yes_option()
 @format_option
 @click.pass_context
 def down(context: click.Context, /, name: str, yes: bool, output: str) -> None:

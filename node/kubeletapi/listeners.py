@@ -8,22 +8,17 @@ from __future__ import annotations
 import asyncio
 import logging
 import socket
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import click
-
 from node.host.isolation import keep_running
-from node.metrics import formerport
-from node.settings.listening import DEFAULTS, KUBELET_FLAG, METRICS_FLAG
+from node.settings.listening import KUBELET_FLAG, METRICS_FLAG
 from steersman_common.transport import httpserver
 
 if TYPE_CHECKING:
     from node.agent.parts import Parts
     from node.runtime.images.sharing import Sharing
-    from steersman.types import Pod
 
 log = logging.getLogger("node")
 
@@ -37,10 +32,7 @@ class Listeners:
     def __init__(self, options: dict[str, Any]) -> None:
         self._metrics_address = options.pop("metrics_listen")
         self._kubelet_address = options.pop("kubelet_listen")
-        source = click.get_current_context().get_parameter_source("metrics_listen")
-        self._has_default_metrics = source is click.core.ParameterSource.DEFAULT
         self._metrics: socket.socket | None = None
-        self._former_metrics: socket.socket | None = None
         self._kubelet: socket.socket | None = None
         self._problems: list[str] = []
 
@@ -49,13 +41,12 @@ class Listeners:
         """The port of the kubelet API, or 0 if it is not served."""
         return int(self._kubelet.getsockname()[1]) if self._kubelet else 0
 
-    def open(self, data_dir: Path, *, has_joined: bool) -> None:
+    def open(self) -> None:
         self._metrics = self._listen(self._metrics_address, METRICS_FLAG, "Local metrics and health checks are")
         self._kubelet = self._listen(self._kubelet_address, KUBELET_FLAG, "The kubelet API is")
-        self._former_metrics = formerport.listen(data_dir, may_be_in_use=has_joined and self._has_default_metrics)
 
     def close(self) -> None:
-        for listener in filter(None, (self._metrics, self._former_metrics, self._kubelet)):
+        for listener in filter(None, (self._metrics, self._kubelet)):
             listener.close()
 
     def _listen(self, address: tuple[str, int] | None, flag: str, subject: str) -> socket.socket | None:
@@ -78,23 +69,8 @@ class Listeners:
         async with asyncio.TaskGroup() as group:
             if self._metrics:
                 group.create_task(keep_running("metrics", partial(httpserver.serve, self._metrics, parts.pages.public)))
-            if self._former_metrics:
-                group.create_task(_serve_former_port(self._former_metrics, parts))
             if self._kubelet:
                 from node.kubeletapi import server  # noqa: PLC0415 - not loaded if the API is off
 
                 serve = partial(server.run, self._kubelet, parts, cluster_ca, images)
                 group.create_task(keep_running("kubelet API", serve))
-
-
-async def _serve_former_port(listener: socket.socket, parts: Parts) -> None:
-    address = DEFAULTS[METRICS_FLAG]
-    log.info("metrics have moved to %s, and stay on port %d until a pod needs that port", address, formerport.PORT)
-
-    def pods() -> Iterable[Pod]:
-        return parts.assignments.pods.values()
-
-    pod = await formerport.serve(listener, parts.pages.public, pods, parts.config.data_dir, parts.sleep)
-    message = f"Released port {formerport.PORT} for pod {pod.key}. The agent's metrics are served on {address}"
-    log.warning("%s", message)
-    parts.events.node("MetricsPortReleased", message, warning=True)

@@ -8,7 +8,7 @@
     requests    reports the proxy's requests
 
 The pages are served by the kubelet API (`node.kubeletapi`), and through the control plane (nodes/proxy) over a stream that
-the agent opens. The metrics are also on the agent's loopback listener (`node.kubeletapi.listeners`, `formerport`).
+the agent opens. The metrics are also on the agent's loopback listener (`node.kubeletapi.listeners`).
 """
 
 from node.metrics.agent import NodeMetrics

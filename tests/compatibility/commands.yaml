@@ -342,9 +342,7 @@ steer cluster create --num-nodes: {takes: integer, default: 3}
 steer cluster create --provider: {takes: text, default: netns}
 steer cluster create <1>: {takes: text, required: true}
 steer cluster delete: {does: command}
-steer cluster delete --quiet: {takes: nothing}
 steer cluster delete --yes: {takes: nothing}
-steer cluster delete -q: {takes: nothing}
 steer cluster delete -y: {takes: nothing}
 steer cluster delete <1>: {takes: text, values: -1, required: true}
 steer cluster describe: {does: command}
@@ -458,9 +456,7 @@ steer cluster remove <1>: {takes: text, required: true}
 steer cluster resize: {does: command}
 steer cluster resize --delete-volumes: {takes: nothing}
 steer cluster resize --num-nodes: {takes: integer, required: true}
-steer cluster resize --quiet: {takes: nothing}
 steer cluster resize --yes: {takes: nothing}
-steer cluster resize -q: {takes: nothing}
 steer cluster resize -y: {takes: nothing}
 steer cluster resize <1>: {takes: text, required: true}
 steer cluster restore: {does: command}
@@ -1461,10 +1457,8 @@ steer lab cut <2>: {takes: text, required: true}
 steer lab down: {does: command}
 steer lab down --name: {takes: text, default: lab}
 steer lab down --output: {takes: choice, choices: [text, json, yaml], default: text}
-steer lab down --quiet: {takes: nothing}
 steer lab down --yes: {takes: nothing}
 steer lab down -o: {takes: choice, choices: [text, json, yaml], default: text}
-steer lab down -q: {takes: nothing}
 steer lab down -y: {takes: nothing}
 steer lab examples: {does: command}
 steer lab exec: {does: command}

@@ -35,8 +35,7 @@ STEER = Path(sys.executable).with_name("steer")
 CONTAINERD_NAMESPACE = "steersman"
 GUEST = "STEERSMAN_E2E_GUEST"  # set by python -m tests.vm: the directory of a guest to use instead of a lab
 POLL_S = 3.0 if GUEST in os.environ else 0.1  # frequent requests would occupy an emulated CPU
-# Commands that need a process of their own: they become another program, or start hosts that outlive them. So does
-# `package`: Helm's library, which is Go, sees only the environment that a process starts with.
+# Commands that need a process of their own: they become another program, or start hosts that outlive them.
 NO_COPY = (
     *(("lab", verb) for verb in ("up", "start", "add-host", "exec")),
     *(("cluster", verb) for verb in ("create", "resize", "start")),
@@ -130,7 +129,7 @@ class Lab:
     def run(self, *arguments: str, stdin: str | bytes = "") -> subprocess.CompletedProcess[str]:
         """`steer ARGUMENTS`, as it ends."""
         data = stdin.encode() if isinstance(stdin, str) else stdin
-        apart = arguments[0] == "package" or arguments[:2] in NO_COPY
+        apart = arguments[:2] in NO_COPY
         done = subprocess.run(
             [STEER if apart else quick_steer(), *arguments],
             input=data,

@@ -41,7 +41,7 @@ FIXTURE_TESTS = (
 def lowest_versions() -> list[str]:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     extras = project["optional-dependencies"]
-    return [text.replace(">=", "==") for text in (*project["dependencies"], *extras["tracing"], *extras["packages"])]
+    return [text.replace(">=", "==") for text in (*project["dependencies"], *extras["tracing"])]
 
 
 @pytest.fixture(scope="module")

@@ -79,7 +79,6 @@ def _help_blocks(text: str) -> Iterator[str]:
 
 
 def _option_row(option: click.Option) -> tuple[str, str, str]:
-    option = getattr(option, "shown", option)  # without its former names
     names = [*sorted(option.opts, key=lambda name: name.startswith("--")), *option.secondary_opts]
     description, default = option.help or "", _default(option)
     if described := DESCRIBED_DEFAULT.search(description):

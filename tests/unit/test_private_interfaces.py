@@ -36,9 +36,8 @@ def test_aiohttp_masks_a_frame_in_place():
     assert payload == b"\x01\x00\x03\x02\x01"
 
 
-@pytest.mark.parametrize("library", ["aiohttp", "helm-python-sdk", "pyroute2"])
+@pytest.mark.parametrize("library", ["aiohttp", "pyroute2"])
 def test_a_library_whose_private_parts_we_use_has_a_ceiling(library):
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    texts = (*project["dependencies"], *project["optional-dependencies"]["packages"])
-    (requirement,) = (each for each in map(Requirement, texts) if each.name == library)
+    (requirement,) = (each for each in map(Requirement, project["dependencies"]) if each.name == library)
     assert "<" in {specifier.operator for specifier in requirement.specifier}

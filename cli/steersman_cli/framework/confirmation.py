@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 
 import click
 
-from steersman_cli.framework.options import F, RenamedOption
+from steersman_cli.framework.options import F
 
 
-def yes_option(text: str = "Do not ask for confirmation.", former: Sequence[str] = ()) -> Callable[[F], F]:
-    return click.option("-y", "--yes", cls=RenamedOption, former=former, is_flag=True, help=text)
+def yes_option(text: str = "Do not ask for confirmation.") -> Callable[[F], F]:
+    return click.option("-y", "--yes", is_flag=True, help=text)
 
 
 def has_terminal() -> bool:

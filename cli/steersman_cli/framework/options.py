@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import reduce
 from typing import Any, Final, TypeVar
 
@@ -13,17 +13,6 @@ DRY_RUN_MODES: Final = ("none", "server", "client")
 container_option = click.option(
     "-c", "--container", default="", help="Container name.  [default: the pod's default container, or its first]"
 )
-
-
-class RenamedOption(click.Option):
-    """An option whose `former` names keep working, but are not shown in the help."""
-
-    def __init__(self, names: Sequence[str], former: Sequence[str] = (), **settings: Any) -> None:
-        super().__init__([*names, *former], **settings)
-        self.shown = click.Option(names, **settings)
-
-    def get_help_record(self, ctx: click.Context) -> tuple[str, str] | None:
-        return self.shown.get_help_record(ctx)
 
 
 def option_group(*options: Callable[[F], F]) -> Callable[[F], F]:

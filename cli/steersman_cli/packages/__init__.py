@@ -5,7 +5,6 @@ process.py        runs it with steer's cluster and user, and forwards signals
 helm.py           its commands, with results in the form of steer's JSON output
 reports.py        parses the text of the commands that have no JSON output
 repositories.py   Helm's list of chart repositories
-charts.py         chart references and values files
+charts.py         chart references
 fieldmanager.py   takes over the fields that Steersman 0.2 applied
-library/          the fallback for installations that have helm-python-sdk, but no Helm 4
 """

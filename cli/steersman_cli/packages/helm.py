@@ -19,7 +19,7 @@ from typing import Any, Final
 import yaml
 
 from steersman_cli.packages import reports
-from steersman_cli.packages.charts import ChartError, chart_name
+from steersman_cli.packages.charts import ChartError, is_in_repository
 from steersman_cli.packages.process import HelmExitError, HelmProcess
 from steersman_cli.packages.repositories import Entry, repositories
 
@@ -197,7 +197,7 @@ class Helm:
         """
         if flags["repo"]:
             return self._with_repositories([])
-        if "://" not in chart and not chart_name(chart).repository:  # a local chart
+        if "://" not in chart and not is_in_repository(chart):  # a local chart
             return self._for_dependencies(chart) if flags.get("dependency_update") else self.process
         entries = [entry for entry in repositories() if chart.startswith((f"{entry['name']}/", _base_url(entry)))]
         access = {key: flags[name] for key, name in ACCESS_FLAGS.items() if flags[name]}

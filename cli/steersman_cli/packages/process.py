@@ -51,7 +51,7 @@ class HelmProcess:
         """Run a command that prints its own errors. Raises HelmExitError."""
         with (
             self._started(words, stdout=subprocess.PIPE if capture else None) as helm,
-            forward_signals(helm) as received,
+            _forward_signals(helm) as received,
         ):
             output, _ = helm.communicate()
         if helm.returncode < 0 and -helm.returncode != getattr(signal, "SIGPIPE", None):
@@ -125,7 +125,7 @@ def private_file(content: str) -> Iterator[str]:
 
 
 @contextmanager
-def forward_signals(child: subprocess.Popen[bytes]) -> Iterator[list[int]]:
+def _forward_signals(child: subprocess.Popen[bytes]) -> Iterator[list[int]]:
     """Forward stop signals to Helm during the block, and yield the list of signals received.
 
     Helm then marks the release as failed instead of leaving it pending.

@@ -23,6 +23,7 @@ PROXY_SERVICE: Final = "kube-system/ingress"  # has the ports of the proxies of 
 GATEWAY_NAME: Final = "gateway.networking.k8s.io/gateway-name"  # labels the Service of a Gateway's own address
 WEB_PORTS: Final = ("80/TCP", "443/TCP")
 # Ports that the cluster itself needs on its hosts: SSH, the control plane's, the agent's, the mesh's.
+# Port 9100 is left to node-exporter.
 RESERVED_PORTS: Final = frozenset((22, 6443, 7443, 7444, 7445, 8472, 9100, 10248, 10250, 15001, 15006))
 
 

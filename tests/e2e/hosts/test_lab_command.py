@@ -146,12 +146,12 @@ def test_a_cluster_is_made_resized_and_deleted_by_the_words_of_the_clouds(small:
     assert taken.returncode == 1
     assert "already exists" in taken.stderr
 
-    small.steer("cluster", "resize", name, "--num-nodes", "2", "--quiet")
+    small.steer("cluster", "resize", name, "--num-nodes", "2", "--yes")
     small.steer("cordon", "node-1")
     small.steer("apply", "-f", "-", stdin=json.dumps(deployment("moved", 1, "sleep 3600")))
     small.steer("rollout", "status", "deployment/moved")
     small.steer("uncordon", "node-1")
-    small.steer("cluster", "resize", name, "--num-nodes", "1", "--quiet")
+    small.steer("cluster", "resize", name, "--num-nodes", "1", "--yes")
     shown = json.loads(small.steer("cluster", "describe", name, "-o", "json"))
     assert [host["name"] for host in shown["hosts"]] == ["control-1", "node-1"]
     assert all(host["ready"] and host["state"] == "running" for host in shown["hosts"])
@@ -160,7 +160,7 @@ def test_a_cluster_is_made_resized_and_deleted_by_the_words_of_the_clouds(small:
     pids = {pid: command_line(pid) for pid in pids_of(small)}
     assert small.run("cluster", "delete", name).returncode == 1  # nobody there to agree
     assert name in [cluster["name"] for cluster in json.loads(small.steer("cluster", "list", "-o", "json"))]
-    small.steer("cluster", "delete", name, "--quiet")
+    small.steer("cluster", "delete", name, "--yes")
     assert_nothing_left(small, pids)
     assert name not in kubeconfig.read_text()
 

@@ -1,4 +1,4 @@
-"""Runs `steer package` in this process, with the `helm` program or with the fallback library."""
+"""Runs `steer package` in this process."""
 
 import functools
 import json
@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+import yaml
 
 from steersman_cli.main import run
 from steersman_cli.packages import program
@@ -35,7 +36,7 @@ def private_settings(tmp_path, monkeypatch):
             monkeypatch.delenv(variable)
     for variable in ("XDG_CONFIG_HOME", "XDG_CACHE_HOME", "XDG_DATA_HOME", "STEERSMAN_CONFIG", "KUBECONFIG"):
         monkeypatch.setenv(variable, str(tmp_path / variable))
-    monkeypatch.chdir(tmp_path)  # Helm's library can write its cache into the current directory
+    monkeypatch.chdir(tmp_path)
 
 
 @pytest.fixture(scope="session")
@@ -43,28 +44,20 @@ def helm_path():
     return program.find() or pytest.fail("Helm 4 is not installed: run scripts/setup")
 
 
-def _runner(path, monkeypatch, capfd):
-    def package(*words):
-        monkeypatch.setattr(program, "find", lambda: path)
+@pytest.fixture
+def package(helm_path, monkeypatch, capfd):
+    monkeypatch.setattr(program, "find", lambda: helm_path)
+
+    def run_package(*words):
         capfd.readouterr()
         return Result(run(["package", *map(str, words)]), *capfd.readouterr())
 
-    return package
+    return run_package
 
 
-@pytest.fixture
-def helm(helm_path, monkeypatch, capfd):
-    return _runner(helm_path, monkeypatch, capfd)
-
-
-@pytest.fixture
-def library(monkeypatch, capfd):
-    return _runner(None, monkeypatch, capfd)
-
-
-@pytest.fixture(params=["helm", "library"])
-def package(request):
-    return request.getfixturevalue(request.param)
+def recorded(name):
+    """Return the commands of a file in outputs/, each with what it prints."""
+    return yaml.safe_load((Path(__file__).parent / "outputs" / name).read_text(encoding="utf-8"))
 
 
 @contextmanager

@@ -53,27 +53,27 @@ def test_the_namespace_flag_overrides_the_variable(package, monkeypatch, tmp_pat
         ({"HELM_KUBECONTEXT": "", "HELM_KUBEINSECURE_SKIP_TLS_VERIFY": "false"}, ""),  # as `helm env` prints them
     ],
 )
-def test_a_variable_has_the_same_effect_as_with_helm(server, helm, helm_path, monkeypatch, variables, error):
+def test_a_variable_has_the_same_effect_as_with_helm(server, package, helm_path, monkeypatch, variables, error):
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
     theirs = real_helm(helm_path, "list")
-    ours = helm("list")
+    ours = package("list")
     assert (theirs.returncode, error in theirs.stderr) == (1 if error else 0, True), theirs.stderr
     assert (ours.exit_code, error in ours.stderr) == (1 if error else 0, True), ours.stderr
 
 
 @pytest.mark.slow
-def test_a_server_a_ca_and_a_token_need_no_configuration(control, server, helm, monkeypatch, tmp_path):  # noqa: F811
+def test_a_server_a_ca_and_a_token_need_no_configuration(control, server, package, monkeypatch, tmp_path):  # noqa: F811
     (tmp_path / "STEERSMAN_CONFIG").unlink()
     monkeypatch.setenv("HELM_KUBEAPISERVER", server)
     monkeypatch.setenv("HELM_KUBECAFILE", f"{control.folder}/ca/ca.crt")
     monkeypatch.setenv("HELM_KUBETOKEN", "expired")
-    assert "provide credentials" in helm("list").stderr
+    assert "provide credentials" in package("list").stderr
 
 
-def test_verification_cannot_be_turned_off(helm, monkeypatch):
+def test_verification_cannot_be_turned_off(package, monkeypatch):
     monkeypatch.setenv("HELM_KUBEINSECURE_SKIP_TLS_VERIFY", "true")
-    result = helm("install", "one", SAMPLE)
+    result = package("install", "one", SAMPLE)
     assert (result.exit_code, "HELM_KUBEINSECURE_SKIP_TLS_VERIFY" in result.stderr) == (1, True)
 
 

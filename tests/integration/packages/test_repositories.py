@@ -27,6 +27,6 @@ def test_a_bad_repository_is_refused_and_replaces_nothing(package, helm_path, ur
     assert repositories.repositories() == [{"name": "team", "url": url}]
 
 
-def test_helm_can_use_an_added_repository_at_once(helm, helm_path, url):
-    helm("repo", "add", "team", url)
+def test_helm_can_use_an_added_repository_at_once(package, helm_path, url):
+    package("repo", "add", "team", url)
     assert "team/web" in subprocess.check_output([helm_path, "search", "repo"], text=True)

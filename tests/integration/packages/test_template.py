@@ -1,17 +1,19 @@
-"""The `steer package` commands that need no cluster, with Helm and with the fallback library."""
+"""The `steer package` commands that need no cluster."""
 
 import base64
 import io
 import json
 import shlex
 import shutil
+import subprocess
 from http.server import SimpleHTTPRequestHandler
 
 import pytest
 
 from steersman_cli.packages import repositories
-from steersman_cli.packages.library import _library
-from tests.integration.packages.conftest import SAMPLE, serve
+from tests.integration.packages.conftest import SAMPLE, recorded, serve
+
+OUTPUTS = recorded("charts.yaml")
 
 
 @pytest.fixture
@@ -20,25 +22,12 @@ def chart(tmp_path):
 
 
 @pytest.mark.sample(2)
-@pytest.mark.parametrize(
-    "command",
-    [
-        "template one CHART --include-crds --is-upgrade --kube-version 1.30.2 -a a/v1,example.com/v1",
-        "template CHART -f values/documents.yaml,values/hosts.yaml --set hosts[1].port=1000000,global.shards=7 --no-hooks",
-        "template CHART --set-json 'a=[1,2]' --set-string b=1 --set-literal c=d,e --set-file f=values/hosts.yaml --skip-tests",
-        "template CHART --set name=1 --skip-schema-validation -s 'templates/*.yaml'",
-        "lint CHART --with-subcharts --strict -o json",
-        "lint absent -o json",
-        "show all CHART -o json",
-        "dependency list CHART -o json",
-    ],
-)
-def test_helm_and_the_library_print_the_same(command, helm, library, chart, tmp_path):
+@pytest.mark.parametrize("command", OUTPUTS)
+def test_a_command_prints_its_recorded_output(command, package, chart, tmp_path):
     shutil.copytree(SAMPLE.parents[1] / "values", tmp_path / "values")
     words = shlex.split(command.replace("CHART", chart.name))
-    result = helm(*words)
-    assert result.stdout
-    assert result[:2] == library(*words)[:2]
+    result = package(*words)
+    assert {"exit_code": result.exit_code, "stdout": result.stdout} == OUTPUTS[command]
 
 
 def test_output_dir_keeps_a_hook_and_an_object_of_one_file(package, tmp_path):
@@ -78,9 +67,9 @@ class PrivateRepository(SimpleHTTPRequestHandler):
 
 
 @pytest.mark.slow
-def test_a_private_repository_gets_the_stored_credentials(package, tmp_path, monkeypatch):
-    _library.load().package(SAMPLE, destination=tmp_path)
-    _library.load().repo_index_generate(tmp_path)
+def test_a_private_repository_gets_the_stored_credentials(package, helm_path, tmp_path, monkeypatch):
+    subprocess.run([helm_path, "package", SAMPLE, "--destination", tmp_path], check=True)
+    subprocess.run([helm_path, "repo", "index", tmp_path], check=True)
     with serve(tmp_path, PrivateRepository) as url:
         repositories.save([{"name": "broken", "url": f"{url}/absent"}])  # it must not affect the others
         assert "401 Unauthorized" in package("template", "sample", "--repo", url).stderr

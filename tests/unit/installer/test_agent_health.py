@@ -1,4 +1,4 @@
-"""The installer finds the agent's health endpoint with the default port of either release."""
+"""The installer finds the agent's health endpoint."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ import pytest
 
 from installer import agent
 from installer.flags import Flags
-from node.metrics import formerport
 from node.settings.listening import DEFAULTS, METRICS_FLAG
 from steersman_common.transport import httpserver
 
@@ -18,13 +17,12 @@ async def healthy_agent(request: httpserver.Request) -> httpserver.Response:
     return httpserver.Response(200, httpserver.PLAIN, agent.SESSION_IS_UP if request.path == "metrics" else b"ok")
 
 
-async def test_the_former_port_is_tried_unless_the_flag_is_set(monkeypatch: pytest.MonkeyPatch) -> None:
-    with httpserver.listen("127.0.0.1", 0) as former, socket.socket() as closed:
+async def test_the_default_port_is_tried_unless_the_flag_is_set(monkeypatch: pytest.MonkeyPatch) -> None:
+    with httpserver.listen("127.0.0.1", 0) as default, socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         unanswered = f"127.0.0.1:{closed.getsockname()[1]}"
-        monkeypatch.setitem(DEFAULTS, METRICS_FLAG, unanswered)
-        monkeypatch.setattr(formerport, "PORT", former.getsockname()[1])
-        serving = asyncio.ensure_future(httpserver.serve(former, healthy_agent))
+        monkeypatch.setitem(DEFAULTS, METRICS_FLAG, f"127.0.0.1:{default.getsockname()[1]}")
+        serving = asyncio.ensure_future(httpserver.serve(default, healthy_agent))
         problems = [
             await asyncio.to_thread(agent.health_problem, flags, 5)
             for flags in (Flags(), Flags.of(metrics_listen=unanswered))

@@ -121,7 +121,7 @@ def test_a_cluster_of_machines_comes_grows_shrinks_and_goes(home: Path) -> None:
     assert "nothing was changed" in run("resize", "first", "--num-nodes=1", "--delete-volumes", answer="\n").output
     assert "second" in clusters.names()
     assert run("delete", "second", answer="Y\n").exit_code == 0
-    assert run("delete", "--quiet", "first").exit_code == 0
+    assert run("delete", "--yes", "first").exit_code == 0
     assert clusters.names() == {}
     assert not any(folder.parent.exists() for folder in folders)
     kept = yaml.safe_load((home / "kubeconfig").read_text())
@@ -133,7 +133,7 @@ def test_members_stop_before_nodes_and_start_after_them(home: Path) -> None:
     clusters.create("vms", "vagrant", 1, 1, ignore)
     assert run("stop", "vms").exit_code == 0
     assert provider.is_stopped("vms")
-    assert "steer cluster start vms" in run("resize", "vms", "--num-nodes", "2", "--quiet").output
+    assert "steer cluster start vms" in run("resize", "vms", "--num-nodes", "2", "--yes").output
     provider.start("vms", ignore)
     assert not provider.is_stopped("vms")
     order = (home / ".steersman" / "clusters" / "vms" / "vagrant" / "order").read_text().splitlines()
@@ -210,7 +210,7 @@ def test_the_projects_vagrantfile_takes_the_settings_that_are_written_for_it() -
         (("resize", "other", "--num-nodes", "2"), "cluster 'other' not found; known clusters: own"),
         (("resize", "own", "--num-nodes", "0"), "run `steer cluster delete own`"),
         (("delete", "other"), "cluster 'other' not found"),
-        (("delete", "--quiet", "own"), "cannot manage its hosts"),
+        (("delete", "--yes", "own"), "cannot manage its hosts"),
         (("describe", "other"), "cluster 'other' not found"),
     ],
 )

@@ -1,7 +1,7 @@
 import pytest
 
 from steersman_cli.packages import repositories
-from steersman_cli.packages.charts import ChartError, ChartName, chart_name, merged, read_values
+from steersman_cli.packages.charts import ChartError, is_in_repository
 
 
 @pytest.fixture(autouse=True)
@@ -13,26 +13,11 @@ def helm_home(tmp_path, monkeypatch):
 def test_charts_are_folders_addresses_or_names_in_known_repositories(tmp_path):
     repositories.save([{"name": "stable", "url": "https://charts.example.com"}])
     (tmp_path / "web").mkdir()
-    assert chart_name("web") == ChartName("web")
-    assert chart_name("oci://registry.example.com/web") == ChartName("oci://registry.example.com/web")
-    assert chart_name("stable/redis") == ChartName("redis", "https://charts.example.com")
-    assert chart_name("redis", "https://other.example.com") == ChartName("redis", "https://other.example.com")
+    assert not is_in_repository("web")
+    assert not is_in_repository("oci://registry.example.com/web")
+    assert is_in_repository("stable/redis")
     with pytest.raises(ChartError, match="stable"):
-        chart_name("other/redis")
-
-
-def test_values_are_joined_and_lists_replaced(tmp_path):
-    (tmp_path / "a.yaml").write_text("web: {port: 80, hosts: [a]}\n")
-    (tmp_path / "b.yaml").write_bytes("web: {hosts: [b]}\n".encode("utf-16"))  # as PowerShell saves it
-    assert read_values(["a.yaml", "b.yaml"]) == {"web": {"port": 80, "hosts": ["b"]}}
-    assert merged({"a": {"b": 1}}, {"a": None}) == {"a": None}
-
-
-@pytest.mark.parametrize(("text", "why"), [("- 1\n", "mapping"), ("a: [\n", "bad.yaml")])
-def test_files_that_hold_no_values_are_named(tmp_path, text, why):
-    (tmp_path / "bad.yaml").write_text(text)
-    with pytest.raises(ChartError, match=why):
-        read_values(["bad.yaml"])
+        is_in_repository("other/redis")
 
 
 def test_repositories_are_kept_for_their_owner_alone():

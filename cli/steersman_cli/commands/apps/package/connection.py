@@ -1,8 +1,7 @@
-"""Selects the Helm backend, and configures it with the command's cluster, namespace and user."""
+"""Finds Helm, and configures it with the command's cluster, namespace and user."""
 
 from __future__ import annotations
 
-import importlib.util
 from collections.abc import Sequence
 
 import yaml
@@ -13,26 +12,20 @@ from steersman_cli.commands.apps.package import environment
 from steersman_cli.framework.session import Session
 from steersman_cli.packages import program
 from steersman_cli.packages.helm import Helm
-from steersman_cli.packages.library.fallback import Library
 from steersman_cli.packages.process import HelmProcess
 
-Backend = Helm | Library
 CLUSTER_COMMANDS = ("install", "upgrade", "rollback", "uninstall", "test", "list", "history", "status", "get")
 
 
-def connect(session: Session, *, needs_cluster: bool = True) -> Backend:
-    """Return the installed Helm, or else the installed library, or else download Helm. Raises ChartError."""
+def connect(session: Session, *, needs_cluster: bool = True) -> Helm:
+    """Return the installed Helm, or else download it. Raises ChartError."""
     target = _target(session, needs_cluster=needs_cluster)
-    path = program.find()
-    if path is None and importlib.util.find_spec("helm_python"):
-        return Library(*target)
-    return Helm(HelmProcess(path or program.download(), *target))
+    return Helm(HelmProcess(program.find() or program.download(), *target))
 
 
 def pass_through(session: Session, words: Sequence[str]) -> None:
     """Run `helm` with an unchanged command line and its own output. Raises ChartError."""
-    target = _target(session, needs_cluster=words[0] in CLUSTER_COMMANDS)
-    Helm(HelmProcess(program.find() or program.download(), *target)).pass_through(words)
+    connect(session, needs_cluster=words[0] in CLUSTER_COMMANDS).pass_through(words)
 
 
 def _target(session: Session, *, needs_cluster: bool) -> tuple[str, str]:

@@ -11,7 +11,7 @@ import click
 from steersman import goyaml
 from steersman_cli.commands.apps.package import options
 from steersman_cli.commands.apps.package.claims import restore_claims
-from steersman_cli.commands.apps.package.connection import Backend, connect
+from steersman_cli.commands.apps.package.connection import connect
 from steersman_cli.commands.apps.package.options import flag, helm_flags
 from steersman_cli.commands.apps.package.passthrough import HelmCommand
 from steersman_cli.commands.insight.diff import Pair, differ, identity, unified
@@ -19,7 +19,7 @@ from steersman_cli.framework.options import dry_run_flag, list_option
 from steersman_cli.framework.output import json_option, print_data, print_line
 from steersman_cli.framework.session import Session
 from steersman_cli.packages.fieldmanager import rename_earlier_manager
-from steersman_cli.packages.helm import Flags, Release
+from steersman_cli.packages.helm import Flags, Helm, Release
 
 
 def print_release(release: Mapping[str, Any], what: str, output: str, *, hide_notes: bool = False) -> None:
@@ -47,7 +47,7 @@ def _deploy(session: Session, action: str, name: str, chart: str, flags: Flags, 
     print_release(release, "upgraded" if exists else "installed", output, hide_notes=flags["hide_notes"])
 
 
-def _rename_earlier_manager(session: Session, helm: Backend, name: str, revisions: list[Release]) -> None:
+def _rename_earlier_manager(session: Session, helm: Helm, name: str, revisions: list[Release]) -> None:
     """Apply `rename_earlier_manager` to the objects of the release's deployed and latest revisions."""
     objects: dict[Any, Any] = {}
     for revision in revisions:
@@ -58,7 +58,7 @@ def _rename_earlier_manager(session: Session, helm: Backend, name: str, revision
 
 
 def _restore_claims(
-    session: Session, helm: Backend, name: str, revision: int | None, known: list[int], ignore_missing: bool
+    session: Session, helm: Helm, name: str, revision: int | None, known: list[int], ignore_missing: bool
 ) -> None:
     if (revision := revision or max(known, default=0) - 1) not in known:
         return  # Helm reports the error
