@@ -120,7 +120,7 @@ class Trial:
 
     def check(self) -> None:
         """The upgrade checks are complete, and find nothing but facts about this machine."""
-        report = self._upgrade("--check")
+        report = self._upgrade("--dry-run")
         findings = set(re.findall(r"^(?:warning|error): ([\w-]+)", report, re.MULTILINE))
         assert findings <= HOST_FINDINGS, report
 
