@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from installer.upgradecheck import access, workloads
+from installer.upgradecheck import access, policyimports, workloads
 from installer.upgradecheck.state import Affected, Cluster
 
 # The kinds that the checks read, each with a field selector.
@@ -37,6 +37,12 @@ CHECKS: Final[tuple[Check, ...]] = (
         access.unconfined_users,
         "A user of one namespace must stay in it. These users can run pods that read every volume of a node",
         "run one of the commands for each namespace. Trusted users can become root on the nodes",
+        serves="0.9.0",
+    ),
+    Check(
+        policyimports.policy_imports,
+        "The SDK has lost modules and names that its reference did not describe. These PythonPolicies would fail",
+        "edit each policy with its command, and replace these names with your own code or with the standard library",
         serves="0.9.0",
     ),
     Check(
