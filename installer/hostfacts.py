@@ -25,6 +25,8 @@ RELEASE_MIB = 640  # with its saved Python, and the archive that the playbooks c
 PYTHONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
 # The addresses that the NAT of VirtualBox or QEMU gives to every machine. VirtualBox has a range for each adapter.
 NAT_ADDRESS = re.compile(r"10\.0\.[2-9]\.15$|fd17:625c:f037:")
+NETLINK_GENERIC = 16
+NETLINK_CONTROL = 16  # the family that names the others
 FOUNDING_COMMENT = "# The cluster is being created. The installer replaces this flag when the member is ready."
 
 
@@ -42,6 +44,7 @@ class Requirements(NamedTuple):
     kernel_min: str = "5.10"  # nftables verdict maps, overlayfs and VXLAN as the pod network uses them
     disk_min_mib: int = 1024  # for images, and for a log that must never run out of space
     clock_limit_s: int = 60  # a clock that is further behind soon rejects new certificates
+    wants_wireguard: bool = False  # whether to look for it, which loads its module
 
 
 def _read(path: str) -> str:
@@ -118,6 +121,15 @@ def listening(ports: tuple[int, ...]) -> list[int]:
     return sorted({int(row[1].rpartition(":")[2], 16) for row in rows if row[3] == "0A"} & set(ports))
 
 
+def has_wireguard() -> bool:
+    """Whether the kernel has WireGuard. It loads the module when it is asked for the netlink family of that name."""
+    name = struct.pack("=HH12s", 14, 2, b"wireguard")  # CTRL_ATTR_FAMILY_NAME
+    request = struct.pack("=IHHIIBBH", 20 + len(name), NETLINK_CONTROL, 1, 0, 0, 3, 1, 0) + name  # CTRL_CMD_GETFAMILY
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_GENERIC) as channel:
+        channel.send(request)
+        return bool(struct.unpack_from("=IH", channel.recv(65536))[1] == NETLINK_CONTROL)  # otherwise it is an error
+
+
 def missing_packages(packages: tuple[str, ...]) -> list[str]:
     """The packages that are neither installed nor provided by another: Docker's containerd.io provides containerd."""
     if not packages:
@@ -169,6 +181,7 @@ def read(required: Requirements) -> dict[str, Any]:
     clock_off_s = round(time.time() - required.now) if required.now else 0
     links, releases = interfaces(), Path(required.home, "releases")
     etc, data = Path(required.etc), Path(required.data)
+    member_unit = _read("/etc/systemd/system/steersman-control.service")
     has_member = Path("/etc/systemd/system/steersman-control.service").exists()
     written = (required.etc, required.data, required.home, "/etc/systemd/system", "/usr/local/bin")
     return {
@@ -176,11 +189,13 @@ def read(required: Requirements) -> dict[str, Any]:
         "architecture": os.uname().machine,
         "clock_off_s": clock_off_s,
         "cluster": _read(f"{required.etc}/cluster"),
+        "encrypts": "--encrypt-pod-traffic" in member_unit if has_member else Path("/sys/class/net/st-wg0").exists(),
         "free_mib": free_mib(data),
         "has_joined": (data / "node/identity.json").exists(),
         "has_log": has_log(data),
         "has_member": has_member,
         "has_systemd": Path("/run/systemd/system").is_dir(),
+        "has_wireguard": required.wants_wireguard and has_wireguard(),
         "home_free_mib": free_mib(releases),
         "home_is_noexec": has_mount_flag(required.home, os.ST_NOEXEC),
         "initial_cluster": initial_cluster(etc) if has_log(data) else "",

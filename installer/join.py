@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 from msgspec.structs import replace
 
 from control.ca.rotation import cluster_identity
-from installer import agent, bootstrap, founding, member, natcheck, reachability, setup, system
+from installer import agent, bootstrap, encryption, founding, member, natcheck, reachability, setup, system
 from installer.bootstrap import Bootstrap, Offer
 from installer.flags import Flags
 from installer.host import Host, InstallError
@@ -55,7 +56,7 @@ def join(host: Host, options: Options, server: str, token: JoinToken, *, control
         if control:  # members use only each other's own addresses
             servers = [other for other in servers if other in answer.members] or servers
         elif answer.protection.encrypt:
-            shared = replace(shared, control_flags=[*shared.control_flags, "--encrypt-pod-traffic"])
+            shared = replace(shared, control_flags=[*shared.control_flags, encryption.ON])
         cluster_ahead_s = (parse_time(answer.time) - SystemClock().now()).total_seconds()
     plan = setup.make_plan(
         host, options, shared or Settings(setup.recorded_cluster(host)), servers, token.ca_hash, control=control
@@ -63,6 +64,8 @@ def join(host: Host, options: Options, server: str, token: JoinToken, *, control
     if offer is not None:
         own = nat.Addresses(plan.name, plan.address, plan.external_ip)
         check_nat(host, own, offer, control=plan.member is not None, runs_pods=plan.agent is not None)
+        if plan.agent is not None and not plan.allows_clear_text:
+            check_encryption(host, own, offer)
         address, port = credentials.split_address(server)
         is_raft_peer = plan.member is not None and member.has_raft(plan.member) and server in servers
         bootstrap.check_ports(address, member.ports(plan.member) if plan.member and is_raft_peer else [port])
@@ -93,3 +96,10 @@ def check_nat(host: Host, own: nat.Addresses, offer: Offer, *, control: bool, ru
     if runs_pods:
         for warning in natcheck.check_node(situation, is_installed=host.layout.unit(AGENT).exists()):
             host.warn(warning)
+
+
+def check_encryption(host: Host, own: nat.Addresses, offer: Offer, arriving: Iterable[nat.Addresses] = ()) -> None:
+    """Raises InstallError if a new node would expose pod traffic. `arriving` are nodes that may join at the same time."""
+    answer = offer.response
+    if not (answer.protection.encrypt or answer.allows_clear_text or host.layout.unit(AGENT).exists()):
+        encryption.check_new_node(own, [*natcheck.Situation(own, answer).nodes, *arriving])

@@ -70,8 +70,6 @@ def check_node(situation: Situation, *, is_installed: bool) -> list[str]:
         warnings.append(
             f"pods may not reach each other between {own.name} and {node.name}: {obstacle.cause}. If so, {obstacle.fix}"
         )
-    if not encrypted and (exposure := nat.clear_text([own, *situation.nodes])) and not is_private(own.internal):
-        warnings.append(f"{exposure}: {nat.ENCRYPT}")
     return warnings
 
 

@@ -17,7 +17,7 @@ Decorated = TypeVar("Decorated", bound=Callable[..., Any])
 class ServerOption(NamedTuple):
     """An option that is passed on, under the same name, to the member, the agent, or both.
 
-    An option without a metavar is a boolean flag.
+    An option without a metavar is a boolean flag, which has an opposite that starts with --no-.
     """
 
     name: str
@@ -56,7 +56,13 @@ CLUSTER_OPTIONS: Final = (
     ServerOption(
         "--api-address", "IP", "Unused address for the API, which moves between the control hosts.", member=True
     ),
-    ServerOption("--encrypt-pod-traffic", "", "Encrypt pod traffic between nodes with WireGuard.", member=True),
+    ServerOption(
+        "--encrypt-pod-traffic",
+        "",
+        "Encrypt pod traffic between nodes with WireGuard, or allow clear text even between public addresses.  "
+        "[default: a new cluster encrypts if its address is public]",
+        member=True,
+    ),
     ServerOption("--profile", "default|hardened", "Security defaults of the cluster.", member=True),
     ServerOption(
         "--acme-email",
@@ -113,7 +119,7 @@ def host_options(*server_options: ServerOption) -> Callable[[Decorated], Decorat
         *(
             click.option(option.name, metavar=option.metavar, multiple=option.multiple, help=option.help)
             if option.metavar
-            else click.option(option.name, is_flag=True, help=option.help)
+            else click.option(f"{option.name}/--no-{option.name.removeprefix('--')}", default=None, help=option.help)
             for option in server_options
         ),
         click.option(
@@ -141,6 +147,8 @@ def server_flags(given: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]
     options = [option for option in (*CLUSTER_OPTIONS, *HOST_OPTIONS) if given.get(option.key)]
     member = {option.key: given[option.key] for option in options if option.member}
     agent = {option.key: given[option.key] for option in options if option.agent}
+    if given.get("encrypt_pod_traffic") is False:
+        member["no_encrypt_pod_traffic"] = True
     lacks_ipv4_range = member.get("ip_family") == "dual" and "." not in member.get("service_cidr", "")
     if "service_cidr" in member and not lacks_ipv4_range:
         try:

@@ -16,6 +16,7 @@ from control.ca.rotation import cluster_identity
 from control.member.joining import has_log, lost_log_message
 from installer import (
     agent,
+    encryption,
     founding,
     member,
     move,
@@ -40,6 +41,7 @@ from steersman.clock import SystemClock
 from steersman_cli.machine.jointokens import JoinToken
 from steersman_common.components import switches
 from steersman_common.network.ipfamilies import canonical, family_of, host_of
+from steersman_common.network.nat import Addresses
 
 DEFAULT_CLUSTER: Final = "steersman"
 NODE_TOKEN_TTL_S: Final = 24 * 3600
@@ -74,6 +76,7 @@ class Plan:
     external_ip: str = ""
     servers: tuple[str, ...] = ()
     move: Move | None = None
+    allows_clear_text: bool = False
 
 
 def own_name_and_address(host: Host, options: Options, inherited: Flags, server: str) -> tuple[str, str]:
@@ -110,7 +113,7 @@ def make_plan(
     member_flags = None
     if control:
         before = installed_member or member.own_flags(layout, name, address).updated(RANGES.updated(inherited_member))
-        member_flags = before.without(options.unset).updated(options.control_flags)
+        member_flags = before.without(options.unset).updated(options.control_flags).without([encryption.OFF])
         if servers or has_log(layout.member_data):
             _check_unchanged(before, member_flags)
         if (family := host_family(member_flags)) is not family_of(address):
@@ -142,6 +145,7 @@ def make_plan(
         external_ip,
         tuple(servers),
         planned_move,
+        encryption.OFF in options.control_flags.names,
     )
 
 
@@ -193,6 +197,9 @@ def check(host: Host, plan: Plan, cluster_ahead_s: float = 0.0) -> None:
     preflight.check_host(host, required, plan.agent, cluster_flags, overlaps)
     if plan.move:
         move.check(host, plan.move)
+    gets_agent = plan.agent is not None and not layout.unit(AGENT).exists()
+    if gets_agent and plan.member and encryption.ON not in plan.member.names and not plan.allows_clear_text:
+        encryption.check_control_host(host, Addresses(plan.name, plan.address), host.timeout_s)
     host.progress(f"checked this host: {plan.name}, at {plan.address}")
 
 
@@ -226,7 +233,9 @@ def init(host: Host, options: Options) -> dict[str, Any]:
     cluster_name = options.cluster_name or recorded_cluster(host).partition(" ")[0] or DEFAULT_CLUSTER
     shared = replace(Settings.read(host) or Settings(""), cluster=f"{cluster_name} {cluster_identity(keys['ca.crt'])}")
     if _creates_cluster(host):
-        shared = replace(shared, control_flags=ranges.choose(host, options.control_flags).words)
+        _, address = own_name_and_address(host, options, Flags(), "")
+        defaults = ranges.choose(host, options.control_flags) + encryption.default_flags(address)
+        shared = replace(shared, control_flags=defaults.words)
     plan = make_plan(host, options, shared, [], ca_hash(pem_blocks(keys["ca.crt"])[0]), control=True)
     assert plan.member is not None
     must_rejoin = member.has_raft(plan.member) and not has_log(layout.member_data) and not founding.is_allowed(host)
@@ -264,7 +273,7 @@ def init(host: Host, options: Options) -> dict[str, Any]:
 
 
 def _creates_cluster(host: Host) -> bool:
-    """Whether the ranges are still open. Keys that were put here by hand may belong to a cluster in an external etcd."""
+    """Whether the defaults are still open. Keys that were put here by hand may belong to a cluster in an external etcd."""
     if Settings.read(host) or host.layout.unit(MEMBER).exists() or not founding.is_allowed(host):
         return False
     return founding.is_under_way(host) or not existing_keys(host)
@@ -313,6 +322,8 @@ def install_member(host: Host, plan: Plan, keys: dict[str, bytes]) -> None:
 def finish_control_host(host: Host, plan: Plan, client: Client, timeout_s: float) -> dict[str, Any]:
     """Start the agent, and configure the users."""
     assert plan.member is not None
+    if plan.allows_clear_text:
+        encryption.allow_clear_text(host, client, timeout_s)
     if plan.agent is not None:
         token = ""
         if agent.needs_token(host, plan.name):
@@ -324,7 +335,8 @@ def finish_control_host(host: Host, plan: Plan, client: Client, timeout_s: float
     member.warn_if_even(host, members.voters)
     server = member.server_url(plan.member)
     written = userconfig.add(host, plan.settings.cluster.split()[0], plan.member, members)
-    return summary(plan) | {"server": server, "configFiles": list(map(str, written))}
+    encrypts = encryption.ON in plan.member.names
+    return summary(plan) | {"server": server, "configFiles": list(map(str, written)), "encryptsPodTraffic": encrypts}
 
 
 def start_agent(host: Host, plan: Plan, token: str, timeout_s: float) -> None:

@@ -61,6 +61,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     ca_hash: str = ""
     token: str = ""
     pods_cgroup: str = units.PODS_CGROUP
+    nodes: dict[str, str] = {}  # for a new node with a public address: the addresses of the inventory's nodes, by name
 
 
 def prepare(host: Host, request: Request) -> None:
@@ -141,17 +142,21 @@ def apply_member(host: Host, request: Request) -> None:
     firewall.close_former(host)
 
 
-def _check_nat(host: Host, request: Request, flags: Flags) -> None:
+def _check_join(host: Host, request: Request, flags: Flags) -> None:
     members = Bootstrap(
         request.servers[0], JoinToken(request.ca_hash, request.token), request.name, host.request_timeout_s
     )
     try:
         offer = members.offer(control=False, has_joined=True)
     except InstallError as error:  # the agent tries every member
+        if request.nodes:
+            raise InstallError(f"cannot find out whether this host's pod traffic would be encrypted: {error}") from None
         host.warn(f"cannot check for NAT between this host and the others: {error}")
         return
     own = Addresses(request.name, request.address, flags.get("--node-external-ip"))
-    join.check_nat(host, own, offer, control=False, runs_pods=True)
+    if not host.layout.unit(MEMBER).exists():
+        join.check_nat(host, own, offer, control=False, runs_pods=True)
+    join.check_encryption(host, own, offer, [Addresses(*node) for node in request.nodes.items()])
 
 
 def configure_agent(host: Host, request: Request) -> dict[str, bool]:
@@ -163,8 +168,8 @@ def configure_agent(host: Host, request: Request) -> dict[str, bool]:
     if not request.token and agent.needs_token(host, request.name):
         host.changes.append("join the cluster")
         return {"needs_token": True}
-    if request.token and not host.dry_run and not host.layout.unit(MEMBER).exists():
-        _check_nat(host, request, flags)
+    if request.token and not host.dry_run and (request.nodes or not host.layout.unit(MEMBER).exists()):
+        _check_join(host, request, flags)
     if not host.dry_run:  # in check mode, the members have not been upgraded either
         upgradeorder.check(host, host.layout.releases / request.release)
     _activate(host, request, AGENT, flags)

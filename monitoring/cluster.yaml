@@ -93,7 +93,6 @@ apiVersion: v1
 kind: Service
 metadata: {name: grafana}
 spec:
-  type: LoadBalancer
   selector: {app.kubernetes.io/name: grafana}
   ports: [{name: http, port: 3000}]
 ---

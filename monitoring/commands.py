@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import asdict, replace
 from functools import partial
 from typing import Any, Final
@@ -55,15 +56,29 @@ def _url(_context: click.Context, _parameter: click.Parameter, text: str) -> str
     return text
 
 
+def _host(_context: click.Context, _parameter: click.Parameter, text: str) -> str:
+    if text in ("", NONE):
+        return ""
+    if not re.fullmatch(r"(?:[a-z0-9][a-z0-9-]{0,62}\.)+[a-z][a-z0-9-]{0,62}", text.lower()):
+        raise click.BadParameter("give a DNS name such as grafana.example.com, without https:// and without a port")
+    return text.lower()
+
+
 @monitoring.command()
 @notification_options
 @click.option("--storage", default="5Gi", show_default=True, callback=_size, help="Size of Prometheus' volume.")
 @click.option(
     "--service-type",
     type=click.Choice(["LoadBalancer", "NodePort", "ClusterIP"]),
-    default="LoadBalancer",
-    show_default=True,
-    help="How Grafana is exposed. ClusterIP keeps it inside the cluster.",
+    help="Type of Grafana's Service. The first two serve its login to the network over plain HTTP.  "
+    "[default: ClusterIP, or LoadBalancer in a lab]",
+)
+@click.option(
+    "--host",
+    default="",
+    metavar="NAME",
+    callback=_host,
+    help="Publish Grafana under this host name, with HTTPS. `none` ends that.",
 )
 @click.option(
     "--prometheus-url",
@@ -88,11 +103,13 @@ def install(session: Session, /, timeout: float, output: str, **options: Any) ->
     Running the command again keeps the data, the password and the options that you leave out. Default images follow
     the release.
 
+    Outside a lab, Grafana is reachable only through `steer port-forward`, unless you publish it with --host.
+
     \b
     Examples:
       steer monitoring install
       steer monitoring install --notify https://hooks.slack.com/services/T000/B000/XXXX
-      steer monitoring install --storage 50Gi --service-type ClusterIP
+      steer monitoring install --storage 50Gi --host grafana.example.com
     """
     context = click.get_current_context()
     receivers = {name: options.pop(name) for name in ("notify", "alertmanager_config", "heartbeat_url")}
@@ -105,9 +122,12 @@ def install(session: Session, /, timeout: float, output: str, **options: Any) ->
     async def work(client: AsyncClient) -> Status | None:
         installed = Settings(**await installation.installed_settings(client))
         chosen = replace(installed, notifications=choose_notifications(installed.notifications, **receivers), **given)
+        if chosen.host and not installed.host and "service_type" not in given:
+            chosen = replace(chosen, service_type="ClusterIP")  # HTTPS replaces the address with plain HTTP
         if chosen.prometheus_url != installed.prometheus_url:
             chosen = replace(chosen, prometheus_host="", grafana=True)
-        if not any(receivers.values()):  # only a change of the receivers leaves a Grafana outside the cluster alone
+        # Only a change of the receivers leaves a Grafana outside the cluster alone.
+        if chosen.host or not any(receivers.values()):
             chosen = replace(chosen, grafana=True)
         if "alertmanager_image" in given and not chosen.notifications.enabled:
             _warn("--alertmanager-image has no effect without --notify, --alertmanager-config or --heartbeat-url")

@@ -11,26 +11,30 @@ import hmac
 import http.client
 import socket
 import sys
+from collections.abc import Sequence
 from contextlib import closing
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from ipaddress import ip_address, ip_network
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 PORT: Final = 9091
 USER: Final = "grafana"
 LAB_FILE: Final = "/etc/steersman/prometheus/gateway-password"
+EVERYONE: Final = ("0.0.0.0/0", "::/0")
 PROMETHEUS_PORT: Final = 9090
 CLIENT_TIMEOUT_S: Final = 10.0
 QUERY_TIMEOUT_S: Final = 130.0  # longer than Prometheus allows a query
 
 
 class Gateway(ThreadingHTTPServer):
-    """Listens on all addresses."""
+    """Listens on all addresses. It reads no password from a client outside the networks `clients`."""
 
     request_queue_size = 128  # a dashboard sends all its queries at once
 
-    def __init__(self, port: int, prometheus_port: int, password: str) -> None:
+    def __init__(self, port: int, prometheus_port: int, password: str, clients: Sequence[str] = EVERYONE) -> None:
+        self.clients = [ip_network(client, strict=False) for client in clients]
         self.prometheus_port = prometheus_port
         self.authorization = b"Basic " + base64.b64encode(f"{USER}:{password}".encode())
         super().__init__(("", port), Forwarder, bind_and_activate=False)
@@ -39,6 +43,10 @@ class Gateway(ThreadingHTTPServer):
         family = socket.AF_INET6 if has_ipv6 else socket.AF_INET
         self.socket = socket.create_server(("", port), family=family, dualstack_ipv6=has_ipv6)
         self.server_activate()
+
+    def verify_request(self, _request: object, client_address: Any) -> bool:
+        address = ip_address(client_address[0].removeprefix("::ffff:").partition("%")[0])
+        return any(address in network for network in self.clients)
 
 
 class Forwarder(BaseHTTPRequestHandler):
@@ -86,9 +94,9 @@ class Forwarder(BaseHTTPRequestHandler):
 
 
 def main() -> None:
-    """The argument is the file with the password. Labs pass none."""
+    """The arguments are the file with the password, and the clients' networks. Labs pass none."""
     password_file = Path(sys.argv[1] if sys.argv[1:] else LAB_FILE)
-    Gateway(PORT, PROMETHEUS_PORT, password_file.read_text().strip()).serve_forever()
+    Gateway(PORT, PROMETHEUS_PORT, password_file.read_text().strip(), sys.argv[2:] or EVERYONE).serve_forever()
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ from urllib.parse import unquote, urlsplit
 
 import yaml
 
-from monitoring import images, standby, verbatim
+from monitoring import images, publication, standby, verbatim
 from monitoring.alertmanager import configuration as alertmanager
 from monitoring.alertmanager import failures, versions
 from monitoring.images import ALERTMANAGER_IMAGE, GRAFANA_IMAGE, PROMETHEUS_IMAGE
@@ -89,7 +89,7 @@ def standby_documents(settings: Settings, placement: standby.Placement) -> list[
 
 def all_keys() -> list[Key]:
     """The objects that any settings can create, except for the namespace and Grafana's password."""
-    settings = Settings(notifications=alertmanager.Notifications(heartbeat_url="http://localhost"))
+    settings = Settings(notifications=alertmanager.Notifications(heartbeat_url="http://localhost"), host="localhost")
     _, *objects = documents(settings)
     return [Key.of(document) for document in (*objects, *standby_documents(settings, standby.Placement()))]
 
@@ -133,11 +133,16 @@ def _prometheus(settings: Settings, parts: dict[str, Document], own_alerting: di
 
 def _grafana(settings: Settings, parts: dict[str, Document]) -> list[Document]:
     files = _grafana_files(settings.prometheus_url or INSTALLED_URL)
-    _complete(parts["Deployment"], settings.grafana_image, files)
+    container = _complete(parts["Deployment"], settings.grafana_image, files)
     parts["Service"]["spec"]["type"] = settings.service_type
     if not settings.prometheus_url:
         _prefer_node_of("prometheus", parts["Deployment"])
-    return [*files, *parts.values()]
+    if not settings.host:
+        return [*files, *parts.values()]
+    container["env"].append({"name": "GF_SERVER_ROOT_URL", "value": f"https://{settings.host}/"})
+    if settings.service_type == "ClusterIP":  # otherwise the owner also wants to log in over HTTP
+        container["env"].append({"name": "GF_SECURITY_COOKIE_SECURE", "value": "true"})
+    return [*files, *parts.values(), publication.ingress(settings.host)]
 
 
 def _alertmanager_secret(settings: Settings) -> Document:

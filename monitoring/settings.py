@@ -10,13 +10,13 @@ from urllib.parse import quote, urlsplit
 
 import yaml
 
-from monitoring import images
+from monitoring import images, publication
 from monitoring.alertmanager import versions
 from monitoring.alertmanager.configuration import Notifications
 from monitoring.images import ALERTMANAGER_IMAGE, GRAFANA_IMAGE, PROMETHEUS_IMAGE
 from steersman.client import AsyncClient
 from steersman.document import Document
-from steersman_common.notfound import or_none
+from steersman_common.notfound import ignoring, or_none
 
 NAMESPACE: Final = "steersman-monitoring"
 INSTALLED_URL: Final = f"http://prometheus.{NAMESPACE}.svc:9090"
@@ -34,18 +34,20 @@ class Settings:
         prometheus_host: the name of that Prometheus' host, for messages. The standby avoids a node of this name.
         grafana: False if Grafana runs outside the cluster.
         mistagged_image: an image of Alertmanager that has turned out to be older than its tag.
+        host: the host name under which Grafana is published, if any.
     """
 
     grafana_image: str = GRAFANA_IMAGE
     prometheus_image: str = PROMETHEUS_IMAGE
     prometheus_url: str = field(default="", repr=False)
     storage: str = "5Gi"
-    service_type: str = "LoadBalancer"
+    service_type: str = "ClusterIP"
     alertmanager_image: str = ALERTMANAGER_IMAGE
     notifications: Notifications = field(default_factory=Notifications)
     prometheus_host: str = ""
     grafana: bool = True
     mistagged_image: str = ""
+    host: str = ""
 
     @property
     def has_standby(self) -> bool:
@@ -100,7 +102,7 @@ async def recorded(client: AsyncClient) -> dict[str, Any]:
 
 
 async def installed_settings(client: AsyncClient) -> dict[str, Any]:
-    """Return the fields of Settings that an update keeps unless they are given. Raises ApiError."""
+    """Return the fields of Settings that an installation has unless they are given. Raises ApiError."""
     settings = await recorded(client)
     if not settings:
         settings |= await _unrecorded_images(client)
@@ -108,9 +110,20 @@ async def installed_settings(client: AsyncClient) -> dict[str, Any]:
             settings["prometheus_url"] = url
     for claim in await client.list("persistentvolumeclaims", NAMESPACE, fields="metadata.name=prometheus"):
         settings["storage"] = claim["spec"]["resources"]["requests"]["storage"]
-    for service in await client.list("services", NAMESPACE, fields="metadata.name=grafana"):
+    if service := await or_none(client.get("services", "grafana", NAMESPACE)):
         settings["service_type"] = service["spec"]["type"]
+    elif await _is_lab(client):
+        settings["service_type"] = "LoadBalancer"
+    if ingress := await or_none(client.get("ingresses", publication.INGRESS, NAMESPACE)):
+        settings["host"] = publication.host_of(ingress)
     return settings
+
+
+async def _is_lab(client: AsyncClient) -> bool:
+    """Only its owner's machine reaches a lab's addresses. A simulated cluster has no status."""
+    with ignoring("MethodNotAllowed"):
+        return (await client.cluster_status()).in_lab
+    return False
 
 
 async def _unrecorded_images(client: AsyncClient) -> dict[str, str]:

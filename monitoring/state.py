@@ -9,7 +9,7 @@ from dataclasses import asdict, dataclass, field, replace
 from typing import Final
 from urllib.parse import urlsplit
 
-from monitoring import autoscaler, edits, standby
+from monitoring import autoscaler, edits, publication, standby
 from monitoring.alertmanager import configuration, secrecy, versions
 from monitoring.alertmanager.configuration import Notifications
 from monitoring.autoscaler import Connection
@@ -20,6 +20,7 @@ from steersman.types import Deployment, Event, Node, PersistentVolume, Persisten
 from steersman.types.core import ContainerStatus
 from steersman_common.checks.findings import Finding
 from steersman_common.network.ipfamilies import host_port
+from steersman_common.notfound import or_none
 from steersman_common.pods import failover
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes.local import node_of
@@ -155,6 +156,14 @@ async def status(client: AsyncClient) -> Status | None:
             parts[name] = Part(name, ready=False, problem="it is missing. Run `steer monitoring install`", failed=True)
             continue
         parts[name] = _redacted(await _part(client, deployments[name]), settings.notifications)
+    ingress = await or_none(client.get("ingresses", publication.INGRESS, NAMESPACE))
+    if (
+        ingress
+        and "grafana" in parts
+        and parts["grafana"].ready
+        and (delay := await publication.delay(client, ingress))
+    ):
+        parts["grafana"] = replace(parts["grafana"], ready=False, problem=delay.reason, failed=delay.is_final)
     warnings = await _placement_warnings(client)
     if standby.NAME in parts and standby.NAME in deployments:
         warnings += await _standby_warnings(client, settings, deployments[standby.NAME], parts)
@@ -162,7 +171,8 @@ async def status(client: AsyncClient) -> Status | None:
     if "grafana" in parts and "grafana" in deployments:
         secret = await client.get("secrets", "grafana", NAMESPACE)
         password = base64.b64decode(secret["data"]["password"]).decode()
-        current = replace(current, url=await _url(client, parts["grafana"].node), password=password)
+        url = f"https://{publication.host_of(ingress)}" if ingress else await _url(client, parts["grafana"].node)
+        current = replace(current, url=url, password=password)
     return await _with_receivers(client, current, settings)
 
 

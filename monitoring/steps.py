@@ -1,6 +1,7 @@
 """The steps of the Ansible role `monitoring` that run on the workstation.
 
-Their arguments are `install`, `verify` or `link`, and steer's configuration file.
+Their arguments are `install`, `verify` or `link`, and steer's configuration file. `exposure` needs no cluster: it turns
+a `monitoring.exposure.Request` on standard input into an `Exposure`.
 
 `install` reads the role's variables as JSON from standard input, and prints the host's files as JSON. Both contain
 credentials. Errors, and the output of `verify`, contain none. `link` reads Grafana's URL from standard input.
@@ -16,9 +17,10 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
 
+import msgspec
 import yaml
 
-from monitoring import host, installation, verification
+from monitoring import exposure, host, installation, verification
 from monitoring.alertmanager import configuration, versions
 from monitoring.alertmanager.integration import NotificationError
 from monitoring.options import NONE, choose_notifications
@@ -42,6 +44,9 @@ VARIABLES: Final = {
 
 
 def main() -> None:
+    if sys.argv[1] == "exposure":
+        _decide_exposure()
+        return
     step, config_file = sys.argv[1:]
     try:
         asyncio.run(_run(step, config.load(Path(config_file))))
@@ -51,6 +56,14 @@ def main() -> None:
             message = message.replace(option, variable)
         sys.exit(message)
     except (ApiError, ConfigError) as error:
+        sys.exit(str(error))
+
+
+def _decide_exposure() -> None:
+    try:
+        request = msgspec.json.decode(sys.stdin.buffer.read(), type=exposure.Request, strict=False)
+        sys.stdout.buffer.write(msgspec.json.encode(exposure.decide(request)))
+    except (exposure.ExposureError, msgspec.ValidationError) as error:
         sys.exit(str(error))
 
 

@@ -32,6 +32,10 @@ AGENT_RESTARTED_AT: Final = "steersman.io/agent-restarted-at"
 # On a Node behind NAT: the address from which its session arrives. Written by the control plane.
 OBSERVED_ADDRESS: Final = "steersman.io/observed-address"
 
+# On the namespace kube-system, "true": pod traffic between public addresses may be unencrypted. On Grafana's Service:
+# its login may be public over plain HTTP.
+ALLOW_CLEAR_TEXT: Final = "steersman.io/allow-clear-text"
+
 # On a pod that its failed Job stops through activeDeadlineSeconds: the reason of the Job's failure.
 JOB_FAILED: Final = "steersman.io/job-failed"
 
@@ -59,3 +63,7 @@ EVENT_CHECK: Final = "steersman.io/check"
 EVENT_FIX: Final = "steersman.io/fix"
 EVENT_PULLED_IMAGE: Final = "steersman.io/pulled-image"
 EVENT_SECRET: Final = "steersman.io/secret"  # noqa: S105 - a key, not a password
+
+
+def allows_clear_text(obj: KubeObject) -> bool:
+    return obj.metadata.annotations.get(ALLOW_CLEAR_TEXT) == "true"

@@ -224,6 +224,7 @@ class Parts:
             self.authority,
             version=VERSION,
             kubernetes_version=KUBERNETES_VERSION,
+            in_lab=config.in_lab,
         )
         self.etcd = None if isinstance(self.store, EmbeddedStore) else self.store.raft
         self.membership = MembershipHandlers(self.context, self.store.raft, self.members, self.etcd)

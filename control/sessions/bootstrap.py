@@ -35,8 +35,9 @@ from control.transport.rpc import Service
 from steersman.client import AsyncClient
 from steersman.clock import Clock, rfc3339
 from steersman.errors import ApiError, bad_request, unavailable
-from steersman.types import Node
+from steersman.types import Namespace, Node
 from steersman.v1 import node_pb2
+from steersman_common.annotations import allows_clear_text
 from steersman_common.network.ipfamilies import host_of
 from steersman_common.network.nat import Addresses
 from steersman_common.notfound import or_none
@@ -142,6 +143,8 @@ class Bootstrap:
             response.source_address = peer_address(context)
             response.protection.CopyFrom(self._protection)
             if not request.take_keys:
+                systems = await self._client.list(Namespace, fields="metadata.name=kube-system")
+                response.allows_clear_text = any(map(allows_clear_text, systems))
                 others = (Addresses.of(node) for node in await self._client.list(Node) if node.name != request.name)
                 response.nodes.extend(node_pb2.NodeAddresses(**node._asdict()) for node in joinaddresses.sample(others))
             if not request.has_joined and self._is_connected(request.name):

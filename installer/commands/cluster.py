@@ -120,9 +120,13 @@ def init(output: str, **given: Any) -> None:
 
 
 def join_instructions(result: dict[str, Any]) -> str:
+    from steersman_common.network import nat
+
     node, control = result["join"], result["joinControl"]
+    encryption = f"Pod traffic is encrypted with WireGuard, which needs {nat.PORTS} between the nodes.\n\n"
     return (
         f"The cluster {result['cluster']} is running at {result['server']}. Try `steer get nodes`.\n\n"
+        f"{encryption if result['encryptsPodTraffic'] else ''}"
         f"To add a node, install Steersman on it, and run this there before {node['expires']}:\n  {node['command']}\n\n"
         f"To add a control host, run this there before {control['expires']}. Whoever has this token controls the "
         f"cluster:\n  {control['command']}\n\n`steer token create` prints new commands."

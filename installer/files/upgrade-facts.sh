@@ -10,3 +10,4 @@ fact() {
 
 fact control_unit cat /etc/systemd/system/steersman-control.service
 fact node_unit cat /etc/systemd/system/steersman-node.service
+fact address sh -c "hostname -I | xargs -n 1"

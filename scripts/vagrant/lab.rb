@@ -101,6 +101,9 @@ module Steersman
         "steersman_ip_family" => self["ip_family"],
         "steersman_disable" => disabled,
         "steersman_registry_mirrors" => @mirrors,
+        # Only the workstation reaches the machines, whichever range their network has.
+        "monitoring_grafana_address" => "0.0.0.0",
+        "steersman_allow_clear_text" => true,
         **notification_variables,
       }
       children = groups.transform_values { |names| { "hosts" => hosts.slice(*names) } }

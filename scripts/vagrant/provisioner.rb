@@ -37,6 +37,7 @@ module Steersman
       @builder = machines.fetch(Lab::BUILDER)
       machines.each { |name, machine| add_ipv6_address(machine, lab.machines.fetch(name)) } if lab.ipv6_only?
       machines.each_value { |machine| run_script(machine, "poll-time-often") if machine.provider_name == :virtualbox }
+      lab.controls.each_key { |name| run_script(machines.fetch(name), "mark-lab") }
       build_release
       authorize_builder(machines.values)
       configure_builder

@@ -581,11 +581,13 @@ _SUITES = (
     Suite(
         "kernel",
         Tier.SOAK,
-        "IPVS, WireGuard, quotas, NFS, SELinux, power cuts, and installed hosts behind NAT",
+        "IPVS, WireGuard, quotas, NFS, SELinux, power cuts, and installed hosts that encrypt",
         (
             "bash tests/vm/kernel.sh",
             "STEERSMAN_GUESTS=home-nodes bash tests/vm/kernel.sh",
             "STEERSMAN_GUESTS=cloud-nat bash tests/vm/kernel.sh",
+            "STEERSMAN_GUESTS=public-servers bash tests/vm/kernel.sh",
+            "STEERSMAN_GUESTS=public-playbook bash tests/vm/kernel.sh",
         ),
         packages=("qemu-system-x86", "e2fsprogs", "ipvsadm", "kmod", "nbdkit", "xfsprogs"),
         lock="guest",

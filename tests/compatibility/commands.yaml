@@ -377,6 +377,7 @@ steer cluster init --ip-family: {takes: text}
 steer cluster init --load-balancer-addresses: {takes: text}
 steer cluster init --name: {takes: text}
 steer cluster init --no-agent: {takes: nothing}
+steer cluster init --no-encrypt-pod-traffic: {takes: nothing}
 steer cluster init --node-external-ip: {takes: text}
 steer cluster init --node-flag: {takes: text, repeatable: true}
 steer cluster init --node-ipv6: {takes: text}
@@ -476,6 +477,7 @@ steer cluster restore --ip-family: {takes: text}
 steer cluster restore --load-balancer-addresses: {takes: text}
 steer cluster restore --name: {takes: text}
 steer cluster restore --no-agent: {takes: nothing}
+steer cluster restore --no-encrypt-pod-traffic: {takes: nothing}
 steer cluster restore --node-external-ip: {takes: text}
 steer cluster restore --node-flag: {takes: text, repeatable: true}
 steer cluster restore --node-ipv6: {takes: text}
@@ -1596,11 +1598,12 @@ steer monitoring install --alertmanager-config: {takes: filename}
 steer monitoring install --alertmanager-image: {takes: text, default: 'docker.io/prom/alertmanager:v0.35.1'}
 steer monitoring install --grafana-image: {takes: text, default: 'docker.io/grafana/grafana:13.2.5'}
 steer monitoring install --heartbeat-url: {takes: text}
+steer monitoring install --host: {takes: text}
 steer monitoring install --notify: {takes: text, repeatable: true}
 steer monitoring install --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer monitoring install --prometheus-image: {takes: text, default: 'docker.io/prom/prometheus:v3.13.7'}
 steer monitoring install --prometheus-url: {takes: text}
-steer monitoring install --service-type: {takes: choice, choices: [LoadBalancer, NodePort, ClusterIP], default: LoadBalancer}
+steer monitoring install --service-type: {takes: choice, choices: [LoadBalancer, NodePort, ClusterIP]}
 steer monitoring install --storage: {takes: text, default: 5Gi}
 steer monitoring install --timeout: {takes: duration, default: 300}
 steer monitoring install -o: {takes: choice, choices: [text, json, yaml], default: text}

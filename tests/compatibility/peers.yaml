@@ -272,6 +272,7 @@ steersman.v1.PrepareJoinRequest.4: bool
 steersman.v1.PrepareJoinRequest.5: bool
 steersman.v1.PrepareJoinResponse.1: bytes
 steersman.v1.PrepareJoinResponse.10: repeated steersman.v1.NodeAddresses
+steersman.v1.PrepareJoinResponse.11: bool
 steersman.v1.PrepareJoinResponse.2: repeated string
 steersman.v1.PrepareJoinResponse.3: bytes
 steersman.v1.PrepareJoinResponse.4: repeated steersman.v1.PrepareJoinResponse.KeysEntry

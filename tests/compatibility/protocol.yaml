@@ -132,6 +132,7 @@ steersman.v1.Cluster/Status: steersman.v1.ClusterStatusRequest -> steersman.v1.C
 steersman.v1.Cluster/TransferLeader: steersman.v1.TransferLeaderRequest -> steersman.v1.ClusterStatus
 steersman.v1.ClusterStatus.answering_member: 2 string
 steersman.v1.ClusterStatus.cluster_id: 1 string
+steersman.v1.ClusterStatus.in_lab: 10 bool
 steersman.v1.ClusterStatus.kubernetes_version: 8 string
 steersman.v1.ClusterStatus.last_log_term: 9 uint64
 steersman.v1.ClusterStatus.leader: 3 string

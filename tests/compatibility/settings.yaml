@@ -4,6 +4,7 @@ inventory control_flags: []
 inventory control_ready_s: 300
 inventory monitoring_alertmanager_config: ''
 inventory monitoring_clients: []
+inventory monitoring_grafana_address: ''
 inventory monitoring_grafana_repository: 'https://apt.grafana.com'
 inventory monitoring_heartbeat_url: ''
 inventory monitoring_new_certificate: false
@@ -13,6 +14,7 @@ inventory node_pods_cgroup: steersman.slice/steersman-pods.service
 inventory node_ready_s: 300
 inventory node_shutdown_grace_period: 0
 inventory node_shutdown_grace_period_critical_pods: 0
+inventory steersman_allow_clear_text: false
 inventory steersman_cluster: lab
 inventory steersman_cluster_cidr: 10.244.0.0/16
 inventory steersman_cluster_domain: cluster.local

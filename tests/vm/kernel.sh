@@ -5,7 +5,8 @@
 # QEMU boots Debian's kernel on this machine's files, which the guest cannot change. It has no network. The kernel is kept in
 # build/guest.
 # SELinux gets a boot of its own, as does a whole lab with WireGuard.
-# STEERSMAN_GUESTS=selinux runs only that boot. `home-nodes` and `cloud-nat` boot installed hosts behind routers.
+# STEERSMAN_GUESTS=selinux runs only that boot. `home-nodes` and `cloud-nat` boot installed hosts behind routers, and
+# `public-servers` and `public-playbook` boot hosts with public addresses.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 [ "$(id -u)" = 0 ] || { echo "check-kernel: building the guest needs root: run it with sudo" >&2; exit 1; }
@@ -61,6 +62,8 @@ case \$suite in # the kernel passes its unknown arguments on as environment vari
     run_tests tests/e2e/network/test_guest_wireguard.py ;;
   home-nodes) run_layout tests/provisioning/layouts/test_guest_home_nodes.py ;;
   cloud-nat) run_layout tests/provisioning/layouts/test_guest_cloud_nat.py ;;
+  public-servers) run_layout tests/provisioning/layouts/test_guest_public_servers.py ;;
+  public-playbook) run_layout tests/provisioning/layouts/test_guest_public_playbook.py ;;
   power)
     modprobe -a virtio_blk ext4 xfs
     timeout 900 .venv/bin/python -m tests.vm.powercut ;;
@@ -90,7 +93,7 @@ for suite in ${STEERSMAN_GUESTS:-features selinux wireguard power failover}; do
   qemu=(qemu-system-x86_64 -cpu Nehalem -m 3072 -nic none -display none -serial stdio -no-reboot
     -kernel "$guest/kernel/boot/vmlinuz-$release" -initrd "$guest/initrd" -append "$arguments"
     -virtfs "local,path=/,mount_tag=machine,security_model=none,readonly=on,multidevs=remap")
-  if [ "$suite" = home-nodes ] || [ "$suite" = cloud-nat ]; then
+  if [[ $suite =~ ^(home-nodes|cloud-nat|public-.*)$ ]]; then
     .venv/bin/python -m tests.provisioning.layouts.guest_disk "$start/disk"
     # The guest's clock counts instructions, so that several hosts on one emulated CPU keep their time limits.
     qemu+=(-m 4096 -icount shift=0 -device virtio-rng-pci -drive "file=$start/disk,if=virtio,format=raw,cache=unsafe")

@@ -26,12 +26,13 @@ from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman.kubeconfig import server_of
 from steersman.transport import GrpcTransport
-from steersman.types import Node
+from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolumeClaim
 from steersman.v1.cluster_pb2 import BackupScheduleRequest
 from steersman.version import VERSION
 from steersman_cli.doctor import addons, endpoints, proxies, receivers, replication, volumes
 from steersman_cli.doctor.endpoints import Endpoint
+from steersman_common.annotations import allows_clear_text
 from steersman_common.backups.results import live_copy_problem, schedule_problem
 from steersman_common.checks import certificates, elections, health
 from steersman_common.checks.certificates import Certificate
@@ -230,9 +231,16 @@ async def _nodes(client: AsyncClient, clock: Clock) -> list[Finding]:
     return (
         health.judge_nodes(nodes)
         + health.judge_silences(nodes, clock.now())
-        + health.judge_encryption(nodes)
+        + await _attempt("encryption", _encryption(client, nodes))
         + await _attempt("node hosts", _host_events(client, nodes))
     )
+
+
+async def _encryption(client: AsyncClient, nodes: Sequence[Node]) -> list[Finding]:
+    if not health.judge_encryption(nodes):
+        return []
+    system = await client.get(Namespace, "kube-system")
+    return health.judge_encryption(nodes, allows_clear_text=allows_clear_text(system))
 
 
 async def _host_events(client: AsyncClient, nodes: Sequence[Node]) -> list[Finding]:

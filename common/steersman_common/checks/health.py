@@ -85,13 +85,13 @@ def judge_silences(nodes: Sequence[Node], now: dt.datetime) -> list[Finding]:
     return findings
 
 
-def judge_encryption(nodes: Sequence[Node]) -> list[Finding]:
+def judge_encryption(nodes: Sequence[Node], *, allows_clear_text: bool = False) -> list[Finding]:
     """Check that all Ready nodes encrypt pod traffic. If none does, only warn about public addresses."""
     check = "encryption"
     conditions = {node.name: node.condition(podencryption.CONDITION) for node in nodes if node.ready}
     if not any(conditions.values()):
         exposure = nat.clear_text(nat.Addresses.of(node) for node in nodes if node.ready)
-        return [warning(check, exposure, nat.ENCRYPT)] if exposure else []
+        return [warning(check, exposure, nat.ENCRYPT)] if exposure and not allows_clear_text else []
     findings = []
     if unencrypted := [name for name, condition in conditions.items() if condition is None]:
         message = f"{_format_names(unencrypted)}: no WireGuard keys, so the other nodes exchange no pod traffic with it"

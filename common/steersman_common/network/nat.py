@@ -81,12 +81,17 @@ def observed_address(source: str, host_addresses: Collection[str], *, is_direct:
     return "" if may_be_proxy or ip_address(source).is_loopback else source
 
 
+def public(nodes: Iterable[Addresses]) -> list[Addresses]:
+    """Return the nodes whose own address is public, by name."""
+    return sorted(node for node in nodes if node.internal and not is_private(node.internal))
+
+
 def clear_text(nodes: Iterable[Addresses]) -> str:
     """Describe what a cluster without encryption exposes, or return "" if at most one node has a public address."""
-    public = sorted(node.name for node in nodes if node.internal and not is_private(node.internal))
-    if len(public) < 2:
+    names = list(dict.fromkeys(node.name for node in public(nodes)))
+    if len(names) < 2:
         return ""
-    return f"pod traffic between public addresses, such as those of {public[0]} and {public[1]}, is sent in clear text"
+    return f"pod traffic between public addresses, such as those of {names[0]} and {names[1]}, is not encrypted"
 
 
 def obstacle(one: Node, other: Node, *, encrypted: bool) -> Obstacle | None:

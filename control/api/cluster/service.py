@@ -33,6 +33,7 @@ class ClusterHandlers:
         *,
         version: str,
         kubernetes_version: str,
+        in_lab: bool,
     ) -> None:
         self._context = context
         self._raft = raft
@@ -41,6 +42,7 @@ class ClusterHandlers:
         self._authority = authority
         self._version = version
         self._kubernetes_version = kubernetes_version
+        self._in_lab = in_lab
 
     async def status(self, _request: cluster_pb2.ClusterStatusRequest, _caller: Caller) -> cluster_pb2.ClusterStatus:
         """Return the cluster as this member sees it."""
@@ -59,6 +61,7 @@ class ClusterHandlers:
             ],
             version=self._version,
             kubernetes_version=self._kubernetes_version,
+            in_lab=self._in_lab,
         )
 
     async def create_join_token(

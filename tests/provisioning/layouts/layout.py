@@ -213,6 +213,19 @@ class Layout:
     def is_installed(self, host: Host) -> bool:
         return self.attempt(host, "test -e /etc/systemd/system/steersman-node.service").returncode == 0
 
+    def list_as_public_nodes(self, *addresses: str) -> None:
+        """Give the hosts public addresses, also in the inventory, and let all of them run pods."""
+        groups = self.site.inventory["all"]["children"]
+        for host, address in zip(self.hosts, addresses, strict=True):
+            self.internet.connect_public(host, address)
+            groups["nodes"]["hosts"][host.name] = {"ansible_host": address, "steersman_address": address}
+        groups["control"]["hosts"] = {self.control.name: {}}
+
+    def use_playbooks_credentials(self) -> None:
+        """Let `steer` on the control host use the cluster that site.yml has installed."""
+        kubeconfig = give(self.site, self.control, "kubeconfig", self.site.steer("kubeconfig").encode())
+        self.on(self.control, f"install -D -m 600 {kubeconfig} .kube/config")
+
     def link_release(self, unpacked: Path, release_id: str) -> None:
         """Give each host the package, and the copy that the installer would make of it, as hard links."""
         for host in self.hosts:

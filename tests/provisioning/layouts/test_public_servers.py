@@ -7,7 +7,7 @@ import re
 import pytest
 
 from lab import network
-from tests.provisioning.layouts import recipes
+from tests.provisioning.layouts import recipes, wire
 from tests.provisioning.layouts.layout import CLUSTER_PORTS, Layout
 from tests.provisioning.plays import COMMAND_S
 
@@ -38,16 +38,21 @@ def vps(layout: Layout) -> str:
 
 
 @pytest.fixture(scope="module")
-def joined(layout: Layout, vps: str) -> str:
-    """What the second server's join prints."""
-    output = layout.on(layout.hosts[1], f"echo {layout.token()} | steer cluster join {PUBLIC[0]}")
+def joined(layout: Layout, vps: str) -> None:
+    """The cluster does not encrypt, like an upgraded one. So the join is refused, until the owner accepts clear text."""
+    layout.steer("cluster init --unset encrypt-pod-traffic")
+    join = f"echo {layout.token()} | steer cluster join {PUBLIC[0]}"
+    refusal = layout.attempt(layout.hosts[1], join)
+    assert refusal.returncode == 1
+    assert not layout.is_installed(layout.hosts[1])
+    layout.on(layout.control, re.findall(r"To accept clear text, run `(.*?)`", refusal.stdout)[0])
+    layout.on(layout.hosts[1], join)
     layout.entrances = list(PUBLIC)
     layout.deploy(layout.hosts[1])
-    return output
 
 
 @pytest.fixture(scope="module")
-def moved(layout: Layout, joined: str) -> None:
+def moved(layout: Layout, joined: None) -> None:
     """The private network is routed, as at Hetzner, and its route covers the cluster's ranges."""
     lan = layout.internet.lan()
     gateway = layout.internet.new_device()
@@ -68,9 +73,11 @@ def test_the_workstation_reaches_a_vps_with_an_on_link_gateway(layout: Layout, v
     assert re.search(rf"^{layout.control.name} +Ready", vps, re.MULTILINE)
 
 
-def test_a_join_over_the_internet_works_and_warns_about_clear_text(layout: Layout, joined: str) -> None:
+@pytest.mark.usefixtures("joined")
+def test_a_join_over_the_internet_works_once_the_owner_accepts_clear_text(layout: Layout) -> None:
     layout.await_working(COMMAND_S)
-    assert "--encrypt-pod-traffic" in joined
+    assert wire.is_readable(layout, *layout.hosts)
+    assert "not encrypted" not in layout.attempt(layout.control, "steer doctor --only cluster").stdout
 
 
 @pytest.mark.usefixtures("joined")

@@ -67,7 +67,6 @@ def test_a_layout_that_works_gets_no_warning(given):
         (situation(HOME, VPS, allowed_sources=["198.51.100.0/24"]), "NAT separates"),
         (situation(VPS, HOME), "NAT separates home (192.168.1.10, seen from outside as 198.51.100.1) from vps"),
         (situation(HOME, SAME_HOME._replace(observed="198.51.100.9")), "may not reach"),  # a pool of public addresses
-        (situation(VPS, OTHER_VPS), "clear text"),
         (Situation(VPS, node_pb2.PrepareJoinResponse(), "203.0.113.11"), "upgrade them"),
     ],
 )

@@ -76,3 +76,8 @@ def test_a_stopped_prometheus_fails_the_standbys_scrape() -> None:
         status, text = ask(port, "/metrics")
     assert status == 502
     assert text.startswith("Prometheus does not answer")
+
+
+def test_a_client_outside_the_networks_is_not_asked_for_a_password() -> None:
+    with serving(Gateway(0, 0, PASSWORD, ["10.0.0.0/8", "::1"])) as port, pytest.raises(ConnectionError):
+        ask(port, "/metrics")

@@ -69,6 +69,15 @@ async def test_an_update_keeps_the_password_the_size_and_the_address(cluster):
     assert (second.password, second.url) == (first.password, first.url)
 
 
+@pytest.mark.parametrize(("in_lab", "service_type"), [(False, "ClusterIP"), (True, "LoadBalancer")])
+async def test_only_a_labs_grafana_gets_an_address_by_default(cluster, monkeypatch, in_lab, service_type):
+    async def status(_client):
+        return SimpleNamespace(in_lab=in_lab)
+
+    monkeypatch.setattr(type(cluster.async_client), "cluster_status", status)
+    assert Settings(**await installation.installed_settings(cluster.async_client)).service_type == service_type
+
+
 async def test_the_address_is_that_of_grafanas_own_node_if_the_load_balancer_has_it():
     addresses = {"node-1": "192.0.2.1", "node-2": "192.0.2.2"}
 

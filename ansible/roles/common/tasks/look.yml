@@ -34,6 +34,8 @@
       home: "{{ steersman_home }}"
       kernel_min: "{{ common_kernel_min }}"
       disk_min_mib: "{{ common_disk_min_mib }}"
+      wants_wireguard: >-
+        {{ steersman_cluster_hosts | map('extract', hostvars, 'steersman_address') | map('steersman_is_public') | list is any }}
   register: common_looked
   changed_when: false
   check_mode: false

@@ -2,6 +2,22 @@
   ansible.builtin.import_tasks: look.yml
   tags: [always]
 
+- name: Check what the monitoring host would expose
+  ansible.builtin.include_role: { name: monitoring, tasks_from: exposure }
+  when: inventory_hostname in groups['monitoring'] | default([])
+
+- name: Check that the shared volumes' data would not cross the internet
+  ansible.builtin.assert:
+    that: steersman_allow_clear_text | bool or ends | length < 2 or ends | map('steersman_is_public') | list is not any
+    fail_msg: >-
+      {{ inventory_hostname }}: NFS would send the shared volumes' data between {{ ends | join(' and ') }} in clear text, and
+      trust the sender's address. Give these hosts private addresses, or empty the group storage. To accept that, set
+      `steersman_allow_clear_text: true` in the inventory
+    quiet: true
+  vars:
+    ends: "{{ [inventory_hostname, groups['storage'][0]] | unique | map('extract', hostvars, 'steersman_address') | list }}"
+  when: groups['storage'] | default([]) | length > 0 and inventory_hostname in groups['nodes'] | default([])
+
 - name: Choose the release
   ansible.builtin.import_tasks: choose-release.yml
   tags: [always]

@@ -25,7 +25,7 @@ control_all_flags: >-
   + (['--ip-family=' ~ steersman_ip_family] if steersman_ip_family != 'ipv4' else [])
   + (['--profile=' ~ steersman_profile] if steersman_profile != 'default' else [])
   + (['--autoscaler-metrics=' ~ steersman_etc ~ '/autoscaler.yaml'] if control_has_queries | bool else [])
-  + control_flags }}
+  + control_flags | steersman_with_encryption(steersman_cluster_hosts | map('extract', hostvars) | list) }}
 # In Base64, because Ansible would turn the JSON of the encryption keys into a mapping. Null removes a file.
 control_keys:
   ca.crt: "{{ lookup('ansible.builtin.file', steersman_ca, rstrip=false) | b64encode }}"

@@ -5,6 +5,9 @@ monitoring_heartbeat_url: ""
 # Addresses and networks that may query Prometheus (port 9090), besides this host and the control hosts. They can read all
 # metrics.
 monitoring_clients: []
+# The IP address at which Grafana listens, with plain HTTP. If this is empty, a host with a public address uses 127.0.0.1,
+# and any other host all its addresses.
+monitoring_grafana_address: ""
 # Set to true to replace Prometheus' client certificate. It is always replaced in its last three months.
 monitoring_new_certificate: false
 # The apt repository from which Grafana is installed if the host's own sources lack it. With "", the host may stay without it.

@@ -12,7 +12,9 @@
         content: "{{ lookup('ansible.builtin.template', 'service.j2') }}"
   vars:
     unit_description: Steersman's gateway to Prometheus
-    unit_command: /usr/bin/python3 -I /etc/prometheus/steersman/gateway.py /etc/prometheus/steersman/gateway-password
+    unit_command: >-
+      /usr/bin/python3 -I /etc/prometheus/steersman/gateway.py /etc/prometheus/steersman/gateway-password
+      {{ monitoring_exposure.gateway_clients | join(' ') }}
   register: monitoring_gateway
   when: monitoring_plan.gateway_password | length > 0
   no_log: true

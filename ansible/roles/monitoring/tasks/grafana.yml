@@ -1,3 +1,7 @@
+- name: Decide who can reach Grafana
+  ansible.builtin.include_tasks: exposure.yml
+  when: monitoring_decided is not defined # a run that starts at a later task
+
 - name: Check whether Grafana has run before
   ansible.builtin.stat: { path: /var/lib/grafana/grafana.db, get_checksum: false }
   register: monitoring_grafana_database
@@ -23,7 +27,7 @@
   when: not monitoring_grafana_database.stat.exists and not ansible_check_mode
 
 # Grafana 13.2 replaces its Prometheus plug-in at start, and loses it if the download fails. It also downloads several apps.
-- name: Turn off Grafana's automatic plug-in downloads
+- name: Set Grafana's address, and turn off its automatic plug-in downloads
   steersman_files:
     files:
       - { path: /etc/systemd/system/grafana-server.service.d, directory: true }
@@ -32,6 +36,9 @@
           [Service]
           Environment=GF_PLUGINS_PREINSTALL_AUTO_UPDATE=false
           Environment=GF_PLUGINS_PREINSTALL_DISABLED=true
+          {% if monitoring_exposure.grafana_address %}
+          Environment=GF_SERVER_HTTP_ADDR={{ monitoring_exposure.grafana_address }}
+          {% endif %}
   register: monitoring_plugins
 
 - name: Install Grafana
@@ -65,7 +72,7 @@
   when: not ansible_check_mode
 
 - name: Wait until Grafana answers
-  ansible.builtin.uri: { url: "http://127.0.0.1:3000/api/health", use_proxy: false }
+  ansible.builtin.uri: { url: "{{ monitoring_exposure.grafana_local_url }}/api/health", use_proxy: false }
   register: monitoring_grafana_health
   until: monitoring_grafana_health.status == 200
   retries: 90
@@ -75,7 +82,7 @@
 # A rejected password is not tried again, because Grafana would lock the account.
 - name: Check Grafana's data source
   ansible.builtin.uri:
-    url: http://127.0.0.1:3000/api/datasources/uid/prometheus/health
+    url: "{{ monitoring_exposure.grafana_local_url }}/api/datasources/uid/prometheus/health"
     url_username: admin
     url_password: "{{ lookup('ansible.builtin.file', monitoring_password_file) }}"
     force_basic_auth: true
@@ -106,7 +113,7 @@
 - name: Print Grafana's address
   ansible.builtin.debug:
     msg: >-
-      Grafana: {{ monitoring_grafana_url }}
+      Grafana: {{ monitoring_grafana_url }}{{ '' if monitoring_exposure.grafana_url else ', while you run `' ~ monitoring_grafana_tunnel ~ '`' }}
       ({{ 'user admin, the initial password is in ' ~ monitoring_password_file if monitoring_password_file is file
           else 'it was installed earlier, and keeps its users and passwords' }})
       {{ '' if monitoring_data_source.status | default(0) == 200 else 'Its data source was not checked, which needs the initial password.' }}

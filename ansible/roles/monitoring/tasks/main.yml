@@ -4,6 +4,10 @@
   ansible.builtin.meta: end_host
   when: ansible_check_mode and (steersman_secrets ~ '/monitoring/prometheus.crt') is not file
 
+- name: Decide who can reach this host's servers
+  ansible.builtin.include_tasks: exposure.yml
+  when: monitoring_decided is not defined # the role common does it before it changes any host
+
 - name: Check that Prometheus' client certificate is valid for three more months
   ansible.builtin.command: >-
     openssl x509 -noout -checkend {{ 90 * 86400 }} -in {{ steersman_secrets | quote }}/monitoring/prometheus.crt

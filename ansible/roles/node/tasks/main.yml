@@ -34,5 +34,10 @@
       steersman_step:
         step: configure_agent
         host: "{{ steersman_host }}"
-        settings: *agent
+        settings:
+          <<: *agent
+          # New nodes join at the same time, so the cluster cannot tell one of them about the others.
+          nodes: "{{ addresses if steersman_address | steersman_is_public and not common_look.has_joined else '' }}"
         secrets: { token: "{{ node_token.stdout_lines[0] }}" }
+      vars:
+        addresses: "{{ dict(groups['nodes'] | zip(groups['nodes'] | map('extract', hostvars, 'steersman_address'))) }}"

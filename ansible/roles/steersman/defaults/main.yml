@@ -52,6 +52,10 @@ steersman_tls_sans: []
 # Whether to open a new member's ports in ufw or firewalld. Otherwise the playbook only names them.
 steersman_open_firewall: true
 
+# Whether the cluster may reach its monitoring host and its storage host over public addresses. Prometheus' password, the
+# metrics and the shared volumes' data then cross the internet in clear text.
+steersman_allow_clear_text: false
+
 # Registries that are reached under another address: {"docker.io": "http://192.0.2.2:5000"}.
 steersman_registry_mirrors: {}
 

@@ -86,6 +86,7 @@ SETTINGS: dict[str, tuple[Test, str]] = {
     "steersman_profile": (matches("default|hardened"), "default or hardened"),
     "steersman_tls_sans": (list_of(is_host), "a list of host names and IP addresses"),
     "steersman_open_firewall": BOOLEAN,
+    "steersman_allow_clear_text": BOOLEAN,
     "steersman_registry_mirrors": (is_mirrors, 'a mapping such as {"docker.io": "http://192.0.2.2:5000"}'),
     "steersman_scrape_interval": (matches(r"(\d+(ms|[smh]))+"), "a duration such as 15s"),
 }

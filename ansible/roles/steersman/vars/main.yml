@@ -7,6 +7,8 @@ steersman_host:
   etc: "{{ steersman_etc }}"
   data: "{{ steersman_data }}"
 
+steersman_cluster_hosts: "{{ groups['control'] | union(groups['nodes'] | default([])) }}"
+
 steersman_initial_cluster: >-
   {% for host in groups['control'] -%}
   {{ host }}={{ hostvars[host].steersman_address | steersman_host_port(steersman_raft_port) }}{{ '' if loop.last else ',' }}
