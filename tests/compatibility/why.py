@@ -11,15 +11,14 @@ import msgspec
 
 from control.insight.health import Reason, State
 from steersman.answers import Answer, ProblemRecords
-from tests.reference.causes import RETIRED, declarations
+from tests.reference.causes import declarations
 
 REMEDY = "keep its name and meaning"
 ROOT = Path(__file__).resolve().parents[2]
 
 
 def entries() -> dict[str, Any]:
-    interface = {f"code {code}": "retired" for code in RETIRED}
-    interface.update((f"code {declaration.code}", "produced") for declaration in declarations())
+    interface = {f"code {declaration.code}": "produced" for declaration in declarations()}
     interface.update((f"state {state}", "produced") for state in State)
     interface.update((f"reason {reason}", "produced") for reason in Reason)
     interface.update((f"why-ignore {rule}", "read") for rule in _ignorable_rules())

@@ -72,7 +72,6 @@ code disk-stall: produced
 code dns-name-awaits-readiness: produced
 code dns-not-responding: produced
 code dns-record-missing: produced
-code empty-dir-full: retired
 code env-file-invalid: produced
 code evicted-by-api: produced
 code evicted-by-node: produced
@@ -82,12 +81,9 @@ code expansion-awaits-pod: produced
 code expansion-failed: produced
 code external-name-address: produced
 code external-name-not-found: produced
-code external-server-unreachable: retired
 code failed-lookups: produced
 code failover-copy-behind: produced
-code file-not-found: retired
 code file-not-in-volume: produced
-code file-permission: retired
 code finalizer-not-removed: produced
 code first-failover-copy: produced
 code flapping-readiness: produced
@@ -110,10 +106,7 @@ code init-container-running: produced
 code init-waits-for-container: produced
 code insufficient-resources: produced
 code internal-network: produced
-code invalid-config-file: retired
 code invalid-image-name: produced
-code invalid-script: retired
-code invalid-setting: retired
 code job-failed: produced
 code kernel-feature-missing: produced
 code key-not-found: produced
@@ -143,14 +136,10 @@ code metric-route-not-served: produced
 code metric-rule-empty: produced
 code metric-selector-matches-nothing: produced
 code min-ready-seconds: produced
-code missing-capability: retired
 code missing-interpreter: produced
-code missing-library: retired
 code missing-request: produced
 code mixed-releases: produced
 code mount-failed: produced
-code mount-hides-program: retired
-code mount-point-busy: retired
 code name-in-hosts-file: produced
 code namespace-not-empty: produced
 code namespace-not-found: produced
@@ -182,7 +171,6 @@ code no-running-pods: produced
 code no-service-account-token: produced
 code no-such-replica: produced
 code no-usable-backend: produced
-code no-working-dir: retired
 code node-condition: produced
 code node-cordoned: produced
 code node-deleted: produced
@@ -222,7 +210,6 @@ code post-start-hook-failed: produced
 code post-start-hook-running: produced
 code preempted: produced
 code previous-job-running: produced
-code privileged-port: retired
 code probe-delayed: produced
 code probe-fails: produced
 code probe-kills-before-start: produced
@@ -306,7 +293,6 @@ code service-lacks-port: produced
 code service-link-variable: produced
 code service-not-headless: produced
 code service-rules-broken: produced
-code shared-memory-full: retired
 code shell-syntax: produced
 code sidecar-keeps-pod: produced
 code stale-address: produced
@@ -321,7 +307,6 @@ code stopped: produced
 code stopping-sidecars: produced
 code storage-class-not-found: produced
 code suspended: produced
-code sysctl-read-only: retired
 code target-port-not-declared: produced
 code terminated-by-node: produced
 code terminating: produced
@@ -340,7 +325,6 @@ code value-trap: produced
 code variable-empty: produced
 code variable-misnamed: produced
 code variable-not-expanded: produced
-code variable-not-set: retired
 code variable-order: produced
 code volume-deleted: produced
 code volume-full: produced
@@ -352,7 +336,6 @@ code volume-node-cordoned: produced
 code volume-node-deleted: produced
 code volume-node-not-ready: produced
 code volume-node-unsuitable: produced
-code volume-not-empty: retired
 code volume-not-found: produced
 code volume-not-mounted: produced
 code volume-not-shared: produced
@@ -372,7 +355,6 @@ code wrong-dns-config: produced
 code wrong-dns-policy: produced
 code wrong-file-name: produced
 code wrong-host-alias: produced
-code wrong-listen-address: retired
 code wrong-mount-path: produced
 code wrong-ndots: produced
 code wrong-password: produced

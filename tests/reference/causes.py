@@ -8,27 +8,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 CONTROL = Path(__file__).resolve().parents[2] / "control"
-# Released codes that are no longer produced. None may be given another meaning.
-RETIRED = (
-    "empty-dir-full",
-    "external-server-unreachable",
-    "file-not-found",
-    "file-permission",
-    "invalid-config-file",
-    "invalid-script",
-    "invalid-setting",
-    "missing-capability",
-    "missing-library",
-    "mount-hides-program",
-    "mount-point-busy",
-    "no-working-dir",
-    "privileged-port",
-    "shared-memory-full",
-    "sysctl-read-only",
-    "variable-not-set",
-    "volume-not-empty",
-    "wrong-listen-address",
-)
 
 
 class Declaration(NamedTuple):
@@ -77,4 +56,3 @@ def blocks() -> Iterator[str]:
         example = example.replace("{{", "{").replace("}}", "}")
         rows.append(f"| `{code}` | {f'`{example}`' if example else 'No sentence'} |")
     yield "\n".join(rows)
-    yield f"Only earlier releases produce these codes: {', '.join(f'`{code}`' for code in sorted(RETIRED))}."

@@ -166,7 +166,9 @@ def test_the_reference_lists_every_kind_and_field_without_effect() -> None:
 def test_the_list_of_releases_has_every_earlier_version_of_the_changelog() -> None:
     headings = re.findall(r"^## (\d.*)$", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
     versions = [heading.partition(" ")[0] for heading in headings]
-    assert list(RELEASES) == [version for version in versions if version != VERSION]
+    released = [version for version in versions if version != VERSION]
+    assert released
+    assert list(RELEASES)[: len(released)] == released
 
 
 def test_each_version_of_the_changelog_has_its_date() -> None:

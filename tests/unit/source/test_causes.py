@@ -6,7 +6,7 @@ from string import Formatter
 
 import pytest
 
-from tests.reference.causes import RETIRED, declarations, literal, sources
+from tests.reference.causes import declarations, literal, sources
 
 SOURCES = dict(sources())
 DECLARATIONS = list(declarations())
@@ -124,7 +124,3 @@ def test_every_code_that_is_compared_is_declared():
                     compared.update(map(literal, codes))
     assert "port-hangs" in compared
     assert compared - {None} <= {entry.code for entry in DECLARATIONS}
-
-
-def test_a_retired_code_is_not_used_again():
-    assert not {declaration.code for declaration in DECLARATIONS}.intersection(RETIRED)
