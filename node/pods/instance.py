@@ -8,13 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from dataclasses import replace
 from functools import partial
 
 from node.pods import paused, plan, probes
 from node.pods.context import ContainerContext
 from node.pods.killing import ContainerKiller
-from node.pods.loopback import LoopbackFallback
 from node.pods.prober import Prober
 from node.runtime import interface as rt
 from steersman_common.kubelet import backoff
@@ -37,12 +35,8 @@ class RunningInstance:
         self._host = worker.pod.host
         self._local = worker.local
         self._container = container
-        self._target = probes.Target(self._host.runtime, worker.spec, container.id, self._pod.local.ip)
-        if self._pod.pod.spec.host_network:
-            fallback = LoopbackFallback(
-                self._host.clock, self._warn, after_any_failure=not self._local.probed_at_pod_ip
-            )
-            self._target = replace(self._target, address=self._host.node.ip, fallback=fallback)
+        address = self._host.node.ip if self._pod.pod.spec.host_network else self._pod.local.ip
+        self._target = probes.Target(self._host.runtime, worker.spec, container.id, address)
         self._prober: Prober | None = None
 
     @property

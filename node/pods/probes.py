@@ -9,10 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
-from dataclasses import dataclass, replace
-from functools import partial
-from typing import Protocol
+from dataclasses import dataclass
 
 import grpc.aio
 from grpc_health.v1 import health_pb2, health_pb2_grpc
@@ -40,14 +37,13 @@ class ProbeResult:
     """The result of one probe. `message` explains a failure or a `warning`.
 
     `unknown` means that the probe could not run (a missing command, an unavailable runtime), which says nothing about
-    the container's health. `unreachable` means that the connection failed, and `hung` that a command timed out.
+    the container's health. `hung` means that a command timed out.
     """
 
     ok: bool
     message: str = ""
     warning: bool = False
     unknown: bool = False
-    unreachable: bool = False
     hung: bool = False
 
     @property
@@ -60,14 +56,6 @@ Action = Probe | LifecycleHandler
 Warn = Callable[[str, str], None]  # records an event with a reason and a message
 
 
-class Fallback(Protocol):
-    """Repeats a failed request at another address: see `node/pods/loopback.py`."""
-
-    async def request(
-        self, send: Callable[[str], Awaitable[ProbeResult]], pod_ip: str, port: int, *, repeatable: bool
-    ) -> ProbeResult: ...
-
-
 @dataclass(frozen=True, slots=True)
 class Target:
     """The container to probe."""
@@ -76,14 +64,13 @@ class Target:
     container: Container
     container_id: str
     address: str  # the pod's IP
-    fallback: Fallback | None = None
 
 
 async def check(probe: Probe, target: Target) -> ProbeResult:
     """Run a probe within its timeout. Retry a few times if its result is unknown."""
     for _ in range(TRIES):
         try:
-            outcome = await _with_fallback(partial(_check, probe), probe, target)
+            outcome = await _check(probe, target)
         except Exception as error:  # probing must continue
             log.exception("cannot run a probe of container %s", target.container.name)
             outcome = ProbeResult(False, str(error) or type(error).__name__, unknown=True)
@@ -94,30 +81,11 @@ async def check(probe: Probe, target: Target) -> ProbeResult:
 
 async def notify(hook: LifecycleHandler, target: Target, warn: Warn) -> ProbeResult:
     """Perform a hook's action, without a time limit. An HTTP server may respond with any status."""
-    return await _with_fallback(partial(_run_hook, hook, warn), hook, target)
-
-
-async def _with_fallback(
-    attempt: Callable[[Target], Awaitable[ProbeResult]], action: Action, target: Target
-) -> ProbeResult:
-    if target.fallback is None or (port := _port_at_pod_ip(action, target.container)) is None:
-        return await attempt(target)
-    return await target.fallback.request(
-        lambda address: attempt(replace(target, address=address)),
-        target.address,
-        port,
-        repeatable=isinstance(action, Probe),
-    )
-
-
-def _port_at_pod_ip(action: Action, container: Container) -> int | None:
-    """Return the port that an action connects to, unless the action names its own host."""
-    if isinstance(action, Probe) and action.grpc is not None:
-        return action.grpc.port
-    request = action.http_get or action.tcp_socket
-    with suppress(ValueError):
-        return port_number(container, request.port) if request is not None and not request.host else None
-    return None
+    if hook.exec is not None:
+        return await _exec(hook.exec.command, target, None)
+    if hook.http_get is not None:
+        return await _result_of(_http_hook(hook.http_get, target, warn))
+    return await _result_of(_tcp(hook, target))
 
 
 async def _check(probe: Probe, target: Target) -> ProbeResult:
@@ -135,19 +103,11 @@ async def _check(probe: Probe, target: Target) -> ProbeResult:
         return ProbeResult(False, "context deadline exceeded (probe timed out while awaiting an answer)")
 
 
-async def _run_hook(hook: LifecycleHandler, warn: Warn, target: Target) -> ProbeResult:
-    if hook.exec is not None:
-        return await _exec(hook.exec.command, target, None)
-    if hook.http_get is not None:
-        return await _result_of(_http_hook(hook.http_get, target, warn))
-    return await _result_of(_tcp(hook, target))
-
-
 async def _result_of(attempt: Awaitable[ProbeResult]) -> ProbeResult:
     try:
         return await attempt
     except httpclient.RequestError as error:
-        return ProbeResult(False, str(error), unreachable=isinstance(error, httpclient.DialError))
+        return ProbeResult(False, str(error))
     except ValueError as error:
         return ProbeResult(False, str(error), unknown=True)
 
@@ -195,7 +155,7 @@ async def _tcp(action: Action, target: Target) -> ProbeResult:
     try:
         _, writer = await asyncio.open_connection(host, port)
     except OSError as error:
-        return ProbeResult(False, httpclient.dial_error(host, port, error), unreachable=True)
+        return ProbeResult(False, httpclient.dial_error(host, port, error))
     writer.close()
     return ProbeResult(True)
 
@@ -240,7 +200,6 @@ async def _grpc(action: GRPCAction, address: str) -> ProbeResult:
                 health_pb2.HealthCheckRequest(service=action.service)
             )
         except grpc.aio.AioRpcError as error:
-            unreachable = error.code() == grpc.StatusCode.UNAVAILABLE
-            return ProbeResult(False, f"rpc error: {error.code().name}: {error.details()}", unreachable=unreachable)
+            return ProbeResult(False, f"rpc error: {error.code().name}: {error.details()}")
     status = health_pb2.HealthCheckResponse.ServingStatus.Name(response.status)
     return ProbeResult(status == "SERVING", f"service unhealthy (responded with {status!r})")

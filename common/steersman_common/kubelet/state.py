@@ -92,7 +92,7 @@ class ContainerLocal(Struct):
     healthcheck: Healthcheck | None = None  # the instance's Docker health check, which may come from the image
     health: Health = ""
     applied_pod_level: ResourceRequirements | None = None  # the pod's own resources at the time of `applied`
-    probed_at_pod_ip: bool = False  # False: an earlier release started the instance (see `loopback`)
+    probed_at_pod_ip: bool = False  # Serves 0.9.0: without it, that agent would send hooks to 127.0.0.1
     user: ProcessUser | None = None
     stop_signal: str = ""  # such as SIGTERM
     is_restart_pending: bool = False  # `restart_count` includes an instance that does not exist yet

@@ -55,10 +55,10 @@ async def server(answers: Sequence[bytes], requests: list[bytes], *, reads_reque
 
 
 @pytest.mark.parametrize("kind", ["httpGet", "tcpSocket", "grpc"])
-async def test_a_refused_connection_counts_as_unreachable(kind: str) -> None:
+async def test_a_refused_connection_is_a_failure(kind: str) -> None:
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
-        assert (await check(probe(**{kind: {"port": closed.getsockname()[1]}}), target())).unreachable
+        assert (await check(probe(**{kind: {"port": closed.getsockname()[1]}}), target())).name == "failure"
 
 
 @pytest.mark.parametrize(
