@@ -232,7 +232,7 @@ class IngressController:
         backends = traefik.Backends(self._lookup)
         tables = {name: list(map(backends.rule, table_rules)) for name, table_rules in tables.items()}
         ports = tuple(map(backends.port, ports))
-        reach = Reach(self._network(), None if previous_ledger is None else previous_ledger.legacy_backends)
+        reach = Reach(self._network())
         tables = {name: [reach.rule(rule) for rule in table_rules] for name, table_rules in tables.items()}
         ports = reach.ports(ports, claims)
         if self._issuer is not None:
@@ -264,7 +264,6 @@ class IngressController:
         self._ledger = Ledger(
             ownership.seniority,
             assignment.users,
-            frozenset(reach.legacy),
             assignment.proxy_ports,
             holds(gateways.listeners),
         )

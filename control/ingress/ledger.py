@@ -1,7 +1,7 @@
 """Stores the order of claims on contested hosts and ports, so that a new leader makes the same decisions.
 
-The ledger is a ConfigMap, which the first leader creates before a policy or a webhook can refuse it. If Ingresses or
-Gateways exist without a ledger, they come from an earlier version, and all their routes continue to be served.
+The ledger is a ConfigMap, which the first leader creates before a policy or a webhook can refuse it. If it is missing or
+damaged, older objects come first.
 """
 
 from __future__ import annotations
@@ -29,14 +29,12 @@ class Ledger(msgspec.Struct, frozen=True):
     Attributes:
         seniority: the order in which contested claims were first served (`control.ingress.ownership`).
         ports: the protocol and the user of each Gateway port (`control.ingress.gateway.portassignment`).
-        legacy_backends: backends that NetworkPolicies would have cut off at the upgrade (`control.ingress.reach`).
         proxy_ports: the ports behind the Gateways' own addresses (`control.ingress.gateway.addresses`).
         listeners: the listeners that ListenerSets hold (`control.ingress.gateway.listeners`). None before version 0.5.
     """
 
     seniority: dict[str, int] = {}
     ports: dict[str, str] = {}
-    legacy_backends: frozenset[str] = frozenset()
     proxy_ports: dict[str, int] = {}
     listeners: frozenset[str] | None = None
 
@@ -49,7 +47,7 @@ class LedgerStore:
         self._stored: Ledger | None = None
 
     async def load(self) -> Ledger | None:
-        """Read the ledger. Return None if the cluster has never had one. Raises ApiError."""
+        """Read the ledger. Return None if it is missing or damaged. Raises ApiError."""
         config_map = await or_none(self._client.get("v1/ConfigMap", NAME, NAMESPACE))
         if config_map is None:
             return None
@@ -57,7 +55,7 @@ class LedgerStore:
             self._stored = msgspec.json.decode(config_map.get("data", {}).get(KEY, ""), type=Ledger)
         except msgspec.DecodeError as error:
             log.warning("ignoring the damaged ConfigMap %s/%s: %s", NAMESPACE, NAME, error)
-        return self._stored or Ledger()
+        return self._stored
 
     async def save(self, ledger: Ledger, *, has_listener_sets: bool = True) -> None:
         """Write the ledger if it changed. A failure is logged, and the next call tries again."""

@@ -5,14 +5,13 @@ change how an earlier claim of another namespace is served, unless that claim's 
 reservation comes before all claims.
 
 "Earlier" is the order in which claims were first served, which `Seniority` numbers. Creation times cannot be used,
-because an old object can be edited to name somebody else's host. Claims with the number 0 were served by a version
-without these rules. They remain served beside each other, so that an upgrade interrupts nothing.
+because an old object can be edited to name somebody else's host. They decide only if that order is unknown: without a
+ledger, or between claims that a stored ledger gives the same number.
 
 A domain's tenants are the namespaces with routes on it. A namespace's tenure is the number of its first claim there.
 
 A visitor takes http://HOST and https://HOST for the same site. So a path that a namespace serves on only one of them is
-closed to other namespaces on the other, and their TCP listeners cannot take that port. Claims that a version without
-this rule granted remain served.
+closed to other namespaces on the other, and their TCP listeners cannot take that port.
 
 A wildcard rule keeps its paths on all hosts that it covers. A rule without a host owns no host, and gives way when a
 namespace names one. A Gateway with its own address conflicts with no other, but reservations apply to it. A Gateway's
@@ -46,7 +45,6 @@ from steersman_common.network.holders import holders_first
 
 RESERVED_HOSTS: Final = "steersman.io/reserved-hosts"  # an annotation of a Namespace: hosts and wildcards
 DOMAIN: Final = re.compile(r"\*|(\*\.)?[-a-z0-9]+(\.[-a-z0-9]+)*")
-LEGACY: Final = 0
 
 Seniority = Mapping[str, int]  # by the key of a claim, or of a namespace's first claim on a domain; smaller is earlier
 Reservations = Mapping[str, frozenset[str]]  # the namespaces that a domain is reserved for
@@ -66,13 +64,11 @@ class Conflict:
     """A claim that collides with an `earlier` one or, if that is None, with a reservation.
 
     Attributes:
-        tolerated: both were served before the upgrade, and still are.
         whole_host: the earlier namespace owns all paths of the host.
     """
 
     claim: Claim
     earlier: Claim | None
-    tolerated: bool = False
     whole_host: bool = False
 
     def for_claimant(self) -> str:
@@ -83,15 +79,12 @@ class Conflict:
             )
         other = f"{self.earlier} in namespace {self.earlier.namespace}"
         remedy = f"ask that namespace to annotate its {self.earlier.source.obj.KIND} with {SHARE_WITH}={self.claim.namespace}"
-        if self.tolerated:
-            return f"{self.claim} overlaps {other}. It is served only because both predate the upgrade: {remedy}"
         alternative = "host" if self.whole_host else "host or path"
         return f"{self.claim} is not served: it conflicts with {other}. Use another {alternative}, or {remedy}"
 
     def for_earlier(self) -> str:
-        outcome = "It is served because both predate the upgrade" if self.tolerated else "It is refused"
         return (
-            f"{self.claim} in namespace {self.claim.namespace} conflicts with {self.earlier}. {outcome}. To allow it, "
+            f"{self.claim} in namespace {self.claim.namespace} conflicts with {self.earlier}. It is refused. To allow it, "
             f"add that namespace to this object's annotation {SHARE_WITH}"
         )
 
@@ -100,7 +93,7 @@ class Ownership:
     """Grants or refuses each claim. The constructor makes all decisions.
 
     Args:
-        previous: the seniority of the last decision. None: there has never been one, so all claims are legacy.
+        previous: the seniority of the last decision. None: it is unknown, so older objects come first.
         exclusive: a namespace's first claim on a host takes all of its paths, not only those that the claim matches.
 
     Attributes:
@@ -122,9 +115,9 @@ class Ownership:
         self._refused: set[int] = set()  # the ids of claims and of their subjects
         self._contested = _contested(claims)
         self._contested_keys: set[str] = set()
-        number = max((previous or {}).values(), default=LEGACY)
+        number = max((previous or {}).values(), default=0)
         for claim in self._decision_order(claims):
-            since = LEGACY if previous is None else previous.get(claim.key, self.seniority.get(claim.key))
+            since = (previous or {}).get(claim.key, self.seniority.get(claim.key))
             if since is None:
                 since = number = number + 1
             self._decide(claim, since)
@@ -150,11 +143,9 @@ class Ownership:
         tenants = self._tenants(table, domain)
         if not tenants:
             return True
-        since = self.seniority.get(wider.key, LEGACY)
+        since = self.seniority.get(wider.key, 0)
         first_tenant = min(tenants, key=lambda namespace: self.seniority[digest(namespace, domain)])
         tenure = self.seniority[digest(first_tenant, domain)]
-        if since == tenure == LEGACY:
-            return True
         for claim in self._default_backends.get((table, domain), ()):
             if self.seniority[claim.key] < since and not self._trusts(claim, wider):
                 return False  # the inherited route would take precedence over this older default backend
@@ -169,8 +160,6 @@ class Ownership:
         """
         if not self._may_use(claim, claim.domain):
             return Conflict(claim, None)
-        if self.seniority.get(claim.key) == LEGACY:
-            return None  # its certificate was served before these rules
         tenure = self.seniority.get(digest(claim.namespace, claim.domain), math.inf)
         for domain in covering(claim.domain):
             if domain == ALL:
@@ -189,14 +178,17 @@ class Ownership:
         known = self._previous or {}
 
         def seniority(claim: Claim) -> int | None:
-            return LEGACY if self._previous is None else known.get(claim.key)
+            return known.get(claim.key)
 
-        def arrival(claim: Claim) -> tuple[float, int, str]:
+        def arrival(claim: Claim) -> tuple[float, int, str, int]:
             metadata = claim.source.obj.metadata
+            revision = int(metadata.resource_version or 0)
             if seniority(claim) is not None:
-                return 0, 0, metadata.creation_timestamp
+                return 0, 0, metadata.creation_timestamp, 0
+            if self._previous is None:
+                return 0, 0, metadata.creation_timestamp, revision
             tenure = known.get(digest(claim.namespace, claim.domain), math.inf)
-            return tenure, int(metadata.resource_version or 0), metadata.creation_timestamp
+            return tenure, revision, metadata.creation_timestamp, 0
 
         return sorted(holders_first(sorted(claims, key=arrival), seniority), key=lambda claim: claim.kind == CANARY)
 
@@ -206,22 +198,9 @@ class Ownership:
         if self._reserved and self._violates_reservation(claim):
             self._refuse(Conflict(claim, None))
             return
-        tolerated = None
-        if contested:
-            for earlier in self._affected(claim):
-                if self._trusts(earlier, claim):
-                    continue
-                if since != LEGACY or self.seniority[earlier.key] != LEGACY:
-                    self._refuse(Conflict(claim, earlier, whole_host=self._exclusive and claim.domain != ALL))
-                    return
-                tolerated = tolerated or Conflict(claim, earlier, tolerated=True)
-            if conflict := self._conflict_across_protocols(claim, since):
-                if not conflict.tolerated:
-                    self._refuse(conflict)
-                    return
-                tolerated = tolerated or conflict
-        if tolerated is not None:
-            self.conflicts.append(tolerated)
+        if contested and (conflict := self._conflict(claim)):
+            self._refuse(conflict)
+            return
         tenure_key = digest(claim.namespace, claim.domain)
         self.seniority[claim.key] = since
         self.seniority.setdefault(tenure_key, (self._previous or {}).get(tenure_key, since))
@@ -237,21 +216,14 @@ class Ownership:
         if contested and claim.kind != CERTIFICATE and claim.domain != ALL and (other := claim.other_protocol()):
             self._unserved.setdefault((other, claim.domain), {}).setdefault(claim.namespace, ClaimSet()).add(claim)
 
-    def _conflict_across_protocols(self, claim: Claim, since: int) -> Conflict | None:
-        """Return the conflict, if any, with a claim that is only for the other protocol.
-
-        A claim that passes this check gets a mark in `seniority`. A granted claim without it predates the check.
-        """
-        mark, known = digest(claim.key, "passed"), self._previous or {}
-        passed = False
+    def _conflict(self, claim: Claim) -> Conflict | None:
+        """Return the conflict, if any, with a granted claim for the same protocol, or for only the other."""
+        for earlier in self._affected(claim):
+            if not self._trusts(earlier, claim):
+                return Conflict(claim, earlier, whole_host=self._exclusive and claim.domain != ALL)
         for table, earlier in self._affected_across_protocols(claim):
             if not self._trusts(earlier, claim) and not self._also_serves(table, earlier):
-                predates = self._previous is None or (claim.key in known and mark not in known)
-                return Conflict(claim, earlier, tolerated=predates, whole_host=self._exclusive)
-            passed = True
-        if passed:
-            self.seniority[mark] = since
-            self._contested_keys.add(mark)
+                return Conflict(claim, earlier, whole_host=self._exclusive)
         return None
 
     def _tenants(self, table: str, domain: str) -> dict[str, ClaimSet]:

@@ -14,13 +14,13 @@ from __future__ import annotations
 
 import dataclasses
 import re
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
 from msgspec.structs import replace
 
-from control.ingress.claims import PASSTHROUGH, Claim, digest
+from control.ingress.claims import PASSTHROUGH, Claim
 from control.ingress.gateway.references import INVALID_BACKEND, Lookup
 from control.ingress.nginx.values import REFUSED
 from control.ingress.rules import ALL, Rule
@@ -57,22 +57,15 @@ class Network:
 class Reach:
     """Checks the backends of one configuration.
 
-    Args:
-        legacy: the backends that are exempt from policies, because they were served before the upgrade. None means
-            that this is the first configuration after the upgrade.
-
     Attributes:
-        legacy: the exempt backends, to pass to the next configuration.
-        problems: objects with a backend that is refused or only tolerated, and why.
+        problems: objects with a backend that is refused, and why.
         held_external: objects that hold requests, each with a Service of theirs that leads out of the cluster.
     """
 
-    def __init__(self, network: Network, legacy: Collection[str] | None) -> None:
-        self.legacy: set[str] = set()
+    def __init__(self, network: Network) -> None:
         self.problems: list[tuple[KubeObject, str]] = []
         self.held_external: list[tuple[KubeObject, str]] = []
         self._network = network
-        self._previous = legacy
         self._aliases: dict[str, bool] = {}  # whether each Service is an ExternalName
         self._checked: dict[tuple[str, Backend], tuple[Backend | None, str]] = {}
 
@@ -152,11 +145,6 @@ class Reach:
             return None, f"the backend {name} is refused: {error}"
         egress = self._egress_blocks(origin, port) if host else None
         denial = "" if host else self._denial(origin, target)
-        key = digest(origin, host or target.service, port)
-        if (denial or egress is not None) and (self._previous is None or key in self._previous):
-            self.legacy.add(key)
-            reason = denial or f"the egress policies of namespace {origin} are not applied to it"
-            return target, f"the backend {name} is served only because it predates the upgrade: {reason}"
         if egress is not None and not egress:
             denial = f"no egress policy of namespace {origin} allows TCP port {port} outside the cluster"
         return (None, f"the backend {name} is refused: {denial}") if denial else (replace(target, egress=egress), "")

@@ -72,9 +72,8 @@ def refusals(claims: Iterable[Claim], ownership: Ownership) -> dict[tuple[str, s
     """Return each object's refused claims, by kind and key, for its status."""
     messages: dict[tuple[str, str], dict[str, str]] = {}
     for conflict in ownership.conflicts:
-        if not conflict.tolerated:
-            claim = conflict.claim
-            messages.setdefault(_name(claim), {})[f"{claim.tables[0]}/{claim.domain}"] = conflict.for_claimant()
+        claim = conflict.claim
+        messages.setdefault(_name(claim), {})[f"{claim.tables[0]}/{claim.domain}"] = conflict.for_claimant()
     served = {_name(claim) for claim in claims if ownership.serves(claim)} if messages else set()
     return {name: Refusal(by_host, whole=name not in served) for name, by_host in messages.items()}
 

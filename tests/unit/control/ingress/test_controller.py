@@ -248,11 +248,11 @@ async def test_the_event_for_an_unsupported_annotation_returns_after_it_expires(
 # --- hosts that several namespaces use ---
 
 
-async def test_a_host_that_was_shared_before_an_upgrade_keeps_its_routes_and_gets_no_new_ones(
+async def test_without_a_ledger_the_older_ingress_gets_a_contested_host_and_keeps_it(
     leaderless: IngressCluster, agent: Agent
 ) -> None:
     cluster = leaderless
-    served = {"ingress/b/shop /", "ingress/a/api /api"}
+    served = {"ingress/b/shop /"}
 
     async def reconciled_routes(marker: str) -> set[str]:
         """Return the shared host's routes. A new Ingress with an address shows that the controller has run."""
@@ -264,8 +264,8 @@ async def test_a_host_that_was_shared_before_an_upgrade_keeps_its_routes_and_get
     await cluster.plane.create("Namespace", "b")
     await cluster.create_ingress("shop", "shop.example", "/", namespace="b")
     await cluster.create_ingress("api", "shop.example", "/api", namespace="a")
-    cluster.start_controller()  # without a ledger, as after an upgrade
-    assert await reconciled_routes("upgraded") == served
+    cluster.start_controller()
+    assert await reconciled_routes("first") == served
 
     await cluster.create_ingress("login", "shop.example", "/login", namespace="a")
     await cluster.client.patch("ingresses", "shop", {"metadata": {"labels": {"changed": "last"}}}, "b")

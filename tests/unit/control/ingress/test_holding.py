@@ -34,7 +34,7 @@ spec: {{parentRefs: [{parents}], rules: [{{backendRefs: [{{name: web, port: 80}}
 
 
 def warnings(cluster: Translated) -> list[str]:
-    reach = Reach(Network(lambda _kind, _key: None, {}, {}, lambda _: []), ())
+    reach = Reach(Network(lambda _kind, _key: None, {}, {}, lambda _: []))
     return [report.message for report in reports.warnings([], cluster.outcome, Ownership([], {}, None), reach)]
 
 
@@ -44,7 +44,7 @@ def events(obj: Ingress, **services: dict[str, object]) -> list[tuple[str, str]]
         f"default/{name}": Service.from_dict({"metadata": {"name": name, "namespace": "default"}, "spec": spec})
         for name, spec in services.items()
     }
-    reach = Reach(Network(lambda _kind, key: by_key.get(key), {}, {}, lambda _: []), ())
+    reach = Reach(Network(lambda _kind, key: by_key.get(key), {}, {}, lambda _: []))
     translated = ingresses.translate(obj)
     for route in translated.routes:
         reach.rule(route.rule)

@@ -292,15 +292,14 @@ def test_a_route_on_both_protocols_leaves_the_other_paths_to_a_later_namespace()
     assert shared.ask("shop.example/cart") == ""
 
 
-def test_a_host_that_two_namespaces_served_on_one_protocol_each_before_the_upgrade_stays_so():
+def test_a_stored_ledger_does_not_let_two_namespaces_serve_a_host_on_one_protocol_each():
     shared = Shared()
     shared.manifests = [BOTH_LISTENERS + on_listener("https", "b") + on_listener("http", "a")]
     claims = Translator().translate(Translated(*shared.manifests).inputs, "").claims
     shared.seniority = {claim.key: number for number, claim in enumerate(claims, 1)}
-    for _ in range(2):
-        shared.decide()
-        assert shared.ask("shop.example/") == "a"
-        assert [conflict.tolerated for conflict in shared.ownership.conflicts] == [True]
+    shared.decide()
+    [conflict] = shared.ownership.conflicts
+    assert (conflict.earlier.namespace, conflict.claim.namespace) == ("b", "a")
 
 
 def test_a_listener_does_not_replace_another_namespaces_certificate():
@@ -367,16 +366,19 @@ def test_the_newer_of_two_equal_routes_in_a_namespace_is_reported():
     assert report.message.endswith("is not served: Ingress older already defines it")
 
 
-def test_overlaps_from_before_the_upgrade_stay_served_and_new_ones_do_not():
+@pytest.mark.parametrize("has_ledger", [False, True])
+def test_the_older_object_wins_if_the_order_of_claims_is_unknown(has_ledger):
+    """A stored ledger can have the number 0 for any number of claims."""
     shared = Shared()
     shared.put("a", "shop.example/api")
     shared.put("b", "shop.example/")
-    shared.seniority = None
-    shared.decide()
-    [conflict] = shared.ownership.conflicts
-    assert "predate the upgrade" in conflict.for_claimant()
-    shared.put("c", "shop.example/login")
-    assert [shared.ask(f"shop.example/{path}") for path in ("api", "login")] == ["a", "b"]
+    shared.put("c", "*.test/", share="d")
+    shared.put("d", "www.test/only")
+    shared.seniority = dict.fromkeys(shared.seniority, 0) if has_ledger else None
+    for _ in range(2):
+        shared.decide()
+        assert [conflict.claim.namespace for conflict in shared.ownership.conflicts] == ["a"]
+        assert [shared.ask(url) for url in ("shop.example/api", "www.test/other")] == ["b", ""]
 
 
 def test_namespaces_reserve_the_valid_hosts_of_their_annotation():

@@ -23,7 +23,7 @@ POD = PodPeer(metadata=ObjectMeta(labels={"app": "auth", "tier": "inner"}), addr
 NO_EGRESS = "{podSelector: {}, policyTypes: [Egress]}"
 
 
-def checked(url: str, legacy=(), **policies: str) -> tuple[Route, Reach]:
+def checked(url: str, **policies: str) -> tuple[Route, Reach]:
     """The route of an Ingress in `default` with this auth-url, given a policy's spec for some namespaces."""
     parsed = {
         namespace: [
@@ -36,9 +36,7 @@ def checked(url: str, legacy=(), **policies: str) -> tuple[Route, Reach]:
         for namespace, spec in policies.items()
     }
     namespaces = {"default": ObjectMeta(labels={"team": "a"})}
-    reach = Reach(
-        Network(lambda _kind, key: AUTH if key == "b/auth" else None, namespaces, parsed, lambda _: [POD]), legacy
-    )
+    reach = Reach(Network(lambda _kind, key: AUTH if key == "b/auth" else None, namespaces, parsed, lambda _: [POD]))
     [translated] = ingresses.translate(ingress(rule("/"), auth_url=url)).routes
     return reach.rule(translated.rule).route, reach
 
@@ -83,14 +81,6 @@ def test_the_proxy_is_no_way_around_egress_policies():
         AddressBlock(cidr="192.0.2.0/24"),
     )
     assert checked("http://outside.example/", default=one_block)[0].status == 503
-
-
-def test_a_backend_that_policies_would_cut_off_at_the_upgrade_stays_with_a_warning():
-    _, upgrade = checked("http://auth.b.svc/", None, b="{podSelector: {}}")
-    route, later = checked("http://auth.b.svc/", upgrade.legacy, b="{podSelector: {}}")
-    assert route.external_auth.backend.service == "b/auth"
-    assert "predates the upgrade" in later.problems[0][1]
-    assert checked("http://127.0.0.1:8080/", None)[0].status == 503
 
 
 @pytest.mark.parametrize(
