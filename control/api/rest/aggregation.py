@@ -249,8 +249,10 @@ class Aggregation:
             },
         }
         existing = self._context.find("ConfigMap", "kube-system", AUTHENTICATION_CONFIG_MAP)
-        if existing is not None and UID_HEADERS not in (existing.get("data") or {}):
-            del document["data"][UID_HEADERS]  # of an older cluster, whose remote servers must see no change
+        if existing is not None and UID_HEADERS not in (existing.get("data") or {}) and not self._remote:
+            del document["data"][
+                UID_HEADERS
+            ]  # only remote servers use it, so a stored ConfigMap changes with the first
         if self._authentication_info is not None:
             document["data"] = dict(self._authentication_info)
         if existing is not None and existing.get("data", {}) == document["data"]:

@@ -54,6 +54,21 @@ async def test_what_is_served_here_is_listed_as_local(api: Any) -> None:
     assert trust.json["data"]["requestheader-client-ca-file"].startswith("-----BEGIN CERTIFICATE-----")
 
 
+async def test_a_cluster_without_the_uid_header_publishes_it_for_a_remote_api(api: Any) -> None:
+    place = "/api/v1/namespaces/kube-system/configmaps/extension-apiserver-authentication"
+    await api.until(place, lambda answer: b"system:member:control-1" in answer.body)
+    removal = {"data": {"requestheader-uid-headers": None}}
+    assert (await api.ask("PATCH", place, removal, Content_Type="application/merge-patch+json")).status == 200
+    spec = {"group": "uid.example.com", "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1}
+    spec["service"] = {"namespace": "kube-system", "name": "absent"}
+    await api.made(SERVICES, {"metadata": {"name": "v1.uid.example.com"}, "spec": spec})
+    try:
+        trust = await api.until(place, lambda answer: "requestheader-uid-headers" in answer.json["data"])
+    finally:
+        await api.ask("DELETE", f"{SERVICES}/v1.uid.example.com")
+    assert trust.json["data"]["requestheader-uid-headers"] == '["X-Remote-Uid"]'
+
+
 async def test_a_remote_api_gets_the_request_and_the_callers_name(
     cluster: Any, api: Any, webhook: Any, tmp_path: Path
 ) -> None:
