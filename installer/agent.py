@@ -92,11 +92,13 @@ def configure(host: Host, flags: Flags, token: str = "", cgroup: str = units.POD
 
 def keep_ports_private(host: Host, address: str) -> None:
     """Make the agent open the cluster's ports only on the interface of its address, while that address is private."""
-    path = host.layout.agent_data / privateports.FILE
+    private, public = (host.layout.agent_data / name for name in (privateports.PRIVATE, privateports.PUBLIC))
     if frontends.interface_of(address):
-        host.write(path, "", restart=[AGENT])
-    else:
-        host.remove(path, restart=[AGENT])
+        host.write(private, "", restart=[AGENT])  # Serves 0.9.0: the host may go back to it
+        host.remove(public, restart=[AGENT])
+    else:  # a routing daemon decides where packets arrive
+        host.write(public, "", restart=[AGENT])
+        host.remove(private, restart=[AGENT])
 
 
 def write_unit(host: Host, flags: Flags) -> None:

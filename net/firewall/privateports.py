@@ -1,7 +1,6 @@
 """Decides whether a node opens the cluster's own ports only to its private network.
 
-The installer asks for that with a file, when it installs a node or moves it to another address. An upgrade therefore
-closes nothing. A flag would keep an earlier release from starting after a rollback.
+A node with a private address does, unless the administrator or the installer has recorded the other choice in a file.
 """
 
 from __future__ import annotations
@@ -11,8 +10,10 @@ from typing import Final
 
 from steersman_common.network.ipfamilies import is_private
 
-FILE: Final = "private-ports"  # in the agent's data directory
+# In the agent's data directory.
+PUBLIC: Final = "public-ports"
+PRIVATE: Final = "private-ports"  # Serves 0.9.0: without this file, its agent opens the ports to everyone
 
 
 def has_private_ports(data_dir: Path, address: str) -> bool:
-    return (data_dir / FILE).exists() and is_private(address)
+    return is_private(address) and not (data_dir / PUBLIC).exists()
