@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Callable, Collection
 from typing import Final, NamedTuple
 
-from installer.upgradecheck import storage
+from installer.upgradecheck import settings, storage
 from installer.upgradecheck.report import Finding, Report, predates_release
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
@@ -28,6 +28,12 @@ class Loss(NamedTuple):
 
 # By the name for --ignore-check.
 CHECKS: Final = {
+    "missing-settings": Loss(
+        settings.missing_settings,
+        "run these commands. The older version turns off a feature whose annotation is missing, such as the trash",
+        Status.ERROR,
+        serves="0.9.0",
+    ),
     "restored-live-copies": Loss(
         storage.restored_live_copies,
         "check the files of these claims, and release or delete them",

@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 
 from installer.host import DEFAULT_TIMEOUT_S
-from installer.upgradecheck import access, hosts, state
+from installer.upgradecheck import access, hosts, settings, state
 from installer.upgradecheck.table import CHECKS, KINDS
 from steersman.client import AsyncClient
 from steersman.clock import parse_time, rfc3339
@@ -148,6 +148,8 @@ async def examine(
     if start and not report.stops_upgrade:
         try:
             annotations = {STARTED: f"{VERSION} {rfc3339(now)}"}
+            if (stored := settings.stored(cluster)) is not None:
+                annotations |= settings.unadopted(stored)  # Serves 0.9.0: after `--ignore-check defaults`
             await client.patch("namespaces", "kube-system", {"metadata": {"annotations": annotations}})
         except ApiError as error:
             report.not_checked[f"cannot record the upgrade's start, so each host decides again: {error}"] = ["start"]

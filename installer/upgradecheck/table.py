@@ -5,7 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from installer.upgradecheck import access, exposure, policyimports, workloads
+from installer.upgradecheck import (
+    access,
+    exposure,
+    ingressledger,
+    policyimports,
+    privateports,
+    probes,
+    settings,
+    workloads,
+)
 from installer.upgradecheck.state import Affected, Cluster
 from steersman_common.annotations import ALLOW_CLEAR_TEXT
 from steersman_common.network import nat
@@ -15,11 +24,12 @@ KINDS: Final = dict.fromkeys(
     (
         *workloads.KINDS,
         *access.KINDS,
+        *ingressledger.KINDS,
         "namespaces",
         "services",
     ),
     "",
-)
+) | {"configmaps": "metadata.namespace=kube-system", "events": "type=Warning"}
 
 
 class Check(NamedTuple):
@@ -36,6 +46,33 @@ class Check(NamedTuple):
 
 
 CHECKS: Final[tuple[Check, ...]] = (
+    Check(
+        settings.defaults,
+        "These switches are gone, and every cluster behaves as if they were on. This cluster has not adopted them",
+        "with the steer of 0.9.0, such as /opt/steersman/current/bin/steer on a control host, run `steer cluster "
+        "defaults`, correct the objects that it lists, and run these commands. Each prints what it affects. Restart your "
+        "workloads after you adopt kubelet-rules",
+        serves="0.9.0",
+    ),
+    Check(
+        privateports.private_ports,
+        "A private host opens the cluster's ports only to private sources. These hosts open them to everyone",
+        "run one of the commands on each host. Before you close the ports, add a firewall rule for each client, node "
+        "or load balancer with a public address",
+        serves="0.9.0",
+    ),
+    Check(
+        ingressledger.ingress_exemptions,
+        "Routes from before 0.3.0 are no longer exempt from NetworkPolicies, or from the rules for shared hosts",
+        "remove or change these routes, or allow each with its command",
+        serves="0.9.0",
+    ),
+    Check(
+        probes.loopback_probes,
+        "Probes and hooks of hostNetwork pods go only to the pod's IP. A liveness probe would restart these pods for ever",
+        "give the probes and hooks the host 127.0.0.1, which replaces the pods, or make the programs listen on the pod's IP",
+        serves="0.9.0",
+    ),
     Check(
         access.unconfined_users,
         "A user of one namespace must stay in it. These users can run pods that read every volume of a node",

@@ -37,7 +37,8 @@ def test_a_rollback_that_loses_nothing_is_not_stopped():
 
 def test_a_rollback_continues_while_the_api_is_down():
     client = AsyncMock()
-    client.__aenter__.return_value.list.side_effect = unavailable("connection refused")
+    api = client.__aenter__.return_value
+    api.get.side_effect = api.list.side_effect = unavailable("connection refused")
     assert "not checked" in Checks(lambda: client, [], []).before_rollback(VERSION, PREVIOUS_RELEASE)[0]
 
 
