@@ -103,7 +103,7 @@ def _only_if_given(context: click.Context, option: click.Parameter, value: int) 
     show_default=True,
     metavar="HOST:PORT",
     help="Address to listen on for the Kubernetes REST API, the image registry and the dashboard. 0.0.0.0 includes "
-    "IPv6 if the cluster has the default api-over-ipv6.",
+    "IPv6 if the cluster has the setting api-over-ipv6.",
 )
 @click.option(
     "--bootstrap-listen",
