@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
+from steersman_common.annotations import ALLOW_CLEAR_TEXT
 from steersman_common.cluster.identity import CREATED_BY_VERSION
 from steersman_common.components import switches
 from steersman_common.images.namespaces import DEFAULT_QUOTA, DEFAULT_SHARE
@@ -47,6 +48,7 @@ RETIRED_SWITCHES: Final = (
 ALL: Final = frozenset(
     (
         *DEFAULTS,
+        ALLOW_CLEAR_TEXT,
         API_OVER_IPV6,
         nodebalancer.ENABLED,
         proxyhealth.ENABLED,
