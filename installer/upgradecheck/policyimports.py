@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import ast
 import builtins
+import sys
 from collections.abc import Iterator
 from importlib import import_module
+from importlib.util import find_spec
 from types import ModuleType
 from typing import Final
 
@@ -33,6 +35,8 @@ def policy_imports(cluster: Cluster) -> Iterator[Affected]:
         missing.update(source.undefined_names())
         if missing:
             yield Affected(f"pythonpolicy/{name} uses {', '.join(sorted(missing))}: {edit}", breaks=True)
+        elif absent := ", ".join(sorted(source.absent_packages())):  # members that were installed by hand may keep them
+            yield Affected(f"pythonpolicy/{name} imports {absent}, which this installation lacks: {edit}")
         elif None in source.imported_by_calls():
             yield Affected(f"pythonpolicy/{name} computes the name of an import, so check it yourself: {edit}")
 
@@ -67,8 +71,8 @@ class _Source:
                 self._assigned.add(name)
             case ast.alias():
                 pass
-            case _ if isinstance(name := getattr(node, "name", None), str):  # def, class, except … as, case
-                self._assigned.add(name)
+            case _ if isinstance(bound := getattr(node, "name", None), str):  # def, class, except … as, case
+                self._assigned.add(bound)
 
     def _full_name(self, node: ast.AST) -> str | None:
         """Return the name that an expression stands for. It is unknown if its variable also holds other values."""
@@ -101,6 +105,11 @@ class _Source:
         yield from filter(None, self.imported_by_calls())
         yield from filter(None, map(self._full_name, self._nodes))
 
+    def absent_packages(self) -> set[str]:
+        """Return the imported packages that are not installed here."""
+        packages = {name.partition(".")[0] for name in self.used_names()} - {"", "__import__"}
+        return {name for name in packages if name not in sys.modules and not find_spec(name)}
+
     def undefined_names(self) -> set[str]:
         """Return the variables that must have come from an `import *` of our modules, which no longer have them."""
         if not self._starred or not all(_is_own(module) and not _missing_part(module) for module in self._starred):
@@ -120,7 +129,7 @@ def _missing_part(name: str) -> str | None:
     if not _is_own(name):
         return None
     path, *parts = name.split(".")
-    value = import_module(path)
+    value: object = import_module(path)
     for part in parts:
         if not isinstance(value, ModuleType):
             break
@@ -129,4 +138,6 @@ def _missing_part(name: str) -> str | None:
             value = getattr(value, part) if hasattr(value, part) else import_module(path)
         except ImportError:
             return path
+        if isinstance(value, ModuleType) and _is_own(value.__name__) and not value.__file__:
+            return path  # Git leaves a deleted package's directory if it holds bytecode
     return None

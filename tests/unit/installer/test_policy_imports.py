@@ -1,7 +1,10 @@
 """The upgrade stops for a PythonPolicy that the new release could not load."""
 
+import sys
+
 import pytest
 
+import steersman
 from installer.upgradecheck.report import judge
 from tests.support.manual import ROOT
 from tests.unit.installer.clusters import affected, old_cluster
@@ -46,12 +49,26 @@ def test_a_missing_name_stops_the_upgrade(source, missing):
         "from steersman.models import Pod\nPod.from_dict",
         "from steersman import quantity\nquantity.parse('1').is_zero()",
         "from steersman import quantity\ndef check(quantity):\n    return quantity.strip()",
-        "import a_module_that_only_the_members_have",
+        "import yaml, os.path",
         "# import steersman.labels\n'steersman.io/team'.startswith('steersman.io')",
     ],
 )
 def test_a_policy_that_keeps_working_is_not_named(source):
     assert affected("policy-imports", cluster_with(source)) == []
+
+
+def test_a_directory_that_an_old_checkout_has_left_is_no_module(tmp_path, monkeypatch):
+    (tmp_path / "images/__pycache__").mkdir(parents=True)
+    monkeypatch.setattr(steersman, "__path__", [*steersman.__path__, str(tmp_path)])
+    found = affected("policy-imports", cluster_with("import steersman.images"))
+    del steersman.images, sys.modules["steersman.images"]
+    assert [item.breaks for item in found] == [True]
+
+
+def test_a_module_that_was_added_to_the_members_gets_a_warning():
+    (found,) = affected("policy-imports", cluster_with("from added_by_hand.rules import check"))
+    assert "imports added_by_hand, which this installation lacks" in found.description
+    assert not found.breaks
 
 
 def test_a_computed_import_gets_a_warning():
