@@ -4,7 +4,6 @@ import { discovery } from './discovery.js'
 import { store } from './store.js'
 
 const CLUSTER = '-' // the namespace placeholder for cluster-scoped objects
-const MOVED = new Map([['configuration/horizontalpodautoscalers', 'autoscalers']]) // released paths keep working
 
 const pluralOf = (kind) =>
   kind
@@ -26,7 +25,7 @@ export function place({ kind, apiVersion }) {
 export function route() {
   const [path, query] = location.hash.replace(/^#\/?/, '').split('?')
   const asked = new URLSearchParams(query)
-  return { parts: (MOVED.get(path) ?? path).split('/').filter(Boolean).map(decodeURIComponent), asked }
+  return { parts: path.split('/').filter(Boolean).map(decodeURIComponent), asked }
 }
 
 // Build a dashboard URL that keeps the selected time and namespace.

@@ -180,8 +180,8 @@ async def test_empty_pages_show_commands_as_code(place: str, opened: Open) -> No
             assert "`" not in await page.get_by_role("main").inner_text()
 
 
-async def test_autoscalers_have_a_view_that_their_released_link_opens(opened: Open) -> None:
+async def test_autoscalers_have_a_view_of_their_own(opened: Open) -> None:
     async with opened() as page:
-        await page.evaluate(GO, "configuration/horizontalpodautoscalers")
+        await page.evaluate(GO, "autoscalers")
         await page.get_by_role("heading", name="Autoscalers").wait_for()
         await page.locator(".menu [aria-current]", has_text="Autoscalers").wait_for()

@@ -1,6 +1,6 @@
 """The flags that `package` commands share with `helm`.
 
-These flags are declared because released versions have them. New flags need no declaration: `passthrough.py` hands any
+These flags are declared because the reference lists them. New flags need no declaration: `passthrough.py` hands any
 other flag to Helm.
 """
 
