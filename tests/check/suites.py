@@ -261,8 +261,8 @@ _SUITES = (
     Suite(
         "upgrade",
         Tier.ALL,
-        "The upgrade from the previous release, and the rollback",
-        (f"{_UPGRADES} --previous",),
+        "The upgrade from the previous release and the rollback, with both installers",
+        (f"{_UPGRADES} steer", f"{_UPGRADES} ansible"),
         needs=("root", "history"),
         lock="releases",
     ),
@@ -542,10 +542,9 @@ _SUITES = (
     Suite(
         "releases",
         Tier.SOAK,
-        "Upgrades from each release with both installers, their checks, and old backups",
+        "The upgrade from 0.2.0 through the previous release, and the stopped labs of old releases",
         (
-            _UPGRADES,
-            f"{_UPGRADES} --ansible",
+            f"{_UPGRADES} chain",
             "tests/e2e/backups/test_released_data.py",
             "tests/e2e/volumes/test_released_replicas.py",
             "tests/e2e/volumes/test_released_volumes.py",

@@ -80,7 +80,7 @@ class Applications:
 
         eventually(ready, f"{count} pods with {labels} are ready", every=1)
 
-    def add_ingress(self, host: str) -> None:
+    def _add_ingress(self, host: str) -> None:
         """Create an Ingress, and wait until every node serves it."""
         self.client.create(_ingress(host))
         self._await_ingress(host)
@@ -129,7 +129,7 @@ class Applications:
             results += [f"{item.name}: {line}" for line in lines]
         return results
 
-    def _write(self, generation: str, stop: threading.Event, failures: list[str]) -> set[str]:
+    def _write(self, generation: str, stop: threading.Event, failures: list[str], cancels_calls: bool) -> set[str]:
         """Create Secrets, which are encrypted at rest. Return the names that were acknowledged."""
         written: set[str] = set()
         cancelled: set[str] = set()  # each message names a member
@@ -139,8 +139,7 @@ class Applications:
                 self.client.create(_object("v1", "Secret", name, stringData={"name": name}))
                 written.add(name)
             except ApiError as error:
-                # A member of 0.5.0 or older that stops can cancel the call in flight, and the client must not repeat a create.
-                if "(CANCELLED)" in error.message and error.message not in cancelled:
+                if cancels_calls and "(CANCELLED)" in error.message and error.message not in cancelled:
                     print(f"    not acknowledged: {error}")
                     cancelled.add(error.message)
                 else:
@@ -152,14 +151,15 @@ class Applications:
         return {base64.b64decode(secret["data"].get("name", "")).decode() for secret in secrets}
 
     @contextmanager
-    def undisturbed(self, *, new_ingress: bool = True) -> Iterator[None]:
+    def undisturbed(self, *, cancels_calls: bool = False) -> Iterator[None]:
         """Fail if a request fails, a write is lost or a container restarts.
 
         Afterwards, the cluster must start pods, serve a new Ingress, and delete the pods of the previous step.
+        With `cancels_calls`, each member may cancel one write, as those of 0.5.0 and older do when they stop.
         """
         containers, stored, earlier = self._containers(), self._stored(), self._requests_of_pods()
         generation, stop, failures = f"at{time.time():.0f}", threading.Event(), list[str]()
-        writer = ThreadPoolExecutor().submit(self._write, generation, stop, failures)
+        writer = ThreadPoolExecutor().submit(self._write, generation, stop, failures, cancels_calls)
         try:
             with (
                 self.site.load(NODE_PORT, self.nodes, pause_s=PAUSE_S, path="/") as direct,
@@ -168,8 +168,7 @@ class Applications:
                 yield
                 stop.wait(OBSERVE_S)
                 self._start_clients(generation)
-                if new_ingress:
-                    self.add_ingress(f"{generation}.example")
+                self._add_ingress(f"{generation}.example")
         finally:
             stop.set()
         written, requests, after = writer.result(), self._requests_of_pods(), self._containers()

@@ -1,11 +1,11 @@
-"""Install each release since 0.2.0 on four bare hosts, upgrade it to this checkout under load, and roll it back.
+"""Install the previous release on four bare hosts, upgrade it to this checkout under load, and roll it back.
 
 A step fails if a request fails, a write is lost or a container restarts. Each release is built once from Git's history,
 with its own scripts, in build/released. To investigate a failure, keep the hosts and repeat single steps:
 
-    python -m tests.provisioning.upgrades --from 0.3.0 --keep
-    python -m tests.provisioning.upgrades --from 0.3.0 upgrade rollback
-    python -m tests.provisioning.upgrades --from 0.3.0 shell down
+    python -m tests.provisioning.upgrades ansible --keep
+    python -m tests.provisioning.upgrades ansible upgrade rollback
+    python -m tests.provisioning.upgrades ansible shell down
 """
 
 from __future__ import annotations
@@ -18,36 +18,36 @@ import os
 import re
 import shlex
 import shutil
-import ssl
 import subprocess
 import time
 from functools import cached_property
 from pathlib import Path
 
-import pytest
-
-from control.ca.files import PkiFolder
 from installer.system import NEEDRESTART_HOOK
-from installer.upgradecheck import downgrade
 from lab.balancer import enter_network
-from lab.drill.applications import pod
 from lab.topology import STATE_ROOT, Host
-from steersman import ApiError, Client
+from steersman import Client
+from steersman.document import Document
 from steersman.version import VERSION
-from steersman_common.images.reference import parse
-from steersman_storage.images.cluster_registry import ClusterRegistry
+from steersman_common.cluster.versions import PREVIOUS_RELEASE
 from tests.provisioning.plays import PLAY_S, RELEASE, ROOT, Site, build_release
 from tests.provisioning.upgrade_load import Applications
-from tests.support.releases import RELEASES, releases_since
+from tests.support.releases import RELEASES, released_steer
 
-UPGRADABLE = releases_since("0.2.0")  # the upgrade checks need what this version serves
-PREVIOUS = next(version for version in UPGRADABLE if version != VERSION)
+OLDEST = "0.2.0"  # the first release that the previous release can upgrade
 ARCHIVE = RELEASE.relative_to(ROOT)
-STEPS = ("install", "fill", "check", "mix", "lead", "upgrade", "rollback")
+STEER = ROOT / ".venv/bin/steer"
+# The steps of each trial.
+TRIALS = {
+    "steer": ("install", "fill", "refuse", "mix", "lead", "upgrade", "rollback"),
+    "ansible": ("install", "fill", "refuse", "correct", "upgrade", "rollback"),
+    "chain": ("install", "fill", "skip", "bridge", "correct", "upgrade"),
+}
+SWITCH = "steersman.io/mountable-secrets"  # Serves 0.9.0: the check `defaults` refuses a cluster in which this is off
 CONFIGURATION = """
 GLOBIGNORE='/etc/needrestart/*/*'  # this file stays, because it also protects an older release's pods
 tail -n +1 /etc/systemd/system/steersman-{control,node}.service /etc/{*,*/*}/*steersman.{conf,network}"""
-HOST_FINDINGS = {"crun", "disk-reserve"}
+PRINTED_COMMAND = re.compile(r"(?:^|: )(steer .*)", re.MULTILINE)
 DROP_INS = "/run/systemd/system/steersman-node.service.d"
 SLOW_START = rf"mkdir -p {DROP_INS} && printf '[Service]\nExecStartPre=sleep 20\n' >{DROP_INS}/slow.conf"
 RUNNING_VERSIONS = """
@@ -71,12 +71,12 @@ def released(version: str) -> Path:
 class Trial:
     """Three members and two nodes. The first host is both. Each public method is a step."""
 
-    def __init__(self, version: str, *, ansible: bool) -> None:
-        self.version, self.checkout = version, released(version)
+    def __init__(self, kind: str) -> None:
+        self.kind = kind
+        self.version = OLDEST if kind == "chain" else PREVIOUS_RELEASE
+        self.checkout = released(self.version)
         self.archive = self.checkout / ARCHIVE
-        self.ansible = ansible or version == "0.2.0"  # which has no `steer cluster init`
-        self.rolls_back_with_ansible = ansible
-        name = f"upgrade-{version.replace('.', '')}"
+        name = f"upgrade-{kind}"
         self.site = site = Site(3, 1, STATE_ROOT / name / "home", name)
         self.first, self.hosts = site.topology.controls[0], (*site.topology.controls, *site.topology.workers)
         self.nodes = (self.first, *site.topology.workers)
@@ -90,10 +90,10 @@ class Trial:
         self.down()
         site.lab.up()
         site.home.mkdir()
-        if self.ansible:
-            site.must_play(str(self.checkout / "ansible/site.yml"), steersman_release=str(self.archive))
-        else:
+        if self.kind == "steer":
             self._init_and_join()
+        else:
+            site.must_play(str(self.checkout / "ansible/site.yml"), steersman_release=str(self.archive))
         (site.home / "configuration.json").write_text(json.dumps(self._configuration()))
         self._expect_upgraded()
 
@@ -118,77 +118,78 @@ class Trial:
         """Start the applications."""
         self._applications.create()
 
-    def check(self) -> None:
-        """The upgrade checks are complete, and find nothing but facts about this machine."""
-        report = self._upgrade("--dry-run")
-        findings = set(re.findall(r"^(?:warning|error): ([\w-]+)", report, re.MULTILINE))
-        assert findings <= HOST_FINDINGS, report
+    def skip(self) -> None:
+        """Both installers refuse to skip the previous release."""
+        self._expect_refusal(f"first upgrade to version {PREVIOUS_RELEASE}")
+
+    def bridge(self) -> None:
+        """Upgrade to the previous release, with its own steer."""
+        with self._applications.undisturbed(cancels_calls=True):
+            self._upgrade(str(released(PREVIOUS_RELEASE) / ARCHIVE), steer=self._previous_steer)
+        self._expect_upgraded(*self.hosts, to=PREVIOUS_RELEASE)
+
+    def refuse(self) -> None:
+        """A new cluster passes the checks. With a switch that is off, both installers refuse it."""
+        assert self._errors() == []
+        self._as_owner(f"steer annotate namespace kube-system --overwrite {SWITCH}=false")
+        self._expect_refusal("=defaults")
+
+    def correct(self) -> None:
+        """The commands that the checks print work on the previous release, and correct every error."""
+        with self._applications.undisturbed():
+            errors = self._errors()
+            assert "defaults" in [error["check"] for error in errors]
+            for error in errors:
+                for command in PRINTED_COMMAND.findall("\n".join([*error["objects"], error["fix"]])):
+                    print(f"    {error['check']}: {command}", flush=True)
+                    self._as_owner(command)
+            assert self._errors() == []
 
     def mix(self) -> None:
-        """Upgrade one host, which cannot be a node. A new member and a new agent then run under an old leader."""
+        """Upgrade one host, which cannot be a node, despite the check's error. It then runs under an old leader."""
         with self._applications.undisturbed():
             node = self.nodes[-1]
             refusal = self.site.on(node, f"! {self._unpack(RELEASE, 'new', node)} cluster upgrade 2>&1")
             assert "upgrade the control hosts first" in refusal, refusal
-            self.site.on(self.first, f"{self._unpack(RELEASE, 'new', self.first)} cluster upgrade")
+            upgrade = f"{self._unpack(RELEASE, 'new', self.first)} cluster upgrade"
+            refusal = self.site.on(self.first, f"! {upgrade} 2>&1")
+            assert "--ignore-check=defaults" in refusal, refusal
+            self._expect_upgraded()
+            self.site.on(self.first, f"{upgrade} --ignore-check=defaults")
             self._elect(self.hosts[1])
         self._expect_upgraded(self.first)
-        if self.version == "0.2.0":
-            self._expect_namespace_image_refused()
-
-    def _expect_namespace_image_refused(self) -> None:
-        """The new follower refuses it, and so does the client of an old member."""
-        pki = PkiFolder(self.site.topology.host_directory(self.first) / "written/etc/steersman/pki")
-        tls = ssl.create_default_context(cafile=pki.ca_certificate)
-        tls.load_cert_chain(pki.certificate, pki.key)
-        for host in self.site.topology.controls:
-            with (
-                ClusterRegistry(f"https://{host.address}:6443", tls, namespace="default") as registry,
-                pytest.raises(ApiError, match="does not support the images of namespaces"),
-            ):
-                registry.put_manifest(parse("app:1"), "application/vnd.oci.image.manifest.v1+json", b"{}")
+        settings = self._applications.client.get("namespaces", "kube-system")["metadata"]["annotations"]
+        assert settings[SWITCH] == "true", "the old hosts behave differently from the new one"
 
     def lead(self) -> None:
         """Old members and an old agent run under a new leader."""
         with self._applications.undisturbed():
             self._elect(self.first)
-        if self.version == "0.2.0":
-            with pytest.raises(ApiError, match="node-1 would ignore it"):
-                self._applications.client.create(pod("labelled", securityContext={"seLinuxOptions": {"level": "s0"}}))
 
     def upgrade(self) -> None:
-        """Upgrade the other hosts, adopt the defaults that allow a rollback, and let needrestart restart a slow agent."""
+        """Upgrade the remaining hosts, and let needrestart restart a slow agent."""
         self.site.on(self.nodes[-1], SLOW_START)
         with self._applications.undisturbed():
-            if self.ansible:
+            if self.kind == "ansible":
                 self.site.must_play("upgrade.yml")
-            else:
-                self._upgrade(str(RELEASE))
-            offered = {row["name"] for row in json.loads(self.site.steer("cluster", "defaults", "-ojson"))["defaults"]}
-            self.site.steer("cluster", "defaults", *(f"--adopt={name}" for name in offered - downgrade.CHECKS.keys()))
+            else:  # the previous release's steer hands over to the one in the archive
+                self._upgrade(str(RELEASE), steer=self._previous_steer if self.kind == "chain" else STEER)
             self.site.on(self.nodes[-1], f"/etc/{NEEDRESTART_HOOK}")
         self.site.on(self.nodes[-1], f"rm {DROP_INS}/slow.conf")
         assert "agent-restarted-at" not in self.site.steer("get", "nodes", "-ojson")
         self._expect_upgraded(*self.hosts)
-        assert ("source-address-check" in offered) == (self.version in ("0.2.0", "0.3.0", "0.4.0"))
-        assert ("volume-trash" in offered) == (self.version in ("0.2.0", "0.3.0"))
 
     def rollback(self) -> None:
         """Change a flag, and roll all hosts back to their earlier release, flags and files."""
-        adopts_envoy = self.version != "0.2.0"
-        with self._applications.undisturbed(new_ingress=adopts_envoy):
+        with self._applications.undisturbed():
             self.site.on(self.first, "steer cluster init --node-flag=--pod-max-pids=5000")
-            if self.rolls_back_with_ansible:
+            if self.kind == "ansible":
                 self.site.must_play("upgrade.yml", steersman_release=str(self.archive))
             else:
                 self._upgrade("--rollback")
-        if not adopts_envoy:  # follow the advice of the check envoy-sandbox
-            for node in self.nodes:
-                self.site.on(node, downgrade.STOP_ENVOY)
-            self._applications.add_ingress("replaced.example")
         self._expect_upgraded()
         before, after = json.loads((self.site.home / "configuration.json").read_text()), self._configuration()
-        if self.rolls_back_with_ansible:  # which applies the inventory, and restores no files
+        if self.kind == "ansible":  # which applies the inventory, and restores no files
             assert "--pod-max-pids" not in "".join(after)
         else:
             assert after == before, "\n".join(difflib.unified_diff(before, after))
@@ -205,8 +206,40 @@ class Trial:
     def _applications(self) -> Applications:
         return Applications(self.site, Client.connect(path=self.site.secrets / "config.yaml"), self.nodes)
 
-    def _upgrade(self, argument: str) -> str:
-        return self.site.steer("cluster", "upgrade", argument, "--ssh", self.ssh, timeout=PLAY_S)
+    @cached_property
+    def _previous_steer(self) -> Path:
+        return released_steer(RELEASES[PREVIOUS_RELEASE])
+
+    def _try_upgrade(self, *arguments: str, steer: Path = STEER) -> subprocess.CompletedProcess[str]:
+        command = (str(steer), "--config", str(self.site.secrets / "config.yaml"), "cluster", "upgrade")
+        return self.site.run(*command, *arguments, "--ssh", self.ssh, timeout=PLAY_S)
+
+    def _upgrade(self, argument: str, steer: Path = STEER) -> None:
+        done = self._try_upgrade(argument, steer=steer)
+        assert done.returncode == 0, done.stdout + done.stderr
+
+    def _errors(self) -> list[Document]:
+        """Run the upgrade's checks, which must be complete."""
+        done = self._try_upgrade("--dry-run", "-o", "json")
+        assert done.stdout, done.stderr
+        report = json.loads(done.stdout)
+        assert report["notChecked"] == {}
+        return [finding for finding in report["findings"] if finding["status"] == "error"]
+
+    def _expect_refusal(self, advice: str) -> None:
+        """The command and both playbooks fail, and leave every host as it is."""
+        done = self._try_upgrade(str(RELEASE))
+        assert (done.returncode, advice in done.stderr) == (1, True), done.stdout + done.stderr
+        for playbook in ("upgrade.yml", "site.yml") if self.kind != "steer" else ():
+            played = self.site.play(playbook)
+            assert (played.code != 0, advice in played.one_line) == (True, True), played.output[-6000:]
+        self._expect_upgraded()
+
+    def _as_owner(self, command: str) -> None:
+        """Run a shell command with the previous release's steer."""
+        path = f"PATH={self._previous_steer.parent}:{os.environ['PATH']}"
+        done = self.site.run("env", path, f"STEERSMAN_CONFIG={self.site.secrets / 'config.yaml'}", "sh", "-ec", command)
+        assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
 
     def _elect(self, host: Host) -> None:
         if self._applications.client.members().leader != host.name:
@@ -216,10 +249,10 @@ class Trial:
         script = f"{CONFIGURATION} || true"
         return [f"{host.name}: {line}" for host in self.hosts for line in self.site.on(host, script).splitlines()]
 
-    def _expect_upgraded(self, *upgraded: Host) -> None:
+    def _expect_upgraded(self, *upgraded: Host, to: str = VERSION) -> None:
         for host in self.hosts:
             running = set(self.site.on(host, RUNNING_VERSIONS).split())
-            assert running == {VERSION if host in upgraded else self.version}, f"{host.name} runs {running}"
+            assert running == {to if host in upgraded else self.version}, f"{host.name} runs {running}"
 
 
 def run_step(trial: Trial, step: str) -> None:
@@ -231,45 +264,36 @@ def run_step(trial: Trial, step: str) -> None:
             os.environ.update(no_grpc_proxy="0.0.0.0/0", no_proxy="*")
         getattr(trial, step)()
 
-    print(f"{time.strftime('%X')} {trial.version} {step}: {getattr(trial, step).__doc__}", flush=True)
+    print(f"{time.strftime('%X')} {trial.kind} {step}: {getattr(trial, step).__doc__}", flush=True)
     process = multiprocessing.get_context("fork").Process(target=run, name=step)
     process.start()
     process.join()
     if process.exitcode:
-        raise SystemExit(f"FAILED: the step {step}, from version {trial.version}")
+        raise SystemExit(f"FAILED: the step {step} of the trial {trial.kind}")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("steps", nargs="*", metavar="STEP", help=f"{', '.join(STEPS)}, shell or down")
-    parser.add_argument("--from", dest="version", choices=UPGRADABLE, help="only this version")
-    parser.add_argument(
-        "--previous", dest="version", action="store_const", const=PREVIOUS, help="only the release before this version"
-    )
-    parser.add_argument("--ansible", action="store_true", help="install, upgrade and roll back with the playbooks")
+    parser.add_argument("trial", choices=TRIALS, help=f"the installer, or the chain from {OLDEST} without a rollback")
+    parser.add_argument("steps", nargs="*", metavar="STEP", help="a step of the trial, shell or down")
     parser.add_argument("--keep", action="store_true", help="keep the hosts; implied by STEP")
     arguments = parser.parse_args()
-    steps = arguments.steps or STEPS
-    if unknown := set(steps) - {*STEPS, "shell", "down"}:
-        parser.error(f"unknown step {min(unknown)}")
-    versions = [arguments.version] if arguments.version else list(UPGRADABLE)
-    if VERSION in versions and {"mix", "lead", "upgrade", "rollback"} & set(steps):  # these need two versions
-        advice = f"this checkout still has version {VERSION}: raise VERSION in sdk/steersman/version.py"
-        if arguments.version:
-            parser.error(advice)
-        print(f"SKIPPED from {VERSION}, because {advice}")
-        versions.remove(VERSION)
-    if {"mix", "upgrade"} & set(steps):
+    known = (*TRIALS[arguments.trial], "shell", "down")
+    steps = arguments.steps or TRIALS[arguments.trial]
+    if unknown := set(steps) - set(known):
+        parser.error(f"unknown step {min(unknown)}: use {', '.join(known)}")
+    if VERSION == PREVIOUS_RELEASE:
+        parser.error(f"this checkout still has version {VERSION}: raise VERSION in sdk/steersman/version.py")
+    if set(steps) - {"install", "fill", "shell", "down"}:
         build_release()
-    for version in versions:
-        trial = Trial(version, ansible=arguments.ansible)
-        try:
-            for step in steps:
-                run_step(trial, step)
-        finally:
-            if not (arguments.keep or arguments.steps):
-                run_step(trial, "down")
-        print(f"PASSED from {version}: {', '.join(steps)}")
+    trial = Trial(arguments.trial)
+    try:
+        for step in steps:
+            run_step(trial, step)
+    finally:
+        if not (arguments.keep or arguments.steps):
+            run_step(trial, "down")
+    print(f"PASSED {trial.kind}: {', '.join(steps)}")
 
 
 if __name__ == "__main__":

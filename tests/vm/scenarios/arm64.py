@@ -23,9 +23,10 @@ from lab.balancer import enter_network
 from lab.images import File
 from lab.topology import Host
 from steersman.version import VERSION
+from steersman_common.cluster.versions import PREVIOUS_RELEASE
 from tests.check.needs import ARM64_PACKAGES
 from tests.provisioning.plays import RELEASE, build_release
-from tests.provisioning.upgrades import ARCHIVE, PREVIOUS, released
+from tests.provisioning.upgrades import ARCHIVE, released
 from tests.vm import mirror
 from tests.vm.arm64 import disk
 from tests.vm.arm64.cluster import ARM, MixedCluster
@@ -58,7 +59,7 @@ services:
 
 
 def _previous_archive() -> Path:
-    return released(PREVIOUS) / ARCHIVE
+    return released(PREVIOUS_RELEASE) / ARCHIVE
 
 
 def _disk() -> Path:
