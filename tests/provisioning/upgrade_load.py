@@ -20,6 +20,7 @@ from tests.provisioning.plays import WEBSITE, Site
 from tests.support.patience import PATIENCE_S
 
 NAMESPACE, NODE_PORT = "default", 30080
+HOST_PORT = 8088
 PAUSE_S = 0.25
 OBSERVE_S = 15.0  # of load after each step: longer than the agent's periodic clean-ups and repairs
 # One query per attempt and no retry, so that a single lost packet counts. The volume gets a copy of the log.
@@ -53,6 +54,7 @@ class Applications:
         web["spec"]["type"], web["spec"]["ports"][0]["nodePort"] = "NodePort", NODE_PORT
         servers = deployment("web", 0) | {"kind": "DaemonSet"}
         del servers["spec"]["replicas"]
+        servers["spec"]["template"]["spec"]["containers"][0]["ports"][0]["hostPort"] = HOST_PORT
         idle = [
             deployment(f"idle-{node.name}", 1, "sleep 100000", nodeSelector={"kubernetes.io/hostname": node.name})
             for node in self.nodes
@@ -98,13 +100,30 @@ class Applications:
                 {"name": "settings", "configMap": {"name": "kube-root-ca.crt"}},
                 {"name": "memory", "emptyDir": {"medium": "Memory"}},
             ]
+            mounts = [{"name": volume["name"], "mountPath": f"/{volume['name']}"} for volume in volumes]
             container = {
-                "volumeMounts": [{"name": volume["name"], "mountPath": f"/{volume['name']}"} for volume in volumes],
+                "volumeMounts": [*mounts, {"name": "data", "mountPath": "/part", "subPath": "part"}],
                 "resources": {"limits": {"memory": "64Mi"}},
             }
             name, labels = f"{generation}-{node.name}", {"client": generation}
             self.client.create(pod(name, CLIENT, node=node.name, labels=labels, volumes=volumes, container=container))
         self._await_pods(f"client={generation}", len(self.nodes))
+
+    def replace_pods(self) -> None:
+        """Delete all pods. They must leave no mount, and their replacements must get the host port."""
+        uids = {item.uid for item in self.client.list(Pod, NAMESPACE)}
+
+        def mounted(node: Host) -> set[str]:
+            mounts = self.site.on(node, "cat /proc/self/mountinfo")
+            return {uid for uid in uids if uid in mounts}
+
+        assert all(map(mounted, self.nodes))
+        self.site.steer("delete", "pods", "--all", "-n", NAMESPACE)
+        self._await_pods("app", 2 * len(self.nodes))
+        for node in self.nodes:
+            eventually(lambda node=node: not mounted(node), f"{node.name} has no mount of a deleted pod", every=1)
+            curl = ("curl", "-fm5", "--noproxy", "*", f"{node.address}:{HOST_PORT}")
+            eventually(lambda curl=curl: self.site.run(*curl).returncode == 0, f"{node.name}'s host port", every=1)
 
     def _containers(self) -> dict[str, object]:
         return {

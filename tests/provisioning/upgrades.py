@@ -41,13 +41,13 @@ STEER = ROOT / ".venv/bin/steer"
 TRIALS = {
     "steer": ("install", "fill", "refuse", "mix", "lead", "upgrade", "rollback"),
     "ansible": ("install", "fill", "refuse", "correct", "upgrade", "rollback"),
-    "chain": ("install", "fill", "skip", "bridge", "correct", "upgrade"),
+    "chain": ("install", "fill", "skip", "bridge", "correct", "upgrade", "replace"),
 }
 SWITCH = "steersman.io/mountable-secrets"  # Serves 0.9.0: the check `defaults` refuses a cluster in which this is off
 CONFIGURATION = """
 GLOBIGNORE='/etc/needrestart/*/*'  # this file stays, because it also protects an older release's pods
 tail -n +1 /etc/systemd/system/steersman-{control,node}.service /etc/{*,*/*}/*steersman.{conf,network}"""
-PRINTED_COMMAND = re.compile(r"(?:^|: )(steer .*)", re.MULTILINE)
+PRINTED_COMMAND = re.compile(r"steer [^`\n]*")
 DROP_INS = "/run/systemd/system/steersman-node.service.d"
 SLOW_START = rf"mkdir -p {DROP_INS} && printf '[Service]\nExecStartPre=sleep 20\n' >{DROP_INS}/slow.conf"
 RUNNING_VERSIONS = """
@@ -140,9 +140,9 @@ class Trial:
             errors = self._errors()
             assert "defaults" in [error["check"] for error in errors]
             for error in errors:
-                for command in PRINTED_COMMAND.findall("\n".join([*error["objects"], error["fix"]])):
-                    print(f"    {error['check']}: {command}", flush=True)
-                    self._as_owner(command)
+                for line in error["objects"]:
+                    print(f"    {error['check']}: {line}", flush=True)
+                    self._as_owner(PRINTED_COMMAND.findall(line)[0])
             assert self._errors() == []
 
     def mix(self) -> None:
@@ -193,6 +193,10 @@ class Trial:
             assert "--pod-max-pids" not in "".join(after)
         else:
             assert after == before, "\n".join(difflib.unified_diff(before, after))
+
+    def replace(self) -> None:
+        """Delete and replace the pods, which the oldest release has started."""
+        self._applications.replace_pods()
 
     def shell(self) -> None:
         """Open a shell on the first host."""
