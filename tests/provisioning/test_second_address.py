@@ -91,7 +91,7 @@ def test_a_cluster_moves_from_the_public_network_to_a_private_one(site: Site) ->
 
     init = f"{STEER} cluster init --address {at(site, first, PUBLIC)} --registry-mirror docker.io={site.lab.mirror}"
     assert f"its subnet {LAN}.0/24 on lan" in fails(site, first, f"{init} --cluster-cidr {LAN}.0/16")
-    site.on(first, f"{init} --node-flag=--kubelet-listen={at(site, first, PUBLIC)}:10250")
+    site.on(first, f"{init} --no-encrypt-pod-traffic --node-flag=--kubelet-listen={at(site, first, PUBLIC)}:10250")
     join(site, worker, at(site, first, PUBLIC), "--address", at(site, worker, PUBLIC))
     assert f"{at(site, worker, PUBLIC)}:10250" in site.on(worker, "ss -ltn")
     for host in (first, worker):

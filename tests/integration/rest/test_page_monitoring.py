@@ -153,7 +153,10 @@ async def test_graph_has_gaps_and_earlier_targets_but_nothing_of_a_deleted_names
 
 async def install_grafana(rest: Rest) -> None:
     """Create the namespace and Grafana's Service. Without its Deployment, nothing says that Grafana is down."""
-    documents = {(obj["kind"], obj["metadata"]["name"]): obj for obj in manifests.documents(Settings())}
+    documents = {
+        (obj["kind"], obj["metadata"]["name"]): obj
+        for obj in manifests.documents(Settings(service_type="LoadBalancer"))
+    }
     await rest.made("/api/v1/namespaces", documents["Namespace", NAMESPACE])
     service = documents["Service", "grafana"]
     service["spec"]["loadBalancerClass"] = "example.com/test"

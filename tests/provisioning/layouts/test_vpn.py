@@ -23,7 +23,7 @@ def created(layout: Layout) -> None:
     for number, node in enumerate(nodes, 1):
         home = layout.internet.lan_behind_nat("192.168.1.1", f"198.51.100.{number}")
         layout.internet.connect(node, home, "192.168.1.11")
-    layout.on(vps, "steer cluster init")
+    layout.on(vps, "steer cluster init --no-encrypt-pod-traffic")
 
 
 @pytest.fixture(scope="module")
