@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
+import logging
 import re
 import ssl
 from collections.abc import Awaitable, Callable, Collection, Mapping
@@ -28,11 +29,15 @@ from steersman.clock import Clock
 from steersman.version import VERSION
 from steersman_common.transport import networkerrors
 
+log = logging.getLogger(__name__)
+
 REQUEST_TIMEOUT_S: Final = 15
 ORDER_TIMEOUT_S: Final = 180
 POLL_S: Final = 1.0
 NONCE_ATTEMPTS: Final = 5  # the library also retries each attempt once
 RATE_LIMITED_S: Final = 3600.0  # the delay after a rate limit error without Retry-After
+# Let's Encrypt refuses an address at example.com, or without a public suffix. It needs none.
+REFUSED_CONTACT: Final = ("invalidContact", "unsupportedContact", "invalidEmail")
 
 Publish = Callable[[Collection[Challenge]], Awaitable[None]]
 
@@ -148,15 +153,14 @@ class Account:
         network = self._network
         network.account = None
         ca = client.ClientV2(client.ClientV2.get_directory(self._settings.directory, network), network)
-        registration = messages.NewRegistration.from_data(email=self._settings.email, terms_of_service_agreed=True)
         try:
-            ca.new_account(registration)
-        except errors.ConflictError as existing:
-            account = ca.query_registration(
-                messages.RegistrationResource(uri=existing.location, body=messages.Registration())
-            )
-            if account.body.contact and account.body.contact != registration.contact:
-                ca.update_registration(account, messages.Registration(contact=registration.contact))
+            _open_account(ca, self._settings.email)
+        except messages.Error as error:
+            if error.typ.rpartition(":")[2] not in REFUSED_CONTACT:
+                raise
+            log.warning("the CA refuses the address of --acme-email, so its account gets none: %s", error.detail)
+            network.account = None
+            _open_account(ca, None)
         return ca
 
     async def _validate(self, ca: client.ClientV2, pending: Mapping[str, tuple[Any, Any]], publish: Publish) -> None:
@@ -218,3 +222,16 @@ def _refused_hosts(error: messages.Error, hosts: Collection[str]) -> dict[str, s
 
 def _describe(error: messages.Error) -> str:
     return f"{error.detail or error.description} ({error.typ.rpartition(':')[2]})"
+
+
+def _open_account(ca: client.ClientV2, email: str | None) -> None:
+    """Create the key's account, or find it and update its contact."""
+    registration = messages.NewRegistration.from_data(email=email, terms_of_service_agreed=True)
+    try:
+        ca.new_account(registration)
+    except errors.ConflictError as existing:
+        account = ca.query_registration(
+            messages.RegistrationResource(uri=existing.location, body=messages.Registration())
+        )
+        if email and account.body.contact and account.body.contact != registration.contact:
+            ca.update_registration(account, messages.Registration(contact=registration.contact))

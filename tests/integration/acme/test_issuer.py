@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import ssl
-from base64 import b64decode
+from base64 import b64decode, urlsafe_b64decode
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Any
@@ -175,5 +176,30 @@ async def test_the_ca_is_verified_alike_in_every_python(pki, trusted, outcome):
     account = Account(settings, new_key(), CLOCK)
     async with serving(refuse, port, tls):
         with pytest.raises(OrderError, match=outcome):
+            await account.order(["shop.example"], lambda _challenges: asyncio.sleep(0))
+        account.close()
+
+
+async def test_an_address_that_the_ca_refuses_is_left_out_of_the_account(pki):
+    """Pebble accepts every domain. Let's Encrypt answers as this server does."""
+    [port], tls = free_ports(1), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(pki.certificate, pki.key)
+    url = f"https://127.0.0.1:{port}"
+
+    async def answer(request):
+        headers = {"Replay-Nonce": "bm9uY2U", "Location": f"{url}/account/1"}
+        if request.method != "POST":
+            directory = {"newNonce": f"{url}/nonce", "newAccount": f"{url}/account", "newOrder": f"{url}/order"}
+            return web.json_response(directory, headers=headers)
+        payload = json.loads(urlsafe_b64decode((await request.json())["payload"] + "=="))
+        if request.path == "/account" and not payload.get("contact"):
+            return web.json_response({"status": "valid"}, status=201, headers=headers)
+        kind, detail = ("invalidContact", "forbidden domain") if payload.get("contact") else ("malformed", "an order")
+        problem = {"type": f"urn:ietf:params:acme:error:{kind}", "detail": detail}
+        return web.json_response(problem, status=400, headers=headers, content_type="application/problem+json")
+
+    account = Account(AcmeSettings("you@example.com", f"{url}/dir", pki.ca_certificate), new_key(), CLOCK)
+    async with serving(answer, port, tls):
+        with pytest.raises(OrderError, match="an order"):
             await account.order(["shop.example"], lambda _challenges: asyncio.sleep(0))
         account.close()
