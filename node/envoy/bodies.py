@@ -18,20 +18,18 @@ from node.envoy.availability import Verdict
 from node.envoy.waiting import MIB, Refusal, WaitingRequests
 
 # The most that Envoy buffers of one body. HTTP/2 fills the stream's buffer, and then its flow control window.
-HTTP1_BUFFER: Final = 2 * MIB
-HTTP2_BUFFER: Final = 32 * MIB
+MAX_BUFFERED: Final = 2 * MIB
 MEASURE_PERIOD_S: Final = 0.2
 
 
-def buffered_size(headers: Mapping[str, str], protocol: str) -> int | None:
+def buffered_size(headers: Mapping[str, str]) -> int | None:
     """Return how many bytes of a request's body Envoy may keep while the request waits, or None for a stream."""
-    most = HTTP1_BUFFER if protocol.startswith("HTTP/1") else HTTP2_BUFFER
     length = headers.get("content-length", "")
     if "upgrade" in headers:
         return None
     if length.isdecimal():
-        return min(int(length), most)
-    return None if headers.get("content-type", "").startswith("application/grpc") else most
+        return min(int(length), MAX_BUFFERED)
+    return None if headers.get("content-type", "").startswith("application/grpc") else MAX_BUFFERED
 
 
 class StreamWatch:

@@ -101,7 +101,7 @@ class Gate(external_processor_pb2_grpc.ExternalProcessorServicer):
             elif headers.get("user-agent") == USER_AGENT:  # a visitor who copies it gains nothing
                 return _unavailable(ERROR_TEXT)
             else:
-                size = 0 if request.end_of_stream else buffered_size(headers, metadata.get(holding.PROTOCOL_KEY, ""))
+                size = 0 if request.end_of_stream else buffered_size(headers)
                 refusal = self._waiting.refusal(route, size or 0) or await self._wait(decision, metadata, size)
         finally:
             decision.cancel()

@@ -38,7 +38,6 @@ ROUTE_KEY: Final = "steersman-route"
 CLUSTER_KEY: Final = "steersman-cluster"
 SECONDS_KEY: Final = "steersman-seconds"
 MONITOR_KEY: Final = "steersman-monitor"
-PROTOCOL_KEY: Final = "steersman-protocol"
 GATE_HEADERS: Final = ("content-length", "content-type", "upgrade", "user-agent")  # the request headers that it gets
 GRACE_S: Final = 5.0  # how much longer than the limit Envoy waits for the gate's answer
 NO_POD: Final = "no_healthy_upstream"  # how Envoy marks its response for a cluster without endpoints
@@ -154,7 +153,6 @@ def gate_filter(route: Route, cluster: str, *, is_monitor: bool) -> dict[str, ob
         CLUSTER_KEY: cluster,
         SECONDS_KEY: str(seconds),
         MONITOR_KEY: str(is_monitor),
-        PROTOCOL_KEY: "%PROTOCOL%",
     }
     config = {
         "@type": f"{PREFIX}envoy.extensions.filters.http.ext_proc.v3.ExternalProcessor",

@@ -46,6 +46,8 @@ LOGGED: Final = {  # field of the access log -> Envoy's command
 }
 FOREVER: Final = duration(0)
 MAX_REQUEST_HEADERS_KB: Final = 96
+MAX_STREAMS: Final = 100  # of one HTTP/2 connection
+STREAM_WINDOW: Final = 1 << 20  # bytes. An upload over HTTP/2 sends at most this much in each round trip.
 NO_HOST: Final = "localhost"  # the host of an HTTP/1.0 request that names none
 # Envoy's response flags for a refused or broken backend connection, which give 502. No endpoints still gives 503.
 BAD_GATEWAY_FLAGS: Final = ("UF", "UC", "UR")
@@ -144,7 +146,12 @@ def _http(
         http_protocol_options=core_pb2.Http1ProtocolOptions(
             accept_http_10=True, default_host_for_http_10=NO_HOST, allow_custom_methods=True
         ),
-        http2_protocol_options=core_pb2.Http2ProtocolOptions(max_concurrent_streams=UInt32Value(value=100)),
+        http2_protocol_options=core_pb2.Http2ProtocolOptions(
+            max_concurrent_streams=UInt32Value(value=MAX_STREAMS),
+            initial_stream_window_size=UInt32Value(value=STREAM_WINDOW),
+            # Uploads that wait must not use up the window of the connection's other requests.
+            initial_connection_window_size=UInt32Value(value=2 * MAX_STREAMS * STREAM_WINDOW),
+        ),
     )
     bad_gateway = config.local_reply_config.mappers.add(status_code=UInt32Value(value=502))
     bad_gateway.filter.response_flag_filter.flags.extend(BAD_GATEWAY_FLAGS)

@@ -4,7 +4,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from node.envoy.bodies import HTTP1_BUFFER, HTTP2_BUFFER, buffered_size
+from node.envoy.bodies import MAX_BUFFERED, buffered_size
 from node.envoy.waiting import MEMORY, REQUESTS, Refusal, WaitingRequests
 
 
@@ -30,22 +30,21 @@ def test_largest_upload_still_waits_beside_flooded_routes():
     waiting = WaitingRequests()
     with ExitStack() as stack:
         for number in range(4):
-            fill(waiting, stack, f"ingress/shop/{number}", HTTP1_BUFFER)
-        assert waiting.by_route()["ingress/shop/0"] * HTTP1_BUFFER == MEMORY.route
+            fill(waiting, stack, f"ingress/shop/{number}", MAX_BUFFERED)
+        assert waiting.by_route()["ingress/shop/0"] * MAX_BUFFERED == MEMORY.route
         assert waiting.refusal("ingress/shop/0", 1) is Refusal.MEMORY
-        assert waiting.refusal("ingress/blog/site", HTTP2_BUFFER) is None
+        assert waiting.refusal("ingress/blog/site", MAX_BUFFERED) is None
 
 
 @pytest.mark.parametrize(
-    ("headers", "protocol", "size"),
+    ("headers", "size"),
     [
-        ({"content-length": "1000"}, "HTTP/2", 1000),
-        ({"content-length": "50000000"}, "HTTP/1.1", HTTP1_BUFFER),
-        ({"content-length": "50000000"}, "HTTP/2", HTTP2_BUFFER),
-        ({}, "HTTP/1.1", HTTP1_BUFFER),
-        ({"content-type": "application/grpc+proto"}, "HTTP/2", None),
-        ({"upgrade": "websocket"}, "HTTP/1.1", None),
+        ({"content-length": "1000"}, 1000),
+        ({"content-length": "50000000"}, MAX_BUFFERED),
+        ({}, MAX_BUFFERED),
+        ({"content-type": "application/grpc+proto"}, None),
+        ({"upgrade": "websocket"}, None),
     ],
 )
-def test_size_that_a_body_is_charged(headers: dict[str, str], protocol: str, size: int | None):
-    assert buffered_size(headers, protocol) == size
+def test_size_that_a_body_is_charged(headers: dict[str, str], size: int | None):
+    assert buffered_size(headers) == size
