@@ -22,7 +22,7 @@ import uvloop
 from msgspec.structs import replace
 
 from bench.harness import CLOCK, Figure, at_most, cpu_s
-from control.ingress import ingresses, rules
+from control.ingress import ingresses, joining, rules
 from node.envoy.manager import EnvoyManager
 from node.envoy.program import bundled_envoy
 from node.state.assignments import Assignments
@@ -152,7 +152,7 @@ class Node:
 
     def serve(self, served: Sequence[ingresses.TranslatedIngress]) -> None:
         """Merge the routes of all Ingresses, and update the changed hosts in the proxy."""
-        tables, ports = ingresses.join(served)
+        tables, ports = joining.join(served)
         hosts = self.assignments.objects[ProxyHost.KIND]
         for table, members in tables.items():
             for domain, routes in rules.table(members).items():

@@ -10,6 +10,7 @@ import msgspec
 from control.admission.chain import DELETE, Request, View
 from control.admission.foreignsettings import ingress_rule
 from control.ingress.ingresses import size_problem, translate
+from control.ingress.joining import overridden
 from control.ingress.nginx.annotations import SNIPPETS, settings_of, snippet_problem
 from control.ingress.nginx.values import PREFIX
 from steersman.errors import ApiError
@@ -34,6 +35,7 @@ def validate(request: Request, view: View) -> ApiError | None:
         return request.forbidden(problem)
     translated = translate(typed)
     request.warnings += (*translated.problems, *translated.ignored)
+    request.warnings += (message for _, message in overridden([translated]))
     return None
 
 

@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from control.ingress import ingresses, rules
+from control.ingress import ingresses, joining, restrictions, rules
 from control.ingress.gateway.isolation import ListenerDomains
 from control.ingress.gateway.translation import Outcome
 from control.ingress.ingresses import TranslatedIngress
@@ -42,13 +42,18 @@ def combine(
     awaited_secrets: Collection[str] = (),
 ) -> Combined:
     """Combine everything that `ownership` allows. `translated` must be sorted oldest first."""
-    if ownership.conflicts:
-        translated = [_without_refused_parts(ingress, ownership) for ingress in translated]
-    route_tables, ingress_ports = ingresses.join(translated, default_certificate, awaited_secrets)
+    route_tables, ingress_ports = joining.join(granted(translated, ownership), default_certificate, awaited_secrets)
 
     for table_name, gateway_rules in gateways.tables.items():
         allowed_rules = [rule for rule in gateway_rules if ownership.serves(rule.claim)]
         route_tables.setdefault(table_name, []).extend(allowed_rules)
+    if ownership.conflicts:
+        of_ingresses = [route for ingress in translated if ingress.canary is None for route in ingress.routes]
+        for table_name, table_rules in route_tables.items():
+            requested = [route.rule for route in of_ingresses if table_name in route.tables]
+            requested += gateways.tables.get(table_name, ())
+            refused = [rule for rule in requested if not ownership.serves(rule.claim)]
+            table_rules.extend(list(restrictions.guards(refused, table_rules)))
     for table_name in gateways.listener_domains:
         route_tables.setdefault(table_name, [])  # a listener without routes must still answer, with 404
 
@@ -56,6 +61,11 @@ def combine(
     ports = [port for port in ingress_ports if port.number not in taken]
     ports += [port for port in gateways.ports if ownership.serves(port)]
     return Combined(route_tables, merged(ports))
+
+
+def granted(translated: Sequence[TranslatedIngress], ownership: Ownership) -> Sequence[TranslatedIngress]:
+    """Return the translations without the parts that another namespace has."""
+    return [_without_refused_parts(ingress, ownership) for ingress in translated] if ownership.conflicts else translated
 
 
 def _without_refused_parts(ingress: TranslatedIngress, ownership: Ownership) -> TranslatedIngress:

@@ -123,18 +123,18 @@ class ClaimSet:
 
     def add(self, claim: Claim) -> None:
         self.by_source.setdefault(id(claim.source), claim)
-        stem = _paths(claim.match.path).stem.lower()
-        if stem not in self._by_stem:
-            bisect.insort(self._stems, stem)
-        self._by_stem.setdefault(stem, []).append(claim)
+        prefix = stem(claim.match.path).lower()
+        if prefix not in self._by_stem:
+            bisect.insort(self._stems, prefix)
+        self._by_stem.setdefault(prefix, []).append(claim)
 
     def near(self, match: RequestMatch) -> Iterator[Claim]:
         """Yield the claims that may overlap a match. The result can include claims that do not."""
-        stem = _paths(match.path).stem.lower()
-        for length in range(len(stem)):
-            yield from self._by_stem.get(stem[:length], ())
-        for position in range(bisect.bisect_left(self._stems, stem), len(self._stems)):
-            if not self._stems[position].startswith(stem):
+        prefix = stem(match.path).lower()
+        for length in range(len(prefix)):
+            yield from self._by_stem.get(prefix[:length], ())
+        for position in range(bisect.bisect_left(self._stems, prefix), len(self._stems)):
+            if not self._stems[position].startswith(prefix):
                 break
             yield from self._by_stem[self._stems[position]]
 
@@ -185,6 +185,11 @@ def includes(outer: RequestMatch, inner: RequestMatch) -> bool:
     return not narrow.ignore_case and _contains(wide, narrow.below or f"{narrow.stem}/")
 
 
+def stem(match: PathMatch) -> str:
+    """Return the text that every matching path begins with."""
+    return _paths(match).stem
+
+
 def _contains(paths: _Paths, path: str) -> bool:
     return paths.below is not None and path.startswith(paths.below)
 
@@ -199,5 +204,5 @@ def _paths(match: PathMatch) -> _Paths:
         return _Paths(match.value, match.value, match.ignore_case)
     if idiom := PREFIX_IDIOM.fullmatch(match.value):
         return _Paths(idiom[1], f"{idiom[1]}/", match.ignore_case)
-    stem = literal_prefix(match.value)
-    return _Paths(stem, stem, match.ignore_case)
+    prefix = literal_prefix(match.value)
+    return _Paths(prefix, prefix, match.ignore_case)

@@ -10,6 +10,7 @@ their current configuration until then.
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import logging
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
@@ -208,6 +209,7 @@ class IngressController:
         addresses, previous_ledger = self._addresses(), self._ledger
         settings = globalsettings.parse(self._config_map_data(SETTINGS_KEY) or {}, self._config_map_data)
         rule = self._class_rule()
+        settings = dataclasses.replace(settings, behind_traefik=rule.switch.closed)
         translated = self._translations.update(filter(rule.serves, self._ingresses.list()), settings)
         gateways = self._translate_gateways(addresses, translated)
         # Decide which namespace gets each contested host, path and certificate.
@@ -371,7 +373,10 @@ class IngressController:
         nodes = {entry.address for node in self._feeds.nodes.list() for entry in node.addresses}
         proxy_ports = self._ledger.proxy_ports if self._ledger is not None else {}
         problems = self._gateway_services.problems
-        addressing = Addressing(addresses, nodes, self._has_pool, proxy_ports, problems, self._port_users)
+        public = {
+            address for node in self._eligible_nodes() for address in externaladdresses.public_addresses(node.addresses)
+        }
+        addressing = Addressing(addresses, nodes, self._has_pool, proxy_ports, problems, self._port_users, public)
         held = self._ledger.listeners if self._ledger is not None else None
         schemas = self._gateways.status_schemas()
         inputs = GatewayInputs(

@@ -9,12 +9,13 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
-from control.ingress import ingresses
+from control.ingress import ingresses, joining
 from control.ingress.nginx import globalsettings
 from control.ingress.nginx.annotations import IDLE_S, SNIPPETS, Settings, settings_of
 from control.ingress.nginx.globalsettings import GlobalSettings
 from control.ingress.nginx.values import PREFIX, SETTINGS_KEY, Annotations
 from control.ingress.ownership import Ownership
+from control.ingress.restrictions import REJECTED
 from steersman.types import ConfigMap, KubeObject
 from steersman.types.ingress import Ingress
 from steersman_common.checks.ingress import BROKEN, DIFFERENT, IGNORED, Difference, from_finding
@@ -57,6 +58,7 @@ def differences(
         findings += [from_finding(ingress, finding) for finding in translation.foreign]
         if class_of(ingress) != TRAEFIK_CLASS:
             findings += _caveats(ingress, settings_of(ingress, cluster))
+    findings += [_from_problem(obj, problem) for obj, problem in joining.overridden(translations)]
     ownership = Ownership([claim for translation in translations for claim in translation.claims], {}, {})
     for conflict in ownership.conflicts:
         findings.append(Difference(conflict.claim.source.obj, BROKEN, "", conflict.for_claimant()))
@@ -68,7 +70,7 @@ def _from_problem(obj: KubeObject | None, problem: str, *, broken: bool = False)
     subject = SUBJECT.search(problem)
     key = next(filter(None, subject.groups()), "") if subject else ""
     broken = (broken and "rejected" in problem) or key.removeprefix(PREFIX) in SNIPPETS
-    broken |= "requests are rejected" in problem or not problem.startswith(("annotation ", "ConfigMap "))
+    broken |= REJECTED in problem or not problem.startswith(("annotation ", "ConfigMap "))
     return Difference(obj, BROKEN if broken else IGNORED, key, problem.replace(f"ConfigMap {SETTINGS_KEY}, ", ""))
 
 
@@ -103,7 +105,7 @@ def _general(served: Sequence[Ingress], data: Mapping[str, str], cluster: Global
     defaults = {
         "proxy-body-size": ("1m", "request bodies have no size limit"),
         "proxy-read-timeout": ("60", f"idle requests and WebSockets are closed after {IDLE_S:.0f} seconds"),
-        "enable-underscores-in-headers": ("false", "request headers with an underscore reach the backend"),
+        "enable-underscores-in-headers": ("false", "an application's own request headers with an underscore reach it"),
     }
     if not all(map(cluster.hsts_for, served)):
         defaults["hsts"] = "true", "only Ingresses of the class nginx send Strict-Transport-Security"

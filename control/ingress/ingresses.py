@@ -1,16 +1,17 @@
 """Translates Ingresses into proxy ports and route tables.
 
-Each Ingress is translated separately (`translate`), so a change does not retranslate the others. `join` combines the
-results. `control.ingress.nginx.paths` describes path matching. A wildcard host matches exactly one label.
+Each Ingress is translated separately (`translate`), so a change does not retranslate the others. `joining` combines
+the results. `control.ingress.nginx.paths` describes path matching. A wildcard host matches exactly one label.
 
 As in ingress-nginx, HTTP requests for a host with a certificate are redirected to HTTPS, except for ACME challenges.
 """
 
 from __future__ import annotations
 
+import os.path
 import re
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Final
@@ -20,19 +21,18 @@ from msgspec.structs import replace as changed
 from control.ingress import holding, traefik
 from control.ingress.claims import CANARY, CERTIFICATE, HTTP, HTTPS, PASSTHROUGH, ROUTE, Claim, Source
 from control.ingress.expressions import TOO_LARGE, TOO_MANY, Expressions
-from control.ingress.nginx import canaries, paths, rewrites, variables
+from control.ingress.nginx import paths, rewrites, variables
 from control.ingress.nginx.annotations import Settings, settings_of
 from control.ingress.nginx.canaries import Canary
 from control.ingress.nginx.globalsettings import DEFAULT_SETTINGS, GlobalSettings
 from control.ingress.nginx.values import REFUSED
+from control.ingress.restrictions import REJECTED, fixed_prefix
 from control.ingress.rules import ALL, FIRST, LAST, NORMAL, TIE_BREAKERS, Rule, covering, rank, with_header
 from steersman.types.ingress import HTTPIngressPath, Ingress
 from steersman.types.proxy import (
     Backend,
-    Chain,
     HeaderChanges,
     PathMatch,
-    Port,
     Redirect,
     RequestMatch,
     Rewrite,
@@ -88,7 +88,7 @@ class IngressRoute:
         route, clients = self.rule.route, self.cluster.clients
         location = "https://${best_host}${request_uri}" if clients.forwarded_headers else ""
         redirect = Redirect(scheme="https", code=self.cluster.redirect_code, location=location)
-        redirecting = Route(name=route.name, match=route.match, redirect=redirect, cors=route.cors, merge_slashes=True)
+        redirecting = route.redirected(redirect)
         if clients.forwarded_headers or clients.proxy_protocol:
             return with_header(self.rule, redirecting, FORWARDED_AS_PLAIN, 1), self.rule
         return (replace(self.rule, route=redirecting),)
@@ -107,6 +107,7 @@ class TranslatedIngress:
         plain_hosts: its other hosts.
         foreign: its settings for Traefik and other projects that do not work here.
         ignored: a message for each annotation for holding requests that has no effect. The Ingress is still served.
+        closed_paths: each restricted path that cannot be served, with the prefix that is closed in its place.
     """
 
     routes: tuple[IngressRoute, ...]
@@ -119,6 +120,7 @@ class TranslatedIngress:
     plain_hosts: frozenset[str] = NO_HOSTS
     foreign: tuple[Finding, ...] = ()
     ignored: tuple[str, ...] = ()
+    closed_paths: tuple[tuple[str, PathMatch], ...] = ()
 
 
 def translate(
@@ -130,9 +132,13 @@ def translate(
     expressions too.
     """
     router, settings = traefik.read(ingress, settings_of(ingress, cluster), cluster)
-    if problem := _too_many_routes(ingress):
-        return TranslatedIngress((), (), (), None, (f"the Ingress is ignored: {problem}",))
     builder = _RouteBuilder(ingress, settings, cluster, router)
+    if problem := _too_many_routes(ingress):
+        closed = tuple(builder.closed_hosts())
+        consequence = f", and {REJECTED} for its paths" if closed else ""
+        closed_claims = tuple(route.rule.claim for route in closed if route.rule.claim is not None)
+        problem = f"the Ingress is ignored{consequence}: {problem}"
+        return TranslatedIngress(closed, (), (), settings.canary, (problem,), closed_claims)
     routes = tuple(builder.routes(regex_hosts))
     hosts = tuple(rule.host or ALL for rule in ingress.spec.rules) or (ALL,)
     certificates = _certificates(ingress, hosts, builder.problems)
@@ -140,7 +146,9 @@ def translate(
     if settings.ssl_passthrough:
         first_backends = {route.rule.domain: route.rule.route.backends for route in reversed(routes)}
         passthroughs = tuple(
-            (domain, backends[0]) for domain, backends in first_backends.items() if domain != ALL and backends
+            (domain, changed(backends[0], tls=None))  # the stream is TLS already
+            for domain, backends in first_backends.items()
+            if domain != ALL and backends
         )
     source = Source(ingress)
     claims = (
@@ -161,6 +169,7 @@ def translate(
         plain,
         router.findings,
         tuple(builder.ignored),
+        tuple(builder.closed_paths.items()),
     )
 
 
@@ -244,12 +253,13 @@ class _RouteBuilder:
         self._router = router
         self._tables = tuple(table for table, is_used in ((HTTP, router.http), (HTTPS, router.https)) if is_used)
         self._count = 0
+        self.closed_paths: dict[str, PathMatch] = {}
         self._holding = holding.read(ingress.metadata.annotations)
         self.ignored = list(self._holding.problems)
         if settings.canary is not None:
             reason = "on a canary, which has the settings of the main Ingress: set it there"
             self.ignored += holding.without_effect(ingress.metadata.annotations, reason)
-        elif settings.ssl_passthrough:
+        elif settings.ssl_passthrough and not settings.route.restricts_access:
             reason = "with ssl-passthrough, except on plain HTTP: let the proxy terminate TLS"
             self.ignored += holding.without_effect(ingress.metadata.annotations, reason)
 
@@ -271,6 +281,16 @@ class _RouteBuilder:
             for domain in dict.fromkeys([rule.host or ALL for rule in spec.rules] or [ALL]):
                 yield self._ranked_route(domain, route, "/", LAST)
 
+    def closed_hosts(self) -> Iterator[IngressRoute]:
+        """Yield one route for each rule of a restricted Ingress that is too large. It closes all the rule's paths."""
+        if not self._settings.route.restricts_access:
+            return
+        for rule in self._ingress.spec.rules:
+            if rule.http is not None:
+                texts = [path.path or "/" for path in rule.http.paths]
+                common = os.path.commonprefix([fixed_prefix(text).value for text in texts])  # noqa: RUF071 - by characters
+                yield self._closed_route(rule.host or ALL, fixed_prefix(re.escape(common)), max(texts, key=len))
+
     def _path_routes(self, domain: str, path: HTTPIngressPath, host_has_regex: bool) -> Iterator[IngressRoute]:
         """Yield a path's routes. A literal path on a host with regular expressions gets both kinds of route.
 
@@ -283,21 +303,46 @@ class _RouteBuilder:
             path = changed(path, path_type="Exact")
         is_regex |= matcher == "PathRegexp"
         if not is_regex:
-            if not re.search(r"[?#]", text) or path.path_type == "Exact":
-                yield self._ranked_route(domain, self._route(self._literal(text, path.path_type), path), text)
-            elif not host_has_regex:
-                self.problems.append(f"path {text!r} is ignored: a prefix cannot contain ? or #")
-            if not host_has_regex or (text == "/" and path.path_type != "Exact"):
+            literal = self._literal(text, path.path_type)
+            can_match = not re.search(r"[?#]", text) or path.path_type == "Exact"
+            if can_match:
+                yield self._ranked_route(domain, self._route(literal, path), text)
+            is_pattern = ".*" in text or bool(paths.PATTERN_SYNTAX.search(literal.path.value))
+            if not host_has_regex:
+                if not can_match:
+                    yield from self._unusable(domain, text, text, "a prefix cannot contain ? or #")
+                elif is_pattern and self._settings.route.restricts_access:
+                    yield from self._unusable(domain, text, text, paths.NOT_A_PATTERN)
                 return
+            if text == "/" and path.path_type != "Exact":
+                return
+        pattern = f".*(?:{text})" if matcher == "PathRegexp" else text
         try:
-            match = paths.regex(f".*(?:{text})" if matcher == "PathRegexp" else text, self._expressions)
+            match = paths.regex(pattern, self._expressions)
         except paths.UnusablePathError as error:
-            if is_regex:
-                self.problems.append(f"path {text!r} is ignored: {error}")
+            if is_regex or (is_pattern and self._settings.route.restricts_access):
+                yield from self._unusable(domain, text, pattern, str(error))
             return
         if matcher == "PathRegexp":
             match = changed(match, path=changed(match.path, ignore_case=False))
         yield self._ranked_route(domain, self._route(match, path), text, length=len(text))
+
+    def _unusable(self, domain: str, text: str, pattern: str, reason: str) -> Iterator[IngressRoute]:
+        """Report a path that cannot be served. If it is restricted, close its fixed prefix."""
+        if not self._settings.route.restricts_access:
+            self.problems.append(f"path {text!r} is ignored: {reason}")
+            return
+        prefix = self.closed_paths[text] = fixed_prefix(pattern)
+        self.problems.append(
+            f"path {text!r} is ignored: {reason}. The Ingress restricts access, so {REJECTED} for the paths that "
+            f"begin with {prefix.value}"
+        )
+        yield self._closed_route(domain, prefix, text)
+
+    def _closed_route(self, domain: str, prefix: PathMatch, text: str) -> IngressRoute:
+        """Return a route that rejects a prefix, with the precedence of the path `text`."""
+        route = changed(self._settings.route.closed(), match=RequestMatch(path=prefix))
+        return self._ranked_route(domain, route, text, length=len(text))
 
     def _literal(self, text: str, path_type: str) -> RequestMatch:
         if self._router.string_prefixes and path_type != "Exact" and text != "/":
@@ -311,8 +356,8 @@ class _RouteBuilder:
             return route
         if settings.rewrite_target not in ("", text) and route.redirect is None and match.path.kind == "regex":
             route = rewrites.rewritten(route, settings.rewrite_target)
-        if route.redirect is not None:  # nginx redirects before it checks access
-            return Route(name=route.name, match=match, redirect=route.redirect, cors=route.cors, merge_slashes=True)
+        if route.redirect is not None:
+            return route.redirected(route.redirect)
         service = path.backend.service
         if service is None:
             self.problems.append("resource backends are not supported: set `service` in the backend")
@@ -360,77 +405,3 @@ def _www_alias(host: str) -> str:
     if not host or host.startswith("*"):
         return ""
     return host.removeprefix("www.") if host.startswith("www.") else f"www.{host}"
-
-
-# --- joining the translations ---
-
-
-def join(
-    translations: Sequence[TranslatedIngress], default_certificate: str = "", awaited_secrets: Collection[str] = ()
-) -> tuple[dict[str, list[Rule]], tuple[Port, ...]]:
-    """Combine translations, given oldest first, into the HTTP and HTTPS tables and ports. No Ingress means no ports.
-
-    The hosts of `awaited_secrets` get the default certificate.
-    """
-    if not translations:
-        return {}, ()
-    certificates: dict[str, tuple[str, ...]] = {}
-    passthroughs: dict[str, Backend] = {}
-    for translation in translations:
-        for domain, secrets in translation.certificates:
-            certificates.setdefault(domain, tuple(key for key in secrets if key not in awaited_secrets))
-        for domain, backend in translation.passthroughs:
-            passthroughs.setdefault(domain, backend)
-    secure = certificates.keys() | passthroughs.keys()
-    routes = _with_canaries(translations)
-    plain = [
-        rule
-        for route in routes
-        if HTTP in route.tables
-        for rule in (route.upgraded if _is_upgraded(route, secure) else (route.rule,))
-    ]
-    tables = {HTTP: plain, HTTPS: [route.secure for route in routes if HTTPS in route.tables]}
-    if default_certificate:
-        certificates = {
-            domain: secrets or (default_certificate,) for domain, secrets in {ALL: (), **certificates}.items()
-        }
-    ports = (
-        Port(number=HTTP_PORT, chains=(Chain(name=PLAIN, table=HTTP),)),
-        Port(number=HTTPS_PORT, chains=tuple(_chains(certificates, passthroughs))),
-    )
-    return tables, ports
-
-
-def _is_upgraded(route: IngressRoute, secure: Collection[str]) -> bool:
-    if route.upgrade != WITH_CERTIFICATE:
-        return route.upgrade == ALWAYS
-    domain = route.rule.domain
-    return domain in secure or f"*.{domain.partition('.')[2]}" in secure
-
-
-def _chains(certificates: Mapping[str, tuple[str, ...]], passthroughs: Mapping[str, Backend]) -> Iterator[Chain]:
-    """Yield one filter chain per server name, so that adding or removing a name does not close other connections."""
-    for domain, secrets in certificates.items():
-        if domain not in passthroughs and domain != ALL:
-            yield Chain(name=domain, server_names=(domain,), tls=True, certificates=secrets, table=HTTPS)
-    for domain, backend in passthroughs.items():
-        yield Chain(name=domain, server_names=(domain,), backends=(backend,))
-    yield Chain(name=UNNAMED, tls=True, certificates=certificates.get(ALL, ()), table=HTTPS)
-
-
-def _with_canaries(translations: Sequence[TranslatedIngress]) -> list[IngressRoute]:
-    """Return all primary routes, with traffic split off to the canary that has the same domain and match."""
-    routes = [route for ingress in translations if ingress.canary is None for route in ingress.routes]
-    by_match = {
-        (route.rule.domain, route.rule.route.match): (ingress.canary, route.rule.route)
-        for ingress in reversed(translations)
-        if ingress.canary is not None
-        for route in ingress.routes
-    }
-    if not by_match:
-        return routes
-    result = []
-    for route in routes:
-        canary = by_match.get((route.rule.domain, route.rule.route.match))
-        result += [replace(route, rule=rule) for rule in canaries.split(route.rule, *canary)] if canary else [route]
-    return result

@@ -22,12 +22,11 @@ from msgspec.structs import replace
 
 from control.ingress.claims import PASSTHROUGH, Claim
 from control.ingress.gateway.references import INVALID_BACKEND, Lookup
-from control.ingress.nginx.values import REFUSED
 from control.ingress.rules import ALL, Rule
 from steersman.selectors import EVERYTHING
 from steersman.types import KubeObject, ObjectMeta, Service
 from steersman.types.networking import PodPeer
-from steersman.types.proxy import AddressBlock, Backend, Chain, Port, Route
+from steersman.types.proxy import AddressBlock, Backend, Chain, Port
 from steersman_common.network import destinations, networkpolicies
 from steersman_common.network.networkpolicies import EGRESS, INGRESS, Block, Group, ParsedNetworkPolicy, Party
 
@@ -92,12 +91,7 @@ class Reach:
             server = self._check(auth.backend, owner.namespace, owner)
             refused |= server is None
             route = replace(route, external_auth=replace(auth, backend=server or INVALID_BACKEND))
-        return dataclasses.replace(
-            rule,
-            route=Route(name=route.name, match=route.match, status=REFUSED, merge_slashes=route.merge_slashes)
-            if refused
-            else route,
-        )
+        return dataclasses.replace(rule, route=route.closed() if refused else route)
 
     def ports(self, ports: Sequence[Port], claims: Iterable[Claim]) -> tuple[Port, ...]:
         """Remove the forbidden passthrough backends from ports."""

@@ -7,13 +7,14 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from control.ingress import holding
-from control.ingress.assembly import ports_taken_from_ingresses
+from control.ingress.assembly import granted, ports_taken_from_ingresses
 from control.ingress.claims import ROUTE, Claim
 from control.ingress.gateway.definitions import VERSION
 from control.ingress.gateway.gatewaystatus import ROUTES_SHARED
 from control.ingress.gateway.translation import Outcome, Refusal
 from control.ingress.gateway.views import GRPCRoute, HTTPRoute
 from control.ingress.ingresses import TranslatedIngress
+from control.ingress.joining import RESTRICTED_CANARY, overridden
 from control.ingress.ownership import Ownership
 from control.ingress.reach import Reach
 from control.ingress.takenports import PORT_TAKEN, TakenPort, ports_used_by
@@ -44,12 +45,14 @@ def warnings(translated: Translated, gateways: Outcome, ownership: Ownership, re
         *(Report(obj, NOT_SERVED, problem) for obj, ingress in translated for problem in ingress.problems),
         *(Report(obj, UNSUPPORTED, problem) for obj, ingress in translated for problem in ingress.ignored),
         *(Report(obj, UNSUPPORTED, finding.message) for obj, ingress in translated for finding in ingress.foreign),
+        *_overridden(translated, ownership),
         *_ignored_fields(gateways),
         *(Report(obj, UNSUPPORTED, problem) for obj in gateways.managed for problem in _holding_problems(obj)),
         *_host_conflicts(ownership),
         *_duplicates(translated),
         *_port_conflicts(translated, gateways),
         *(Report(gateway, ROUTES_SHARED, message) for gateway, message in gateways.sharing),
+        *_pending_gateways(gateways),
         *(Report(obj, BACKEND_REFUSED, problem) for obj, problem in reach.problems),
         *(Report(obj, UNSUPPORTED, holding.for_external_name(service)) for obj, service in reach.held_external),
     ]
@@ -80,6 +83,17 @@ def refusals(claims: Iterable[Claim], ownership: Ownership) -> dict[tuple[str, s
 
 def _name(claim: Claim) -> tuple[str, str]:
     return claim.source.obj.KIND, claim.source.obj.key
+
+
+def _overridden(translated: Translated, ownership: Ownership) -> Iterator[Report]:
+    for obj, message in overridden(granted([ingress for _, ingress in translated], ownership)):
+        yield Report(obj, NOT_SERVED if message.endswith(RESTRICTED_CANARY) else UNSUPPORTED, message)
+
+
+def _pending_gateways(gateways: Outcome) -> Iterator[Report]:
+    for gateway in gateways.gateways:
+        if problem := gateways.pending.get(gateway.key):
+            yield Report(gateway, NOT_SERVED, problem.message)
 
 
 def _ignored_fields(gateways: Outcome) -> Iterator[Report]:

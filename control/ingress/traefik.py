@@ -17,13 +17,16 @@ from msgspec.structs import replace
 
 from control.ingress.nginx.annotations import Settings
 from control.ingress.nginx.globalsettings import GlobalSettings
-from control.ingress.nginx.values import PREFIX, REFUSED
+from control.ingress.nginx.values import PREFIX
 from control.ingress.rules import Rule
 from steersman.types import KubeObject, Service
 from steersman.types.ingress import Ingress
-from steersman.types.proxy import BackendTLS, Port, Route
+from steersman.types.proxy import BackendTLS, Port
 from steersman_common import foreign
+from steersman_common.components import conflicts
 from steersman_common.components.ingressclass import class_of
+from steersman_common.components.switches import short_uid
+from steersman_common.foreign.findings import TRAEFIK
 from steersman_common.foreign.values import TRAEFIK_CLASS, entry_points, is_tls_port, traefik_options
 
 TLS_PORT: Final = 443
@@ -54,20 +57,20 @@ def read(ingress: Ingress, settings: Settings, cluster: GlobalSettings) -> tuple
         "spec": {"ingressClassName": class_of(ingress)},
     }
     findings = tuple(foreign.problems(manifest))
+    if short_uid(ingress.uid) in cluster.behind_traefik:
+        findings += (foreign.Finding(TRAEFIK, foreign.CLOSED, "", *conflicts.BEHIND_TRAEFIK),)
     options, (http, https, _) = traefik_options(annotations), entry_points(annotations)
     if any(finding.effect == foreign.CLOSED for finding in findings):
-        settings = dataclasses.replace(settings, route=_closed(settings.route))
+        settings = dataclasses.replace(settings, route=settings.route.closed())
         # Its requests must not reach a broader route. That includes HTTP, which many Traefiks redirect globally.
         http, https = True, https or not http
+    elif settings.route.restricts_access and not http:  # for the same reason
+        settings = dataclasses.replace(settings, force_ssl_redirect=True)
     redirect_is_set = f"{PREFIX}ssl-redirect" in annotations or "ssl-redirect" in cluster.defaults
     if (is_traefik or "router.entrypoints" in options) and not redirect_is_set:
         settings = dataclasses.replace(settings, ssl_redirect=False)
     matcher = options.get("router.pathmatcher", "")
     return Router(http or settings.force_ssl_redirect, https, matcher, is_traefik, findings), settings
-
-
-def _closed(route: Route) -> Route:
-    return Route(name=route.name, uid=route.uid, match=route.match, status=REFUSED, merge_slashes=True)
 
 
 class Backends:
@@ -91,7 +94,7 @@ class Backends:
             if options and (finding := restriction(service)):
                 self._closed.add(backend.service)
                 self.problems.append((ingress, f"Service {service.name}: {finding.message}"))
-                return dataclasses.replace(rule, route=_closed(route))
+                return dataclasses.replace(rule, route=route.closed())
             scheme = options.get("service.serversscheme")
             if scheme == "h2c":
                 backends[index] = replace(backend, protocol="http2")

@@ -7,11 +7,13 @@ from typing import Final, NamedTuple
 
 from installer.upgradecheck import (
     access,
+    addresses,
     exposure,
     ingressledger,
     policyimports,
     privateports,
     probes,
+    routes,
     settings,
     workloads,
 )
@@ -24,6 +26,8 @@ KINDS: Final = dict.fromkeys(
     (
         *workloads.KINDS,
         *access.KINDS,
+        *addresses.KINDS,
+        *routes.KINDS,
         *ingressledger.KINDS,
         "namespaces",
         "services",
@@ -103,6 +107,25 @@ CHECKS: Final[tuple[Check, ...]] = (
         "Grafana asks for its password over plain HTTP at a public address, which is no longer the default",
         f"close it with `{exposure.CLOSE_GRAFANA}`. `steer monitoring status` then prints how to reach it. To keep it "
         f"public, run `steer annotate service grafana -n steersman-monitoring {ALLOW_CLEAR_TEXT}=true`",
+        serves="0.9.0",
+    ),
+    Check(
+        routes.dropped_restrictions,
+        "A route that restricts access is served with its restriction, or not at all. These are served without it now",
+        "run each command, or change the object so that its restriction can be enforced (docs/reference/ingress-nginx.md)",
+        serves="0.9.0",
+    ),
+    Check(
+        routes.ingresses_behind_traefik,
+        "These Ingresses bypass the middlewares on Traefik's entry points, and would return 503",
+        "hand them to Traefik with `steer cluster components --disable traefik`, or keep serving them without the "
+        "middlewares with `steer cluster components --enable traefik`",
+        serves="0.9.0",
+    ),
+    Check(
+        addresses.shared_addresses,
+        "What asks for another address does not get the nodes' addresses, which may be public. These would be pending",
+        "run each command to keep the object at the nodes' addresses. If it is internal, delete it or set up an address pool",
         serves="0.9.0",
     ),
 )

@@ -14,6 +14,7 @@ from typing import Final
 
 from google.protobuf.wrappers_pb2 import BoolValue
 
+from node.envoy import lookalikes
 from node.envoy.api import core_pb2, http_connection_manager_pb2, listener_pb2
 from node.envoy.resources import extension
 from steersman.types.proxy import LISTENER_HEADER, ClientSettings
@@ -25,6 +26,26 @@ LOOPBACK: Final = ("127.0.0.0/8", "::1/128")  # for an `auth-url` with $host, th
 ANY_UPGRADE: Final = "websocket"
 REAL_UPGRADE: Final = "x-steersman-upgrade"
 EARLY_MUTATION: Final = "envoy.extensions.http.early_header_mutation.header_mutation.v3.HeaderMutation"
+# The headers that the proxy sets or checks on every route, for the backend or for an authentication server.
+OWN_HEADERS: Final = (
+    "content-length",
+    "transfer-encoding",
+    "x-auth-request-redirect",
+    "x-forwarded-for",
+    "x-forwarded-host",
+    "x-forwarded-port",
+    "x-forwarded-proto",
+    "x-forwarded-scheme",
+    "x-original-forwarded-for",
+    "x-original-forwarded-host",
+    "x-original-method",
+    "x-original-uri",
+    "x-original-url",
+    "x-real-ip",
+    "x-request-id",
+    "x-scheme",
+    "x-sent-from",
+)
 
 Mutation = dict[str, object]
 
@@ -81,6 +102,7 @@ def header_filter(settings: ClientSettings, gateway_port: int = 0) -> http_conne
     """The filter that sets the headers. It comes first, so the other filters can rely on them."""
     forwarded = "ADD_IF_ABSENT" if settings.forwarded_headers else "OVERWRITE_IF_EXISTS_OR_ADD"
     mutations: list[Mutation] = [
+        *lookalikes.removals((*OWN_HEADERS, settings.address_header)),
         _set("x-real-ip", ADDRESS),
         _set(
             "x-forwarded-for", ADDRESS, "ADD_IF_ABSENT" if settings.full_forwarded_for else "OVERWRITE_IF_EXISTS_OR_ADD"
@@ -96,11 +118,20 @@ def header_filter(settings: ClientSettings, gateway_port: int = 0) -> http_conne
     ]
     if gateway_port:
         mutations.append({"remove": LISTENER_HEADER})
+    return _mutation_filter(mutations)
+
+
+@lru_cache(1)
+def mesh_header_filter() -> http_connection_manager_pb2.HttpFilter:
+    return _mutation_filter(lookalikes.removals(("x-forwarded-for", "x-forwarded-proto")))
+
+
+def _mutation_filter(mutations: list[Mutation]) -> http_connection_manager_pb2.HttpFilter:
     config = extension(
         "envoy.extensions.filters.http.header_mutation.v3.HeaderMutation",
         {"mutations": {"request_mutations": mutations}},
     )
-    return http_connection_manager_pb2.HttpFilter(name="envoy.filters.http.header_mutation", typed_config=config)
+    return http_connection_manager_pb2.HttpFilter(name=lookalikes.FILTER, typed_config=config)
 
 
 def _early_mutations(settings: ClientSettings) -> Iterator[Mutation]:

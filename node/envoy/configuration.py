@@ -175,6 +175,8 @@ class Configuration:
                         part = hosts.part(host.name, members, own_phases)
                     except Exception as error:
                         self._refused(key, str(error), members)
+                        if any(route.restricts_access for route in members):
+                            part = hosts.part(host.name, tuple(route.closed() for route in members))
                 if part is not None:
                     parts[key] = part
             return parts
@@ -198,10 +200,12 @@ class Configuration:
         parts_by_host = [self._parts(host, phases) for host in members]
         every_part = {key: part for parts in parts_by_host for key, part in parts.items()}
         chosen = self.trials.choose(name, every_part)
-        if len(chosen) < len(every_part):
-            # Replace omitted rules that restrict access with a 503, or their requests could match an unprotected rule.
-            missing = {key: part for key, part in every_part.items() if key not in chosen and part.restricts_access}
-            chosen |= self.trials.choose(name, {key + hosts.STAND_IN: part.stand_in for key, part in missing.items()})
+        for key, newest in every_part.items():
+            served = chosen.get(key)
+            if served is not newest and newest.restricts_access and not (served and served.may_stand_for(newest)):
+                # Its requests would get the rule's earlier version, or a wider rule, without the restriction.
+                chosen.pop(key, None)
+                chosen |= self.trials.choose(name, {key + hosts.STAND_IN: newest.stand_in})
         self._offered[name] = every_part
         bodies = []
         for host, parts in zip(members, parts_by_host, strict=True):

@@ -1,7 +1,7 @@
 """Builds Envoy's route tables from parts: the routes of one rule of one object.
 
 Envoy accepts or rejects a whole table. `trials` finds the part that it rejects, and that part alone keeps its previous
-routes. So a bad rule does not block other rules, even on the same host.
+routes, unless it has a new restriction. So a bad rule does not block other rules, even on the same host.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from node.envoy import routes
+from node.envoy import lookalikes, routes
 from node.envoy.api import route_pb2
 from node.envoy.holding import NO_PHASES, Phases
 from node.envoy.resources import Resource, resource
@@ -41,7 +41,12 @@ class Part:
 
     @cached_property
     def restricts_access(self) -> bool:
-        return any(route.allowed or route.denied or route.basic_auth or route.external_auth for route in self.routes)
+        return any(route.restricts_access for route in self.routes)
+
+    def may_stand_for(self, newer: Part) -> bool:
+        """Whether this version of a rule may stay while Envoy has not accepted a newer one."""
+        own = {route.restrictions for route in self.routes}
+        return all(route.restrictions in own for route in newer.routes if route.restricts_access)
 
     @cached_property
     def stand_in(self) -> Part:
@@ -49,11 +54,7 @@ class Part:
 
         Otherwise they would match a wider rule, which may be unprotected.
         """
-        closed = (
-            Route(name=route.name, match=route.match, status=503, merge_slashes=route.merge_slashes)
-            for route in self.routes
-        )
-        return part(self.domain, tuple(closed))
+        return part(self.domain, tuple(route.closed() for route in self.routes))
 
 
 def part_key(host: ProxyHost, route: Route) -> str:
@@ -83,6 +84,8 @@ def merge(host: ProxyHost, parts: Mapping[str, Part]) -> bytes:
     """Return an encoded table with one host. Without any part the host returns 404, and not the routes of a wildcard."""
     guarded = len(parts) > 1 and any(chosen.restricts_access for chosen in parts.values())
     virtual_host = routes.virtual_host(replace(host, routes=(HIDDEN_DOT_SEGMENT,) if guarded else ()))
+    if settings := lookalikes.filter_settings(lookalikes.checked_by(host.routes)):
+        virtual_host.typed_per_filter_config[lookalikes.FILTER].CopyFrom(settings)
     virtual_host.MergeFromString(b"".join(_in_order(host, parts)))
     return route_pb2.RouteConfiguration(virtual_hosts=[virtual_host]).SerializeToString(deterministic=True)
 

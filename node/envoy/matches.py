@@ -18,6 +18,8 @@ from steersman_common.text.regexes import tokens
 
 SLASHES: Final = "(?:(?:/|%2[fF])+)"
 UNRESERVED: Final = re.compile(r"[-/._~A-Za-z0-9]")
+# A token for one character that a client may encode. A bare comma can be part of a repetition.
+ENCODABLE: Final = re.compile(r"""[ "&':;=@]|[^\x00-\x7f]|\\[ !$&'()*+,:;=@\[\]{|}]""")
 # The regular expression's suffix for each path type.
 ENDINGS: Final = {"exact": "", "prefix": "(?:/.*)?", "string": ".*"}
 
@@ -48,8 +50,14 @@ def request_match(match: RequestMatch, *, merge_slashes: bool = False) -> route_
 
 
 def with_merged_slashes(pattern: str) -> str:
-    """Return a regular expression in which each slash also matches repeated and percent-encoded slashes."""
-    return "".join(SLASHES if token in ("/", r"\/") else token for token in tokens(pattern))
+    """Return a regular expression that also matches repeated slashes, and its characters in percent-encoding."""
+    return "".join(map(_any_spelling, tokens(pattern)))
+
+
+def _any_spelling(token: str) -> str:
+    if token in ("/", r"\/"):
+        return SLASHES
+    return _literal(token[-1]) if ENCODABLE.fullmatch(token) else token
 
 
 def _regex(path: PathMatch) -> str:

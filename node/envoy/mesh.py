@@ -23,7 +23,7 @@ from typing import Any, Final
 from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value
 
 from net.kernel.mesh import DSCP, INBOUND, OUTBOUND
-from node.envoy import filters, matchers, tracing
+from node.envoy import clients, filters, matchers, tracing
 from node.envoy.api import cluster_pb2, core_pb2, http_connection_manager_pb2, listener_pb2, tcp_proxy_pb2, tls_pb2
 from node.envoy.api.matching_pb2 import Matcher
 from node.envoy.clusters import cluster_name
@@ -218,7 +218,7 @@ def _http(table: str, traces: Tracing | None) -> http_connection_manager_pb2.Htt
     return manager(
         stat_prefix=OUT,
         rds=http_connection_manager_pb2.Rds(config_source=from_agent(), route_config_name=table),
-        http_filters=list(filters.mesh_filters()),
+        http_filters=[clients.mesh_header_filter(), *filters.mesh_filters()],
         tracing=tracing.of_requests(traces),
         use_remote_address=BoolValue(value=True),
         upgrade_configs=[manager.UpgradeConfig(upgrade_type="websocket")],

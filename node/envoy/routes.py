@@ -15,7 +15,7 @@ from google.protobuf.any_pb2 import Any
 from google.protobuf.wrappers_pb2 import UInt32Value
 from msgspec.structs import replace
 
-from node.envoy import crossorigin, filters, holding, routescript
+from node.envoy import crossorigin, filters, holding, lookalikes, routescript
 from node.envoy.api import core_pb2, matcher_pb2, route_pb2, type_pb2
 from node.envoy.clusters import NOWHERE, cluster_name
 from node.envoy.holding import NO_PHASES, Phase, Phases
@@ -349,6 +349,7 @@ def _hash(hash_by: HashBy) -> route_pb2.RouteAction.HashPolicy:
 def _filters(route: Route) -> Mapping[str, Any]:
     """Return the configuration of the filters that this route switches on."""
     configs = {
+        lookalikes.FILTER: lookalikes.filter_settings(lookalikes.set_by(route)),
         filters.CORS: filters.cors(route.cors) if route.cors is not None else None,
         filters.ADDRESSES: filters.addresses(route.allowed, route.denied) if route.allowed or route.denied else None,
         filters.LIMITS: filters.limits(route.limits) if route.limits else None,

@@ -100,12 +100,7 @@ end
 local function admit(handle, server, answer)
   local headers = handle:headers()
   for _, name in pairs(server.forward) do
-    -- Many servers read X_User as X-User, so the client must not send either.
-    local spellings = {}
-    for sent in pairs(headers) do
-      if sent:gsub("_", "-") == name:gsub("_", "-") then table.insert(spellings, sent) end
-    end
-    for _, sent in ipairs(spellings) do headers:remove(sent) end
+    headers:remove(name)
     if answer[name] then headers:add(name, table.concat(values_of(answer[name]), ", ")) end
   end
   if answer["set-cookie"] then

@@ -62,6 +62,10 @@ def daemon_set(image, namespace="default", **container):
     }
 
 
+def traefik_with_login(namespace="kube-system"):
+    return daemon_set("traefik:v3", namespace, args=["--entryPoints.web.http.middlewares=login@file"])
+
+
 def kube_vip(namespace="kube-system", svc_enable="true"):
     env = [{"name": "svc_enable", "value": svc_enable}]
     return daemon_set("ghcr.io/kube-vip/kube-vip:v1.0.0", namespace, env=env)

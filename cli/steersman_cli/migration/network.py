@@ -14,6 +14,7 @@ from steersman_cli.migration.plan import Level, Plan
 from steersman_common import foreign
 from steersman_common.backups.savedobjects import core_kind, is_history
 from steersman_common.checks.ingress import BROKEN
+from steersman_common.components.addonsettings import traefik_entry_point_middlewares
 from steersman_common.foreign.values import TRAEFIK_CLASS, TRAEFIK_CONTROLLER
 from steersman_common.network.ingressproxy import BUILT_IN_CONTROLLER
 from steersman_common.wellknown import CLASS_ANNOTATION, NGINX_CONTROLLER
@@ -24,7 +25,6 @@ NGINX_CONFIGS: Final = (
     "nginx-load-balancer-microk8s-conf",
     "rke2-ingress-nginx-controller",
 )
-GLOBAL_MIDDLEWARE: Final = re.compile(r"(?i)--entrypoints\.[^=]*\.middlewares=.+")
 SYSTEM_SETTINGS: Final = ("IPAddressPool", "HelmChartConfig", "TLSStore", "TLSOption")
 
 
@@ -89,14 +89,14 @@ def _check_global_middlewares(plan: Plan) -> None:
     Traefik can put authentication in front of all Ingresses, without any sign of it in the Ingresses.
     """
     for proxy in plan.source.of_kind("Deployment", "DaemonSet"):
-        arguments = [argument for container in containers_of(proxy) for argument in container.get("args", ())]
-        for flag in filter(GLOBAL_MIDDLEWARE.fullmatch, arguments):
+        options = [name for entry in containers_of(proxy) for name in traefik_entry_point_middlewares(entry)]
+        for option in options:
             for ingress in plan.of_kind("Ingress"):
                 if controller_here(plan, ingress) == BUILT_IN_CONTROLLER:
                     plan.drop(
                         Level.PROBLEM,
                         ingress,
-                        f"is left out, because {title(proxy)} may protect it with {flag}. Apply it yourself, with the "
+                        f"is left out, because {title(proxy)} may protect it with --{option}. Apply it yourself, with the "
                         "restrictions that it needs",
                     )
 

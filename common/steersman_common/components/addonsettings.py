@@ -5,6 +5,7 @@ Sources: kube-vip's cmd/kube-vip.go, pkg/kubevip/config_environment.go and pkg/s
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 from steersman_common.foreign.fields import Manifest, select, text
@@ -12,6 +13,7 @@ from steersman_common.foreign.fields import Manifest, select, text
 TRUE: Final = ("1", "t", "true")  # as Go's strconv.ParseBool
 REFERENCE: Final = "$("  # starts a reference to another variable, whose value is not known here
 NGINX_PROVIDER: Final = "providers.kubernetesingressnginx"
+ENTRY_POINT_MIDDLEWARES: Final = re.compile(r"entrypoints\..*\.middlewares(\[\d+\])?")
 
 
 def kube_vip_may_claim(container: Manifest) -> bool:
@@ -44,13 +46,24 @@ def _takes_only_its_class(container: Manifest) -> bool:
 
 def traefik_has_nginx_provider(container: Manifest) -> bool:
     """Whether Traefik is known to take the Ingresses of ingress-nginx. Any option of a provider enables it."""
+    options = _traefik_options(container)
+    if NGINX_PROVIDER in options:
+        return options[NGINX_PROVIDER].lower() in TRUE
+    return any(option.startswith(f"{NGINX_PROVIDER}.") for option in options)
+
+
+def traefik_entry_point_middlewares(container: Manifest) -> list[str]:
+    """Return the options with which Traefik puts middlewares, such as a login, in front of all Ingresses."""
+    options = _traefik_options(container)
+    return [name for name, value in options.items() if value and ENTRY_POINT_MIDDLEWARES.fullmatch(name)]
+
+
+def _traefik_options(container: Manifest) -> dict[str, str]:
     options = {flag.removeprefix("--").lower(): value for flag, value in _flags(container).items()}
     for name, value in _variables(container).items():
         if name.startswith("TRAEFIK_"):
             options[name.removeprefix("TRAEFIK_").lower().replace("_", ".")] = value
-    if NGINX_PROVIDER in options:
-        return options[NGINX_PROVIDER].lower() in TRUE
-    return any(option.startswith(f"{NGINX_PROVIDER}.") for option in options)
+    return options
 
 
 def _may_be_true(value: str) -> bool:

@@ -14,7 +14,7 @@ from steersman.types.ingress import Ingress
 from steersman_common.components import services
 from steersman_common.components.evidence import KUBE_VIP
 from steersman_common.components.ingressclass import CLASS, Rule, has_class_by_default
-from steersman_common.components.switches import DISABLED, Switch
+from steersman_common.components.switches import DISABLED, Switch, short_uid
 from steersman_common.foreign.fields import TRAEFIK_LABEL
 from steersman_common.network import nodebalancer
 
@@ -35,9 +35,18 @@ class Conflict(NamedTuple):
         return f"{self.problem}: {self.remedy}"
 
 
+BEHIND_TRAEFIK: Final = Conflict(
+    "Traefik has middlewares on an entry point, which the built-in proxies would bypass, so requests are rejected",
+    f"to hand the Ingress over, run `{DISABLE_INGRESS}`. To serve it without them, set ingressClassName: {CLASS} in "
+    f"its manifest, or run `{ENABLE_INGRESS}`",
+)
+
+
 def of_served_ingress(document: Document, rule: Rule) -> Conflict | None:
     """Describe an Ingress that the proxies serve beside Traefik, although it did not ask for them."""
     ingress = Ingress.from_dict(document)
+    if rule.serves(ingress) and short_uid(ingress.uid) in rule.switch.closed:
+        return BEHIND_TRAEFIK
     if not rule.switch.installed or not rule.serves(ingress):
         return None
     if rule.names_our_class(ingress) and (rule.switch.choice or not has_class_by_default(document)):

@@ -8,6 +8,9 @@ as Traefik may have put a login in front of it:
 - Traefik is removed, and could have served it. Traefik does not always write an address.
 
 A workload shows only that Traefik could see its own namespace, so its owner cannot stop the Ingresses of other teams.
+
+If Traefik has middlewares on an entry point, an Ingress that is still served is closed, unless its author named our class.
+It stays closed until somebody chooses, because Traefik may only be being reinstalled.
 """
 
 from __future__ import annotations
@@ -55,9 +58,13 @@ def _for_ingresses(
     if detection is None:
         return None
     rule = rule._replace(switch=Switch(detection=previous))  # the record does not depend on the owner's choice
-    kept = []
+    kept, closed = [], []
     for document in documents:
         ingress = Ingress.from_dict(document)
+        was_closed = previous is not None and short_uid(ingress.uid) in previous.closed
+        is_guarded = was_closed or (evidence is not None and not evidence.guards.isdisjoint(("", ingress.namespace)))
+        if is_guarded and _is_meant_for_traefik(document, rule, detection):
+            closed.append(ingress.uid)
         if not rule.serves(ingress) or rule.names_our_class(ingress):
             continue
         writers = services.address_writers(document)
@@ -68,13 +75,24 @@ def _for_ingresses(
             continue  # it has only just been created
         if previous is None or not _was_left_by_traefik(ingress, previous, evidence):
             kept.append(ingress.uid)
-    return _keeping(detection, kept)
+    return replace(_keeping(detection, kept), closed=frozenset(map(short_uid, closed[:MAX_KEPT])))
+
+
+def _is_meant_for_traefik(document: Document, rule: ingressclass.Rule, detection: Detection) -> bool:
+    """Whether the proxies serve an Ingress that Traefik would have, had it been there first."""
+    ingress = Ingress.from_dict(document)
+    if rule.names_our_class(ingress):
+        return ingressclass.has_class_by_default(document)
+    return rule.serves(ingress) and ingressclass.class_of(ingress) in _traefik_classes(detection)
+
+
+def _traefik_classes(detection: Detection) -> tuple[str, ...]:
+    return ("", TRAEFIK_CLASS, "nginx") if detection.nginx_provider else ("", TRAEFIK_CLASS)
 
 
 def _was_left_by_traefik(ingress: Ingress, previous: Detection, evidence: Evidence | None) -> bool:
     """Without an IngressClass, Traefik serves the Ingresses that name no class, or name it in the old annotation."""
-    classes = ("", TRAEFIK_CLASS, "nginx") if previous.nginx_provider else ("", TRAEFIK_CLASS)
-    could_serve = not ingress.spec.ingress_class_name and ingressclass.class_of(ingress) in classes
+    could_serve = not ingress.spec.ingress_class_name and ingressclass.class_of(ingress) in _traefik_classes(previous)
     saw_it = previous.installed and previous.namespace in ("", ingress.namespace)
     sees_it = evidence is not None and evidence.namespace in ("", ingress.namespace)
     return could_serve and saw_it and not sees_it

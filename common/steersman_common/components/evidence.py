@@ -19,7 +19,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from steersman_common.components.addonsettings import kube_vip_may_claim, traefik_has_nginx_provider
+from steersman_common.components.addonsettings import (
+    kube_vip_may_claim,
+    traefik_entry_point_middlewares,
+    traefik_has_nginx_provider,
+)
 from steersman_common.components.switches import BALANCER, INGRESS
 from steersman_common.foreign.fields import Manifest, mapping, select, text
 from steersman_common.foreign.findings import METALLB, TRAEFIK
@@ -49,6 +53,7 @@ class Evidence(NamedTuple):
     description: str
     namespace: str
     nginx_provider: bool = False  # Traefik also takes the Ingresses of ingress-nginx
+    guards: frozenset[str] = frozenset()  # the namespaces behind the middlewares of Traefik's entry points, or ""
 
 
 def find(objects: Iterable[Manifest]) -> dict[str, Evidence]:
@@ -68,7 +73,20 @@ def _traefik(objects: Sequence[Manifest]) -> Iterator[Evidence]:
     for obj in objects:
         is_class = obj["kind"] == "IngressClass" and text(obj, "spec.controller") == TRAEFIK_CONTROLLER
         if is_class or _is_traefik_role(obj) or (has_definitions and _containers(obj, TRAEFIK_IMAGES)):
-            yield _evidence(TRAEFIK, obj)._replace(nginx_provider=_has_nginx_provider(obj, objects))
+            yield _evidence(TRAEFIK, obj)._replace(
+                nginx_provider=_has_nginx_provider(obj, objects), guards=frozenset(_guarded_namespaces(obj, objects))
+            )
+
+
+def _guarded_namespaces(shown_by: Manifest, objects: Sequence[Manifest]) -> Iterator[str]:
+    """Yield "" if the cluster's Traefik has middlewares on an entry point. A team's own guards only its namespace."""
+    for obj in objects:
+        if not any(map(traefik_entry_point_middlewares, _containers(obj, TRAEFIK_IMAGES))):
+            continue
+        if _is_namespace_of("traefik", obj, objects):
+            yield ""
+        elif obj is shown_by:
+            yield _namespace(obj)
 
 
 def _has_nginx_provider(shown_by: Manifest, objects: Sequence[Manifest]) -> bool:

@@ -35,6 +35,7 @@ class Detection(msgspec.Struct, frozen=True):
         namespace: that object's namespace, or "".
         kept: the `short_uid` of each object that stays served.
         nginx_provider: whether this installation of Traefik has ever taken the Ingresses of ingress-nginx too.
+        closed: the `short_uid` of each Ingress that would bypass the middlewares on Traefik's entry points.
     """
 
     project: str = "an add-on"
@@ -43,6 +44,7 @@ class Detection(msgspec.Struct, frozen=True):
     installed: bool = False
     kept: frozenset[str] = frozenset()
     nginx_provider: bool = False
+    closed: frozenset[str] = frozenset()
 
     def encode(self) -> str:
         return msgspec.json.encode(self, order="deterministic").decode()
@@ -62,6 +64,11 @@ class Switch(NamedTuple):
     def installed(self) -> str:
         """The name of the add-on that is installed now, or ""."""
         return self.detection.project if self.detection is not None and self.detection.installed else ""
+
+    @property
+    def closed(self) -> frozenset[str]:
+        """The `short_uid` of each Ingress whose requests are rejected, unless the owner has chosen the built-in proxies."""
+        return self.detection.closed if self.detection is not None and self.choice != ENABLED else frozenset()
 
     def keeps(self, uid: str) -> bool:
         """Whether an object is served only because it already was when the add-on appeared."""

@@ -13,6 +13,7 @@ from steersman_common.foreign.findings import (
     CLOSED,
     COREDNS,
     DIFFERENT,
+    F5_NGINX,
     FLANNEL,
     HELM_CONTROLLER,
     IGNORED,
@@ -35,6 +36,7 @@ KLIPPER: Final = r"svccontroller\.k3s\.cattle\.io/"
 
 SEE_DOCS: Final = "remove it, or see docs/reference/k3s.md for the supported settings"
 USE_ANNOTATIONS: Final = "replace it with the Ingress annotations in docs/reference/k3s.md#middlewares"
+USE_NGINX: Final = "replace it with the annotations of ingress-nginx (docs/reference/ingress-nginx.md)"
 USE_ACME: Final = "list the hosts under spec.tls, and see docs/guides/https.md for automatic certificates"
 USE_GATEWAY_TLS: Final = "remove it, or use a Gateway to require client certificates (docs/reference/gateway-api.md)"
 USE_BACKEND_TLS: Final = f"backend certificates are verified only with {NGINX}proxy-ssl-verify on the Ingress"
@@ -44,8 +46,8 @@ USE_POOL: Final = (
 USE_DNS: Final = "DNS is built in, and reads only the ConfigMap kube-system/coredns-custom (docs/guides/dns.md)"
 USE_PROXIES: Final = "the built-in proxies have the Service ingress.kube-system"
 USE_SOURCE_RANGES: Final = (
-    "the Service is reachable at an address of the cluster's only pool or, without a pool, at every node's address, "
-    "even a public one. To keep it private, set loadBalancerSourceRanges"
+    "the Service gets an address of the cluster's only pool, and stays pending if there is none. To keep it private, "
+    "set loadBalancerSourceRanges"
 )
 USE_NETWORK: Final = "the pod network is built in (docs/operating/network.md)"
 USE_CLASS: Final = "use a StorageClass with the provisioner steersman.io/local (docs/operating/storage.md)"
@@ -79,7 +81,7 @@ KEYS: Final = {
         Key(INGRESS, ROUTER + r"(?i:tls\.(certresolver|domains\..*))", IGNORED, USE_ACME),
         Key(INGRESS, ROUTER + "(?i:priority)", IGNORED, "an exact path has priority, and then the longest path"),
         Key(INGRESS, ROUTER + r"(?i:observability\..*)", IGNORED, "see docs/guides/ingress.md for logs and metrics"),
-        Key(INGRESS, VERSION_1 + "(auth-.*|whitelist-source-range|allowed-hosts)", CLOSED, USE_ANNOTATIONS),
+        Key(INGRESS, VERSION_1 + "(auth-.*|[a-z]+list-source-range|allowed-hosts)", CLOSED, USE_ANNOTATIONS),
         Key(INGRESS, VERSION_1 + "frontend-entry-points", None, values="http, ?https|https, ?http"),
         Key(INGRESS, VERSION_1 + "frontend-entry-points", CLOSED, "use router.entrypoints with web or websecure"),
         Key(INGRESS, VERSION_1 + "[-a-z]+", IGNORED, USE_ANNOTATIONS),
@@ -92,6 +94,9 @@ KEYS: Final = {
         Key(SERVICE, BACKEND + "(?i:passhostheader)", IGNORED, f"set {NGINX}upstream-vhost on the Ingress"),
         Key(SERVICE, BACKEND + "(?i:nativelb|nodeportlb)", IGNORED, "the proxies always connect to the pods"),
         Key(ANYWHERE, rf"{VERSION_1}.*|([^/]*\.)?traefik\.(io|containo\.us)/.*|traefik\.[^/]*", IGNORED, SEE_DOCS),
+    ),
+    F5_NGINX: (  # it has the class nginx too
+        Key(INGRESS, r"nginx\.(org|com)/(basic-auth-.*|jwt-.*|policies|.*-snippets)", CLOSED, USE_NGINX, values=".+"),
     ),
     METALLB: (
         Key(SERVICE, METAL + "(loadBalancerIPs|allow-shared-ip)", WORKS),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
@@ -17,6 +18,14 @@ METALLB_WEBHOOK: Final = "metallb-webhook-configuration"  # the same name in Met
 LOCAL_PATH_CLASS: Final = "local-path"
 ENABLE_LB: Final = "svccontroller.k3s.cattle.io/enablelb"  # a Node's label
 LB_POOL: Final = "svccontroller.k3s.cattle.io/lbpool"  # a label of Nodes and Services
+# Annotations of a Service that ask some load balancer for a pool, an address or an internal network.
+OTHER_ADDRESS: Final = re.compile(
+    r"metallb\.(io|universe\.tf)/address-pool=.+"
+    r"|(kube-vip\.io/loadbalancerIPs|lbipam\.cilium\.io/ips|io\.cilium/lb-ipam-ips)=.+"
+    r"|service\.(beta\.)?kubernetes\.io/(\w+-load-balancer-internal|openstack-internal-load-balancer)=(?!false$).+"
+    r"|(service\.beta\.kubernetes\.io/aws-load-balancer-scheme|(networking\.gke\.io|cloud\.google\.com)/load-balancer-type)"
+    r"=[Ii]nternal|load-balancer\.hetzner\.cloud/disable-public-network=true"
+)
 
 
 class EntryPoints(NamedTuple):
@@ -56,6 +65,11 @@ def requested_addresses(annotations: Mapping[str, str]) -> list[str]:
     """Return the items of `loadBalancerIPs`, with IPv6 addresses last. They are not validated."""
     items = annotations.get(metallb_key(annotations, "loadBalancerIPs"), "").replace(",", " ").split()
     return sorted(items, key=lambda address: ":" in address)
+
+
+def other_address_key(annotations: Mapping[str, str]) -> str | None:
+    """Return an annotation by which a Service asks for another address than the nodes' own, which may be public."""
+    return next((key for key, value in annotations.items() if OTHER_ADDRESS.fullmatch(f"{key}={value}")), None)
 
 
 def disabled_nodes(labels_by_node: Mapping[str, Mapping[str, str]]) -> set[str]:

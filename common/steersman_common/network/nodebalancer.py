@@ -18,9 +18,11 @@ ENABLED: Final = "steersman.io/load-balancer-on-nodes"  # an annotation of the n
 SERVED_BY_NODES: Final = "ServedByNodes"  # a Service's condition
 # The reasons of that condition.
 SERVED, PORT_CONFLICT, NO_NODE, OTHER_CONTROLLER = "Served", "PortConflict", "NoNode", "OtherController"
+OTHER_ADDRESS: Final = "OtherAddressRequested"
 PORTS_IN_USE: Final = "LoadBalancerPortsInUse"  # a Node's condition
 PROXY_SERVICE: Final = "kube-system/ingress"  # has the ports of the proxies of Ingresses and Gateways
 GATEWAY_NAME: Final = "gateway.networking.k8s.io/gateway-name"  # labels the Service of a Gateway's own address
+GATEWAY_MANAGER: Final = "steersman-gateway"  # the label managed-by of such a Service, if the Gateway is ours
 WEB_PORTS: Final = ("80/TCP", "443/TCP")
 # Ports that the cluster itself needs on its hosts: SSH, the control plane's, the agent's, the mesh's.
 # Port 9100 is left to node-exporter.

@@ -8,7 +8,7 @@ from typing import Final
 TOKEN: Final = re.compile(
     r"""\\Q(?:(?!\\E).)*(?:\\E)? | \\.                  # quoted text, an escape
       | \[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]\\])*+\]?       # a class
-      | \(\?[:!=] | .""",
+      | \(\?[imsU-]*: | \(\?[!=] | .""",
     re.VERBOSE | re.DOTALL,
 )
 

@@ -109,15 +109,16 @@ class AddOnDetector(Controller[str, View]):
             cache.subscribe(changed)
 
         follow(self._namespaces, lambda namespace: namespace.name == SYSTEM)
-        follow(self._ingresses, self._is_kept)
+        follow(self._ingresses, self._is_recorded)
         for cache in (self._classes, self._bindings, self._definitions):
             follow(cache, lambda _obj: True)
         for cache in self._indexed:
             follow(cache, _is_candidate)
 
-    def _is_kept(self, ingress: KubeObject) -> bool:
+    def _is_recorded(self, ingress: KubeObject) -> bool:
         system = self._namespaces.get("", SYSTEM)
-        return system is not None and switches.read(INGRESS, system.metadata.annotations).keeps(ingress.uid)
+        switch = switches.read(INGRESS, system.metadata.annotations if system is not None else {})
+        return switch.keeps(ingress.uid) or switches.short_uid(ingress.uid) in switch.closed
 
     async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
         self._first_revision = self._first_revision or self._namespaces.revision
@@ -130,13 +131,14 @@ class AddOnDetector(Controller[str, View]):
         objects = {"IngressClass": classes}
         for component, kind in ((INGRESS, "Ingress"), (BALANCER, "Service")):
             record = switches.read(component, system.metadata.annotations).detection
+            has_middlewares = component in found and bool(found[component].guards)
             if record is None and component in found:
                 revisions = [int(item["metadata"]["resourceVersion"]) for item in candidates]
                 if component == BALANCER:
                     # An older version may not have recognized the evidence, and has served Services until the upgrade.
                     revisions.append(self._first_revision)
                 objects[kind] = await self._documents_at(kind, max(system.metadata.revision, *revisions))
-            elif record is not None and record.kept:
+            elif record is not None and (record.kept or record.closed or has_middlewares):
                 objects[kind] = await self._documents(kind)
         return View(system, found, objects)
 

@@ -4,6 +4,8 @@ A port belongs to one Service on all nodes, and stays with the Service that has 
 that are free, and its condition `ServedByNodes` explains why the others are not served. The Service of the Ingress proxies
 competes for ports in the same way, but gets no address: the proxies listen on the nodes already.
 
+A Service that asks for a pool or an internal address stays pending, because the nodes' addresses may be public.
+
 Addresses that another controller wrote are left alone. A status that was cleared is written again, unless that keeps
 happening (`yielding`).
 
@@ -34,12 +36,14 @@ from steersman.types import EndpointSlice, Namespace, Node, Service
 from steersman.types.core import LoadBalancerIngress, PortStatus, ServicePort
 from steersman_common.cluster.settings import is_enabled
 from steersman_common.components.services import CLASS, is_claimed_by_kube_vip
-from steersman_common.foreign.values import ENABLE_LB, LB_POOL, disabled_nodes
+from steersman_common.foreign.values import ENABLE_LB, LB_POOL, disabled_nodes, other_address_key
 from steersman_common.network import externaladdresses
 from steersman_common.network.holders import holders_first
 from steersman_common.network.ipfamilies import FAMILIES, canonical, families_of
 from steersman_common.network.nodebalancer import (
+    GATEWAY_MANAGER,
     NO_NODE,
+    OTHER_ADDRESS,
     OTHER_CONTROLLER,
     PORT_CONFLICT,
     PROXY_SERVICE,
@@ -52,12 +56,14 @@ from steersman_common.network.nodebalancer import (
     reserved_web_ports,
 )
 from steersman_common.nodes.nodelabels import EXCLUDED
+from steersman_common.wellknown import MANAGED_BY_LABEL
 
 NAME: Final = "node-lb-controller"
 # A cloud controller adds this finalizer before creating a load balancer.
 CLOUD_FINALIZER: Final = "service.kubernetes.io/load-balancer-cleanup"
 MAX_NODES: Final = 64  # per Service, because every node receives every Service's status
 NAMED_NODES: Final = 3  # the most nodes that a message names
+POOL_REMEDY: Final = "Give the cluster a pool with --load-balancer-addresses, or install a load balancer"
 HAS_ADDRESS: Final = "True"  # the condition's status while at least one port is served
 
 
@@ -121,6 +127,8 @@ def reconcile(view: View, now: dt.datetime) -> Result:
             continue
         elif service.key in view.conflicts.yielded:
             _write(service, (), OTHER_CONTROLLER, YIELDED, now, plan)
+        elif problem := other_address(service):
+            _write(service, (), OTHER_ADDRESS, problem, now, plan)
         elif service.spec.load_balancer_class == CLASS or CLOUD_FINALIZER not in service.metadata.finalizers:
             managed.append(service)
         else:
@@ -133,6 +141,20 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     for service in managed:
         _serve(service, view, owners, now, plan)
     return plan.result()
+
+
+def other_address(service: Service) -> str | None:
+    """Return why a Service must not get the nodes' addresses. A requested address decides by itself."""
+    if service.spec.load_balancer_ip or CLOUD_FINALIZER in service.metadata.finalizers:
+        return None
+    if service.metadata.labels.get(MANAGED_BY_LABEL) == GATEWAY_MANAGER:
+        return f"its Gateway asks for an address of its own, and the cluster has no address pool. {POOL_REMEDY}"
+    if key := other_address_key(service.metadata.annotations):
+        return (
+            f"annotation {key} asks for another address than the nodes' own, and the cluster has no address pool. "
+            f"{POOL_REMEDY}, or remove the annotation to serve it at every node's address"
+        )
+    return None
 
 
 def _foreign_entries(service: Service) -> tuple[LoadBalancerIngress, ...]:

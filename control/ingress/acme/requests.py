@@ -13,6 +13,7 @@ from control.ingress.gateway.addresses import private_table
 from control.ingress.gateway.listeners import ListenerState
 from control.ingress.gateway.portassignment import CHALLENGE_PORT
 from control.ingress.ingresses import HTTP_PORT, PLAIN
+from control.ingress.joining import terminated_hosts
 from control.ingress.ownership import Ownership
 from control.ingress.reports import Translated
 from control.ingress.rules import ALL
@@ -116,8 +117,9 @@ def _opts_out(obj: KubeObject) -> bool:
 
 
 def _of_ingresses(ingresses: Translated) -> Iterator[_Use]:
+    terminated = terminated_hosts([translated for _, translated in ingresses])
     for ingress, translated in ingresses:
-        passed_through = {host for host, _ in translated.passthroughs}
+        passed_through = {host for host, _ in translated.passthroughs} - terminated
         for host, secrets in translated.certificates:
             if secrets and host not in passed_through:
                 yield _Use(Source(ingress), secrets[0], host, _opts_out(ingress))
@@ -130,7 +132,7 @@ def _of_listeners(listeners: Iterable[ListenerState]) -> Iterator[_Use]:
     """
     for state in listeners:
         tls, namespace = state.listener.tls, state.owner.namespace
-        if not state.terminates or tls is None or state.refused is not None:
+        if not state.terminates or tls is None or state.refused is not None or state.withheld is not None:
             continue
         for ref in tls.certificate_refs[:1]:
             if (ref.group or "", ref.kind or "Secret", ref.namespace or namespace) == ("", "Secret", namespace):

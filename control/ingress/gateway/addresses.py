@@ -1,7 +1,8 @@
 """Decides which Gateways have an address of their own, and assigns the proxy ports behind those addresses.
 
 Such a Gateway has a LoadBalancer Service (`control.ingress.gatewayservices`), which forwards each of its ports to a
-separate port of the nodes' proxies. All other Gateways share the address and the ports of the Ingresses.
+separate port of the nodes' proxies. All other Gateways share the address and the ports of the Ingresses, if `sharing`
+allows it.
 
 A Gateway keeps its kind of address, because DNS records point to it. Its condition `OWN_ADDRESS` records the kind.
 """
@@ -20,11 +21,12 @@ from control.ingress.gateway.views import Gateway
 from control.ingress.takenports import PortUsers
 from steersman.types import Service
 from steersman.types.proxy import Chain, Port
+from steersman_common.network.nodebalancer import GATEWAY_MANAGER
 from steersman_common.wellknown import MANAGED_BY_LABEL
 
 SHARED_ADDRESS: Final = "steersman.io/shared-address"  # a Gateway's annotation: "true" or "false"
 OWN_ADDRESS: Final = "steersman.io/OwnAddress"  # a Gateway's condition
-MANAGED_BY, MANAGER = MANAGED_BY_LABEL, "steersman-gateway"  # a label of the Gateways' Services
+MANAGED_BY, MANAGER = MANAGED_BY_LABEL, GATEWAY_MANAGER  # a label of the Gateways' Services
 PROXY_PORTS: Final = range(28100, 30000)  # below node ports and ephemeral ports, and unused by common servers
 SERVICE_NAME: Final = re.compile(r"[a-z][-a-z0-9]{0,62}")
 
@@ -36,6 +38,7 @@ class Addressing:
     Attributes:
         shared: the addresses of the Ingresses.
         nodes: all addresses of the nodes, at which the shared ports answer too.
+        public: those of them that are meant for clients outside.
         has_pool: whether LoadBalancer Services get addresses of their own.
         proxy_ports: the ports that the previous translation assigned, by `OwnAddress.port_key`.
         problems: why a Gateway's Service could not be written, by the Gateway's key.
@@ -48,6 +51,7 @@ class Addressing:
     proxy_ports: Mapping[str, int] = field(default_factory=dict)
     problems: Mapping[str, str] = field(default_factory=dict)
     services: PortUsers = field(default_factory=PortUsers)
+    public: Collection[str] = ()
 
 
 @dataclass(slots=True)

@@ -10,20 +10,12 @@ from control.ingress.gateway.addresses import OWN_ADDRESS, SHARED_ADDRESS, Addre
 from control.ingress.gateway.conditions import condition
 from control.ingress.gateway.listeners import ListenerState
 from control.ingress.gateway.references import Problem, References, resolved
+from control.ingress.gateway.sharing import refusal
 from control.ingress.gateway.views import Condition, Gateway
 from control.ingress.takenports import TakenPort
 
 ROUTES_SHARED: Final = "RoutesShared"  # the reason of a condition and of an event
 MAX_ADDRESSES: Final = 16  # in a Gateway's status
-
-
-def refusal(gateway: Gateway) -> Problem | None:
-    """Return why a Gateway is not accepted regardless of its listeners, or None."""
-    if any(address.type != "IPAddress" for address in gateway.spec.addresses):
-        return Problem("UnsupportedAddress", "only addresses of type IPAddress are supported")
-    if gateway.spec.infrastructure.parameters_ref is not None:
-        return Problem("InvalidParameters", "spec.infrastructure.parametersRef is not supported: remove it")
-    return None
 
 
 def gateway_status(
@@ -33,10 +25,15 @@ def gateway_status(
     addressing: Addressing,
     references: References,
     sharing: Condition,
+    pending: Problem | None,
 ) -> dict[str, Any]:
-    """Return a Gateway's status. `sharing` is its `OWN_ADDRESS` condition."""
+    """Return a Gateway's status. `sharing` is its `OWN_ADDRESS` condition, and `pending` why it has no address."""
     accepted, programmed = _accepted(entries, "Invalid")
-    if sharing["status"] == "True":
+    assigned: Sequence[str]
+    missing: Problem | None
+    if pending is not None:
+        accepted, assigned, missing = condition("Accepted", True, "Accepted"), (), pending
+    elif sharing["status"] == "True":
         assigned, missing = _own_addresses(gateway, addressing, references)
     else:
         assigned, missing = _shared_addresses(gateway, addressing)
@@ -45,7 +42,9 @@ def gateway_status(
         programmed = condition("Programmed", False, "Invalid", problem.message)
     elif missing is not None:
         programmed = condition("Programmed", False, missing.reason, missing.message)
-    conditions = [accepted, programmed, _resolved_refs_condition(gateway, entries, references), sharing]
+    conditions = [accepted, programmed, _resolved_refs_condition(gateway, entries, references)]
+    if pending is None:  # a pending Gateway has no kind of address yet, and gets its own when a pool appears
+        conditions.append(sharing)
     if any(entry.client_validation is not None and entry.client_validation.optional for entry in entries):
         message = (
             "clients without a valid certificate are served, because tls.frontend has the mode AllowInsecureFallback"

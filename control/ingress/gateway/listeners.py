@@ -48,6 +48,7 @@ class ListenerState:
         own: its Gateway's own address, or None if it uses the shared address.
         kinds: the route kinds that may attach.
         refused: why it is not accepted.
+        withheld: why its whole Gateway is not served.
         unresolved: the first reference that is invalid or not permitted.
         routes: the attached routes, as "KIND/namespace/name".
         overlaps: another listener terminates TLS on this port for some of the same hosts.
@@ -63,6 +64,7 @@ class ListenerState:
     client_validation: ClientValidation | None = None
     conflict: Problem | None = None
     refused: Problem | None = None
+    withheld: Problem | None = None
     unresolved: Problem | None = None
     routes: set[str] = field(default_factory=set)
     overlaps: bool = False
@@ -134,9 +136,14 @@ class ListenerState:
         )
 
     @property
+    def is_valid(self) -> bool:
+        """Whether the listener may have its port."""
+        return self.conflict is None and self.refused is None and self.withheld is None
+
+    @property
     def serves(self) -> bool:
         """Whether the listener serves traffic: it is accepted, and has a certificate if it needs one."""
-        accepted = self.conflict is None and self.refused is None and bool(self.kinds)
+        accepted = self.is_valid and bool(self.kinds)
         return accepted and (not self.terminates or bool(self.certificates))
 
     def status(self) -> dict[str, Any]:
@@ -156,6 +163,8 @@ class ListenerState:
             programmed = condition("Programmed", False, PORT_TAKEN, self.taken.status_message())
         elif self.serves:
             programmed = condition("Programmed", True, "Programmed")
+        elif self.withheld is not None:
+            programmed = condition("Programmed", False, "Pending", self.withheld.message)
         elif self.conflict is not None:
             programmed = condition("Programmed", False, self.conflict.reason, self.conflict.message)
         else:
@@ -240,6 +249,9 @@ def _validate(entry: ListenerState, references: References) -> None:
         )
     if not entry.terminates:
         return
+    if listener.tls is not None and listener.tls.frontend_validation is not None:
+        message = "tls.frontendValidation is not supported: require client certificates in the Gateway's tls.frontend"
+        entry.refused = Problem("UnsupportedValue", message)
     if entry.carries_http:
         _validate_clients(entry, references)
     certificates = []

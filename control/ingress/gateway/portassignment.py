@@ -92,7 +92,7 @@ def _share(
     assignment: Assignment,
 ) -> None:
     """Assign the ports of the shared address, previous users first, and record conflicts between namespaces."""
-    valid = [entry for entry in listeners if entry.conflict is None and entry.refused is None]
+    valid = [entry for entry in listeners if entry.is_valid]
     with_hosts: dict[str, set[str]] = {}  # the namespaces that serve host names, by port
 
     def is_holder(entry: ListenerState) -> bool:

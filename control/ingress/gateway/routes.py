@@ -29,6 +29,8 @@ from control.ingress.gateway.views import (
 )
 from control.ingress.nginx.annotations import IDLE_S
 from control.ingress.nginx.values import CONTROL_CHARACTER
+from control.ingress.restrictions import REJECTED, fixed_prefix
+from control.ingress.rules import Rank, rank
 from steersman.types.proxy import (
     Backend,
     CrossOrigin,
@@ -48,6 +50,9 @@ from steersman_common.text.durations import parse_duration
 PATHS: Final = {"PathPrefix": "prefix", "Exact": "exact", "RegularExpression": "regex"}
 MATCH_TYPES: Final = {"Exact": "exact", "RegularExpression": "regex"}
 PARTS_PER_MILLION: Final = 1_000_000
+FAILED: Final = 500  # the specification's status for a rule that cannot be served
+HEADER_FILTERS: Final = ("RequestHeaderModifier", "ResponseHeaderModifier")
+OPTIONAL_FILTERS: Final = ("CORS", "RequestMirror")  # without these, a backend serves nobody else and nothing else
 
 
 @dataclass(slots=True)
@@ -58,12 +63,18 @@ class Rules:
         unresolved: references that cannot be resolved. Requests to such a backend return 500.
         refused: unsupported values.
         passthrough: whether the object forwards connections, and so is served without any `routes`.
+        closures: by the index of each route that stands in for an unusable match, that match. It decides the precedence.
     """
 
     routes: list[Route] = field(default_factory=list)
     unresolved: list[Problem] = field(default_factory=list)
     refused: list[Problem] = field(default_factory=list)
     passthrough: bool = False
+    closures: dict[int, RequestMatch] = field(default_factory=dict)
+
+    def rank(self, index: int, route: HTTPRoute | GRPCRoute) -> Rank:
+        match = self.closures.get(index, self.routes[index].match)
+        return rank(match, route.metadata.creation_timestamp, route.key, index)
 
 
 def seconds(text: str) -> float:
@@ -90,18 +101,43 @@ def translate(route: HTTPRoute | GRPCRoute, references: References) -> Rules:
             proxy_route = _with_host_rewrite(proxy_route)
         except Problem as problem:
             result.refused.append(problem)
-            proxy_route = Route(name=proxy_route.name, status=500)
-        if not backends and proxy_route.redirect is None:
-            proxy_route = replace(proxy_route, status=500)
+            proxy_route = proxy_route.closed(FAILED)
+        for ref in rule.backend_refs:
+            for kind_of_filter in skipped_filters(ref):
+                message = f"filters of type {kind_of_filter} are not supported on backendRefs, so {REJECTED}"
+                result.refused.append(Problem("UnsupportedValue", message))
+                proxy_route = proxy_route.closed(FAILED)
+        if proxy_route.status or (not backends and proxy_route.redirect is None):
+            proxy_route = proxy_route.closed(FAILED)
         if text := next(filter(CONTROL_CHARACTER.search, _header_texts(proxy_route)), ""):
             result.refused.append(Problem("UnsupportedValue", f"{text!r}: a header cannot contain control characters"))
-            proxy_route = Route(name=proxy_route.name, status=500)
+            proxy_route = proxy_route.closed(FAILED)
         for match in _matches(rule.matches):
-            if message := _regex_problem(match, expressions):
-                result.refused.append(Problem("UnsupportedValue", message))
-            else:
+            if not (message := _regex_problem(match, expressions)):
                 result.routes.append(held.applied_to(replace(proxy_route, match=match)))
+                continue
+            if proxy_route.restricts_access:
+                wider = _without_expressions(match)
+                result.closures[len(result.routes)] = match
+                result.routes.append(replace(proxy_route, match=wider))
+                message += f". The rule admits nobody, so {REJECTED} for the paths that begin with {wider.path.value}"
+            result.refused.append(Problem("UnsupportedValue", message))
     return result
+
+
+def skipped_filters(ref: BackendRef) -> list[str]:
+    """Return the types of a backend's filters that cannot run there, and without which it must get no request."""
+    return [entry.type for entry in ref.filters if entry.type not in (*HEADER_FILTERS, *OPTIONAL_FILTERS)]
+
+
+def _without_expressions(match: RequestMatch) -> RequestMatch:
+    """Return a match for every request that a match with an unusable regular expression could mean."""
+    return replace(
+        match,
+        path=fixed_prefix(match.path.value) if match.path.kind == "regex" else match.path,
+        headers=tuple(header for header in match.headers if header.kind != "regex"),
+        query=tuple(parameter for parameter in match.query if parameter.kind != "regex"),
+    )
 
 
 def _with_host_rewrite(route: Route) -> Route:
@@ -170,7 +206,7 @@ def _backends(
             response = (
                 _changes(route_filter.response_header_modifier) if route_filter.response_header_modifier else response
             )
-            if route_filter.type not in ("RequestHeaderModifier", "ResponseHeaderModifier"):
+            if route_filter.type in OPTIONAL_FILTERS:
                 result.refused.append(
                     Problem(
                         "UnsupportedValue",
@@ -253,8 +289,9 @@ def _apply_filter(
             result.unresolved.append(problem)
             return route
         return replace(route, mirrors=(*route.mirrors, mirror))
-    result.refused.append(Problem("UnsupportedValue", f"filters of type {route_filter.type} are not supported"))
-    return replace(route, status=500)  # fail the request rather than skip the filter
+    message = f"filters of type {route_filter.type} are not supported, so {REJECTED}"
+    result.refused.append(Problem("UnsupportedValue", message))
+    return route.closed(FAILED)
 
 
 def _changes(header_filter: HeaderFilter) -> HeaderChanges:

@@ -13,9 +13,9 @@ from msgspec.structs import replace
 from control.ingress.gateway.attachment import RouteAttachment
 from control.ingress.gateway.listeners import Labels
 from control.ingress.gateway.references import Lookup, Problem
-from control.ingress.gateway.routes import at_port
+from control.ingress.gateway.routes import Rules, at_port
 from control.ingress.gateway.views import GRPCRoute, HTTPRoute, ParentReference
-from control.ingress.rules import ALL, Rule, rank
+from control.ingress.rules import ALL, Rule
 from steersman.types import Service
 from steersman.types.proxy import Backend, Route
 from steersman_common.network import mesh
@@ -61,16 +61,16 @@ def consumed(route: HTTPRoute | GRPCRoute) -> frozenset[str]:
     return frozenset(key for group, kind, key in parents if len(parents) == 1 and (group, kind) == ("", "Service"))
 
 
-def rules_of(route: HTTPRoute | GRPCRoute, routes: list[Route], port: int) -> Iterator[Rule]:
+def rules_of(route: HTTPRoute | GRPCRoute, rules: Rules, port: int) -> Iterator[Rule]:
     """Yield a route's mesh rules. They match every host, because clients may use any name for the Service."""
-    for index, translated in enumerate(routes):
+    for index, translated in enumerate(rules.routes):
         mesh_route = replace(
             _with_redirect_port(translated, port),
             backends=tuple(map(_mesh_backend, translated.backends)),
             hold=0.0,  # the mesh has no gate
             monitor_paths=(),
         )
-        yield Rule(ALL, mesh_route, rank(mesh_route.match, route.metadata.creation_timestamp, route.key, index), route)
+        yield Rule(ALL, mesh_route, rules.rank(index, route), route)
 
 
 def _with_redirect_port(route: Route, port: int) -> Route:

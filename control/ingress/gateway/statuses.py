@@ -21,6 +21,7 @@ from control.ingress.gateway.views import (
     GatewayObject,
     ParentReference,
 )
+from control.ingress.restrictions import REJECTED
 
 SHARED_LISTS: Final = ("parents", "ancestors")  # status lists that several controllers write to
 Status = tuple[GatewayObject, dict[str, Any]]
@@ -53,8 +54,9 @@ def route_status(attached: Iterable[RouteAttachment], rules: Rules, all_refused:
             resolved(rules.unresolved),
         ]
         if problem is None and rules.refused:
-            message = f"Dropped Rule: {rules.refused[0].message}"  # the Gateway API requires this prefix
-            conditions.append(condition("PartiallyInvalid", True, rules.refused[0].reason, message))
+            gravest = min(rules.refused, key=lambda refused: REJECTED not in refused.message)
+            message = f"Dropped Rule: {gravest.message}"  # the Gateway API requires this prefix
+            conditions.append(condition("PartiallyInvalid", True, gravest.reason, message))
         parents.append(
             {"parentRef": _parent(attachment.parent), "controllerName": CONTROLLER, "conditions": conditions}
         )

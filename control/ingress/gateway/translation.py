@@ -11,8 +11,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from control.ingress.claims import CERTIFICATE, PASSTHROUGH, ROUTE, Claim, Source
-from control.ingress.gateway import gatewaystatus, isolation, portassignment, routes, services
-from control.ingress.gateway.addresses import SHARED_ADDRESS, Addressing, OwnAddress, has_own_address
+from control.ingress.gateway import gatewaystatus, isolation, portassignment, routes, services, sharing
+from control.ingress.gateway.addresses import Addressing, OwnAddress, has_own_address
 from control.ingress.gateway.attachment import Owner, RouteAttachment, attach
 from control.ingress.gateway.definitions import CONTROLLER, Schema
 from control.ingress.gateway.isolation import ListenerDomains
@@ -34,7 +34,7 @@ from control.ingress.gateway.views import (
     TLSRoute,
     UDPRoute,
 )
-from control.ingress.rules import ALL, TIE_BREAKERS, Rule, rank
+from control.ingress.rules import ALL, TIE_BREAKERS, Rule
 from steersman.types.proxy import Backend, Chain, Port
 
 log = logging.getLogger(__name__)
@@ -93,6 +93,7 @@ class Outcome:
         own: the Gateways that get a Service for an address of their own, by key.
         listener_domains: the domains of those Gateways' listeners, by route table.
         sharing: the Gateways that share routes with others without having opted in, each with a message.
+        pending: why a Gateway may not use the shared address, by its key.
         listeners: all listeners, including those that do not serve.
         managed: the objects that this controller acts on.
     """
@@ -106,6 +107,7 @@ class Outcome:
     own: dict[str, OwnAddress] = field(default_factory=dict)
     listener_domains: dict[str, ListenerDomains] = field(default_factory=dict)
     sharing: list[tuple[Gateway, str]] = field(default_factory=list)
+    pending: dict[str, Problem] = field(default_factory=dict)
     listeners: list[ListenerState] = field(default_factory=list)
     managed: list[GatewayObject] = field(default_factory=list)
 
@@ -135,14 +137,13 @@ class Translator:
             http_routes = (route for kind in (HTTPRoute, GRPCRoute) for route in inputs.all(kind))
             attachments = ((route, parent) for route in http_routes for parent in attach(route, owners, inputs.labels))
             isolation.refuse_takeovers(listeners, inputs.held_listeners, attachments)
+        outcome.pending = sharing.withhold(listeners, inputs.addressing)
         outcome.assignment = portassignment.assign(
             listeners, inputs.claims, inputs.port_users, inputs.addressing.proxy_ports
         )
         outcome.listener_domains = isolation.by_table(listeners)
         outcome.own = {
-            entry.gateway.key: entry.own
-            for entry in listeners
-            if entry.own is not None and gatewaystatus.refusal(entry.gateway) is None
+            entry.gateway.key: entry.own for entry in listeners if entry.own is not None and entry.withheld is None
         }
         gateways_by_service: dict[str, set[str]] = {}
         shared_class_status = class_status(has_pool=inputs.addressing.has_pool)
@@ -170,9 +171,7 @@ class Translator:
                 for attachment, tables in services.attach(route, inputs.lookup, inputs.labels):
                     attached.append(attachment)
                     for table, port in tables.items():
-                        outcome.tables.setdefault(table, []).extend(
-                            services.rules_of(route, translated.rules.routes, port)
-                        )
+                        outcome.tables.setdefault(table, []).extend(services.rules_of(route, translated.rules, port))
                 _record_backend_gateways(route, attached, gateways_by_service)
                 statuses.append((route, _route_status(route, attached, translated.rules, inputs)))
         self._rules = new_cache
@@ -260,7 +259,7 @@ def _add_rules(
             served = routes.at_port(translated, entry.scheme, entry.listener.port, same_host_too=entry.own is not None)
             if certificate and isinstance(certificate, str):
                 served = replace(served, backends=routes.with_client_certificate(served.backends, certificate))
-            rule_rank = rank(served.match, route.metadata.creation_timestamp, route.key, index)
+            rule_rank = rules.rank(index, route)
             claim = Claim(
                 source,
                 ROUTE,
@@ -380,7 +379,7 @@ def _gateway_statuses(
     outcome: Outcome,
 ) -> Iterator[Status]:
     """Yield each Gateway's status, and add to `outcome.sharing`."""
-    sharing = gatewaystatus.sharing_conditions(
+    conditions = gatewaystatus.sharing_conditions(
         gateways, outcome.listeners, inputs.claims, has_pool=inputs.addressing.has_pool
     )
     serving_sets = {
@@ -390,15 +389,16 @@ def _gateway_statuses(
     }
     attached_sets = Counter(key for key, _ in serving_sets)
     for gateway in gateways:
-        sharing_condition = sharing[gateway.key]
-        is_intended = gateway.metadata.annotations.get(SHARED_ADDRESS) == "true"
+        sharing_condition = conditions[gateway.key]
+        is_intended = sharing.has_chosen_sharing(gateway)
         if sharing_condition["reason"] == gatewaystatus.ROUTES_SHARED and not is_intended:
             outcome.sharing.append((gateway, sharing_condition["message"]))
         entries, sets = owners["Gateway", gateway.key], attached_sets[gateway.key]
-        yield (
-            gateway,
-            gatewaystatus.gateway_status(gateway, entries, sets, inputs.addressing, references, sharing_condition),
+        pending = outcome.pending.get(gateway.key)
+        status = gatewaystatus.gateway_status(
+            gateway, entries, sets, inputs.addressing, references, sharing_condition, pending
         )
+        yield gateway, status
 
 
 def _owners(

@@ -52,6 +52,7 @@ class AllowedRoutes(View, frozen=True):
 class ListenerTLS(View, frozen=True):
     mode: str = "Terminate"
     certificate_refs: tuple[Reference, ...] = ()
+    frontend_validation: dict[str, Any] | None = None  # of the experimental channel up to 1.3; not implemented
 
 
 class Listener(View, frozen=True):

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from control.ingress.nginx import authentication, canaries, rewrites, variables
 from control.ingress.nginx.canaries import Canary
 from control.ingress.nginx.globalsettings import DEFAULT_SETTINGS, GlobalSettings
-from control.ingress.nginx.values import HOST, MAX_NUMBER, PREFIX, REFUSED, TOKEN, Annotations, Syntax
+from control.ingress.nginx.values import HOST, MAX_NUMBER, PREFIX, SOUNDS_RESTRICTIVE, TOKEN, Annotations, Syntax
 from steersman.types.ingress import Ingress
 from steersman.types.proxy import (
     Backend,
@@ -139,7 +139,7 @@ def _report_unsupported(reader: Annotations) -> None:
         if name in SNIPPETS:
             reader.problems.append(snippet_problem(name))
             reader.refused = True
-        elif name in ACCESS_CONTROLS:
+        elif name in ACCESS_CONTROLS or (SOUNDS_RESTRICTIVE.fullmatch(name) and reader.raw(name)):
             reader.problems.append(
                 f"annotation {PREFIX}{name} is not supported; requests are rejected, because the annotation "
                 "restricts access"
@@ -204,7 +204,7 @@ def settings_of(ingress: Ingress, cluster: GlobalSettings = DEFAULT_SETTINGS) ->
     )
     _report_unsupported(reader)
     if reader.refused or cluster.refused:
-        route = Route(name=name, status=REFUSED, merge_slashes=True)
+        route = route.closed()
     return dataclasses.replace(settings, route=route, problems=tuple(reader.problems))
 
 

@@ -70,6 +70,8 @@ def basic(reader: Annotations, namespace: str) -> BasicAuth | None:
     if layout not in ("", "auth-file", "auth-map"):
         reader.invalid("auth-secret-type", "neither auth-file nor auth-map")
     if not kind:
+        if secret:
+            reader.invalid("auth-secret", "unused without the annotation auth-type: basic", refuse=True)
         return None
     if kind != "basic":
         reader.invalid("auth-type", "not supported: use basic", refuse=True)

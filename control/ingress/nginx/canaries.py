@@ -1,6 +1,7 @@
 """Canary Ingresses, which take a part of the requests of another Ingress with the same host and path.
 
-As in ingress-nginx, a canary contributes only its Service. All other settings come from the main Ingress.
+As in ingress-nginx, a canary contributes only its Service. All other settings come from the main Ingress. So a
+canary that restricts access further is not served.
 """
 
 from __future__ import annotations
@@ -55,10 +56,15 @@ def canary_of(reader: Annotations) -> Canary | None:
     return canary if reader.flag("canary") else None
 
 
+def would_lose_restriction(main: Route, canary: Route) -> bool:
+    """Whether a canary's backend would be served without a restriction of the canary's own."""
+    return bool(main.backends and canary.backends) and not canary.restrictions <= main.restrictions
+
+
 def split(rule: Rule, canary: Canary, other: Route) -> Iterator[Rule]:
     """Return the rules that replace the main Ingress' rule. `other` is the canary's route."""
     route = rule.route
-    if not route.backends or not other.backends:
+    if not route.backends or not other.backends or would_lose_restriction(route, other):
         yield rule
         return
     main = route.backends[0]

@@ -7,7 +7,16 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from control.ingress.nginx.values import CONTROL_CHARACTER, MAX_LENGTH, SETTINGS_KEY, TOKEN, Annotations, Syntax
+from control.ingress.nginx.values import (
+    CONTROL_CHARACTER,
+    MAX_LENGTH,
+    SETTINGS_KEY,
+    SOUNDS_RESTRICTIVE,
+    TOKEN,
+    Annotations,
+    Syntax,
+)
+from control.ingress.restrictions import REJECTED
 from steersman.types.ingress import Ingress
 from steersman.types.proxy import ClientSettings, HeaderChanges
 from steersman_common.components.ingressclass import class_of
@@ -45,6 +54,7 @@ NO_EFFECT: Final = re.compile(
     r"|ssl-session-.*|allow-snippet-annotations|annotations-risk-level|strict-validate-path-type|reuse-port"
     r"|enable-multi-accept|server-tokens|proxy-max-temp-file-size|error-log-level"
 )
+ACCESS_CONTROLS: Final = re.compile(r".*-snippet|enable-modsecurity|enable-owasp-modsecurity-crs")  # all unsupported
 
 Headers = tuple[tuple[str, str], ...]
 ConfigMapData = Callable[[str], Mapping[str, str] | None]  # by "namespace/name"; None: there is no such ConfigMap
@@ -59,6 +69,7 @@ class GlobalSettings:
         hsts: whether to send Strict-Transport-Security. None: for Ingresses of the class nginx.
         blocked: CIDRs that are denied on every route.
         refused: whether a setting that restricts access is invalid, so that requests must be rejected.
+        behind_traefik: `Switch.closed`. It comes from the namespace kube-system, not from the ConfigMap.
     """
 
     defaults: Mapping[str, str] = field(default_factory=dict)
@@ -75,6 +86,7 @@ class GlobalSettings:
     default_certificate: str = ""
     refused: bool = False
     problems: tuple[str, ...] = ()
+    behind_traefik: frozenset[str] = frozenset()
 
     def hsts_for(self, ingress: Ingress) -> str:
         """Return the HSTS header's value, or "".
@@ -144,10 +156,19 @@ def parse(data: Mapping[str, str], config_maps: ConfigMapData) -> GlobalSettings
         response_headers=HeaderChanges(set=added, remove=hidden) if added or hidden else None,
         default_certificate=reader.text("default-ssl-certificate", syntax=OBJECT_KEY),
     )
-    unsupported = [
-        f"{reader.label(name)} is not supported" for name in sorted(reader.unread()) if not NO_EFFECT.fullmatch(name)
-    ]
-    return replace(settings, refused=reader.refused, problems=(*reader.problems, *unsupported))
+    for name in sorted(reader.unread()):
+        if _may_restrict(name, reader.raw(name)):
+            reader.problems.append(f"{reader.label(name)} is not supported and may restrict access, so {REJECTED}")
+            reader.refused = True
+        elif not NO_EFFECT.fullmatch(name):
+            reader.problems.append(f"{reader.label(name)} is not supported")
+    return replace(settings, refused=reader.refused, problems=tuple(reader.problems))
+
+
+def _may_restrict(name: str, value: str) -> bool:
+    """Whether a key that `parse` does not read may keep clients out."""
+    is_set = value.lower() not in ("", "false")
+    return is_set and bool(SOUNDS_RESTRICTIVE.fullmatch(name) or ACCESS_CONTROLS.fullmatch(name))
 
 
 def _clients(reader: _Keys) -> ClientSettings:

@@ -22,6 +22,8 @@ MAX_LOOKAHEAD_PATH: Final = 1000  # characters; each lookahead repeats the text 
 QUANTIFIERS: Final = ("*", "+", "?", "{")
 WITHOUT: Final = re.compile(r"(\((?:\?:)?)\(\?!([^()]*)\)\.\)\*\$$")  # ((?!B).)*$: the rest does not contain B
 WITHIN_SEGMENT: Final = re.compile(r"(\[\^/\]|\\[dw]|\[(?:\w-\w|\\[dw.-]|[\w.])*-?\])[+*]", re.ASCII)
+PATTERN_SYNTAX: Final = re.compile(r"[?#*|{\[^\\]|\.\+")  # unlike $ and parentheses, these are in no real path
+NOT_A_PATTERN: Final = "it looks like a pattern, but is compared literally: write a prefix, or set use-regex"
 UNSUPPORTED_LOOKAHEAD: Final = (
     "a lookahead is supported only after text of a fixed length or whole path segments, and not inside an alternative "
     "or a repetition. Give the excluded paths a rule of their own"

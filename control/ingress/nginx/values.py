@@ -37,6 +37,11 @@ HOST: Final = Syntax(re.compile(r"[!-~]{1,255}"), "a host name of at most 255 AS
 CIDR: Final = Syntax(re.compile(r"[0-9a-fA-F.:/]+"), "a CIDR")
 SECRET_NAME: Final = Syntax(re.compile(r"([-a-z0-9]{1,63}/)?[a-z0-9][-.a-z0-9]{0,252}"), "the name of a Secret")
 BOOLEANS: Final = {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}  # as Go reads them
+# The unsupported or misspelled annotations and global settings that are meant to keep clients out.
+SOUNDS_RESTRICTIVE: Final = re.compile(
+    r"(global-)?auth-(?!cache-|keepalive).*|(?!limit-|nginx-status-).{0,63}((allow|white|deny|black|block)-?list|source-range).*"
+    r"|block-.*"
+)
 NO_DEFAULTS: Final[Mapping[str, str]] = MappingProxyType({})
 
 
@@ -119,6 +124,8 @@ class Annotations:
     def cidrs(self, name: str) -> tuple[str, ...]:
         """Return a list of addresses and CIDRs. An invalid one rejects requests."""
         blocks = self.words(name, CIDR, refuse=True)
+        if re.fullmatch(r"[,\s]+", self.raw(name)):
+            self.invalid(name, "a list without any CIDR", refuse=True)
         for block in blocks:
             try:
                 ipaddress.ip_network(block, strict=False)

@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from control.ingress.gateway.definitions import GROUP
+from control.ingress.gateway.sharing import PORT_NOT_SHARED
+from control.ingress.restrictions import REJECTED
 from control.ingress.statuswriter import STATUS_NOT_WRITTEN
 from control.insight.health import certificates, conventions
 from control.insight.health.cluster import Cluster
@@ -22,6 +24,7 @@ from steersman.types.meta import PartialObject
 
 GATEWAY: Final = f"{GROUP}/v1/Gateway"
 LISTENING_KINDS: Final = ("Gateway", "ListenerSet")
+WITHHELD: Final = ("Pending", PORT_NOT_SHARED)  # reasons of listeners' conditions
 
 
 class Listener(NamedTuple):
@@ -60,6 +63,8 @@ def _of_route(route: Document, cluster: Cluster) -> Iterator[Health]:
     for _, condition in refusals(route):
         reason = Reason.NOT_SERVED if condition["type"] == "Accepted" else Reason.NO_BACKENDS
         yield wrong(reason, condition.get("message") or condition.get("reason", ""))
+    for message in closures(route):
+        yield wrong(Reason.UNSUPPORTED, message)
     for reference, gateway in gateways_of(route, cluster):
         place = reference.get("namespace") or namespace
         if gateway is not None:
@@ -89,6 +94,14 @@ def refusals(route: Document) -> Iterator[tuple[Document, Document]]:
                 yield parent["parentRef"], condition
 
 
+def closures(route: Document) -> list[str]:
+    """Return why an accepted route rejects the requests of some rules."""
+    parents = (route.get("status") or {}).get("parents") or ()
+    conditions = (condition for parent in parents for condition in conditions_of(parent))
+    messages = (condition.get("message", "") for condition in conditions if condition["type"] == "PartiallyInvalid")
+    return [message for message in dict.fromkeys(messages) if REJECTED in message]
+
+
 def gateways_of(route: Document, cluster: Cluster) -> Iterator[tuple[Document, Document | None]]:
     """Yield each reference to a Gateway, and that Gateway unless it is missing or hidden."""
     for reference in route["spec"].get("parentRefs") or ():
@@ -102,6 +115,13 @@ def address_failure(gateway: Document) -> Document | None:
         if condition["type"] == "Programmed" and condition.get("reason") in ("AddressNotAssigned", "AddressNotUsable"):
             return condition
     return None
+
+
+def is_pending(gateway: Document) -> bool:
+    """Whether a Gateway's listeners wait only because it may not use the shared address."""
+    return address_failure(gateway) is not None and any(
+        entry.reason in WITHHELD for entry in invalid_listeners(gateway)
+    )
 
 
 def invalid_listeners(gateway: Document, name: str = "") -> Iterator[Listener]:

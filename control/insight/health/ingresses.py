@@ -8,7 +8,9 @@ from typing import Final
 
 from control.ingress import traefik
 from control.ingress.acme.awaited import is_automatic
+from control.ingress.ingresses import translate
 from control.ingress.nginx.values import PREFIX
+from control.ingress.restrictions import REJECTED
 from control.ingress.takenports import STATUS_ERROR, ports_used_by
 from control.insight.health import certificates, foreignsettings, policies
 from control.insight.health.cluster import Cluster
@@ -17,6 +19,7 @@ from control.insight.health.services import of_backend, port_of
 from control.insight.ref import Ref
 from steersman.types import Event, Secret, Service
 from steersman.types.ingress import Ingress, IngressClass, IngressServiceBackend
+from steersman_common.components import conflicts, switches
 from steersman_common.components.ingressclass import Rule, class_of
 from steersman_common.network import nodebalancer
 from steersman_common.network.ingressevents import HOST_CONFLICT
@@ -50,6 +53,10 @@ def _parts(ingress: Ingress, cluster: Cluster) -> Iterator[Health]:
     yield from (fault.health for fault in tls_faults(ingress, cluster))
     if server is not Server.BUILT_IN:
         return
+    for problem in closures(ingress):
+        yield wrong(Reason.UNSUPPORTED, problem)
+    if is_behind_traefik(ingress, cluster):
+        yield wrong(Reason.UNSUPPORTED, conflicts.BEHIND_TRAEFIK.problem)
     if name := unusable_password_secret(ingress, cluster):
         yield wrong(Reason.NOT_SERVED, f"Secret {name} does not exist, or has no key auth")
     for port in taken_ports(ingress):
@@ -59,6 +66,22 @@ def _parts(ingress: Ingress, cluster: Cluster) -> Iterator[Health]:
         yield wrong(Reason.NOT_SERVED, event.message)
     elif not ingress.status.load_balancer.ingress:
         yield waiting(Reason.PROGRESSING, "it has no address yet")
+
+
+def closures(ingress: Ingress) -> list[str]:
+    """Return why requests are rejected for a restriction that cannot be enforced, from the Ingress alone."""
+    if not any(key.startswith(PREFIX) for key in ingress.metadata.annotations):
+        return []
+    return [problem for problem in translate(ingress).problems if REJECTED in problem]
+
+
+def is_behind_traefik(ingress: Ingress, cluster: Cluster) -> bool:
+    return switches.short_uid(ingress.uid) in cluster.shared(_behind_traefik)
+
+
+def _behind_traefik(cluster: Cluster) -> frozenset[str]:
+    settings = cluster.ingress_switch() if foreignsettings.is_assumed(cluster) else foreignsettings.settings(cluster)
+    return switches.read(switches.INGRESS, settings).closed
 
 
 def whole_refusal(ingress: Ingress, cluster: Cluster) -> Event | None:

@@ -20,13 +20,18 @@ FAILURES: Final = ("AllocationFailed", "NoLoadBalancerAddresses")  # reasons of 
 class Case(Enum):
     PORT_CONFLICT = auto()
     NOT_SERVED = auto()
+    OTHER_ADDRESS = auto()  # it asks for a pool, or for an internal address
     YIELDED = auto()  # another controller kept undoing the status, or added its finalizer
     FOREIGN_CLASS = auto()
     ALLOCATION_FAILED = auto()
     NO_ADDRESS = auto()
 
 
-CASES: Final = {nodebalancer.PORT_CONFLICT: Case.PORT_CONFLICT, nodebalancer.OTHER_CONTROLLER: Case.YIELDED}
+CASES: Final = {
+    nodebalancer.PORT_CONFLICT: Case.PORT_CONFLICT,
+    nodebalancer.OTHER_CONTROLLER: Case.YIELDED,
+    nodebalancer.OTHER_ADDRESS: Case.OTHER_ADDRESS,
+}
 
 
 class Fault(NamedTuple):

@@ -11,6 +11,7 @@ Times are in seconds, and 0 means no limit.
 
 from __future__ import annotations
 
+from http import HTTPStatus
 from typing import ClassVar, Final
 
 from msgspec import field
@@ -267,6 +268,40 @@ class Route(View, frozen=True):
     hold: float = 0.0  # the longest that a request waits for a ready pod
     monitor_paths: tuple[str, ...] = ()  # paths of uptime monitors, which neither wake a workload nor count as traffic
     workload: str = ""  # why the backends have no pods, if that is known: ASLEEP or STOPPED
+    restricted: bool = False  # a redirect that takes the place of a route that restricts access
+
+    @property
+    def restrictions(self) -> frozenset[object]:
+        """The conditions under which a client is served. A route that only returns a server error admits nobody."""
+        conditions = (
+            self.allowed and ("allowed", frozenset(self.allowed)),
+            self.denied and ("denied", frozenset(self.denied)),
+            self.basic_auth,
+            self.external_auth,
+            self.restricted and "redirected",
+            self.status >= HTTPStatus.INTERNAL_SERVER_ERROR and "closed",
+        )
+        return frozenset(filter(None, conditions))
+
+    @property
+    def restricts_access(self) -> bool:
+        """Whether some client must not get the backends' pages, so that its requests must not reach a wider route."""
+        return bool(self.restrictions)
+
+    def redirected(self, redirect: Redirect) -> Route:
+        """Return a route that redirects this route's requests. As in nginx, it does so before it checks access."""
+        return Route(
+            name=self.name,
+            match=self.match,
+            redirect=redirect,
+            cors=self.cors,
+            merge_slashes=True,
+            restricted=self.restricts_access,
+        )
+
+    def closed(self, status: int = HTTPStatus.SERVICE_UNAVAILABLE.value) -> Route:
+        """Return a route that rejects this route's requests, also those with repeated or encoded slashes."""
+        return Route(name=self.name, uid=self.uid, match=self.match, status=status, merge_slashes=True)
 
 
 class ClientValidation(View, frozen=True):

@@ -15,7 +15,7 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from control.ingress import ingresses, rules
+from control.ingress import ingresses, joining, rules
 from control.ingress.nginx.globalsettings import DEFAULT_SETTINGS, GlobalSettings
 from node.envoy import process
 from node.envoy.manager import EnvoyManager
@@ -83,7 +83,7 @@ class Node:
 
     def serve(self, *served: Ingress, settings: GlobalSettings = DEFAULT_SETTINGS) -> None:
         """These Ingresses and no others."""
-        tables, ports = ingresses.join(ingresses.translate_all(served, settings))
+        tables, ports = joining.join(ingresses.translate_all(served, settings))
         self.tell(tables, [replace(port, clients=settings.clients) for port in ports])
 
     def tell(self, tables: Mapping[str, Iterable[rules.Rule]], ports: Iterable[Port]) -> None:

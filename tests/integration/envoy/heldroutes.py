@@ -13,7 +13,7 @@ from aiohttp import web
 from msgspec.structs import replace
 from prometheus_client.parser import text_string_to_metric_families
 
-from control.ingress import ingresses, rules
+from control.ingress import ingresses, joining, rules
 from node.envoy.waiting import HOLD_REFUSED_METRIC
 from steersman.types import Ingress
 from steersman_common.network.holding import HOLD_REQUESTS, MONITOR_PATHS
@@ -59,7 +59,7 @@ class Site:
         self._markers += 1
         host = f"marker-{self._markers}.example"
         marker = ingress(rule("/", host=host), "marker", permanent_redirect="http://marker.example")
-        tables, ports = ingresses.join(ingresses.translate_all((*served, marker)))
+        tables, ports = joining.join(ingresses.translate_all((*served, marker)))
         hosts = {
             table: {
                 domain: tuple(replace(route, workload=workload) for route in routes)

@@ -66,7 +66,7 @@ class Teams:
         api_version, _, kind = kind.rpartition("/")
         metadata = {"name": name, "namespace": team, **(metadata or {})}
         [result] = await self.client.apply([{"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}])
-        assert result.error is None
+        assert result.error is None, result.error
 
     async def secret(self, team: str, name: str, pair: Pair) -> None:
         strings = {"tls.crt": pair.chain.decode(), "tls.key": pair.key.decode()}
@@ -142,18 +142,18 @@ class Teams:
                 await asyncio.sleep(0.02)
 
 
-async def _feed(plane: Plane, node: Node) -> None:
+async def feed(plane: Plane, node: Node) -> None:
     """Pass the leader's messages to the node, with free ports in the place of 80 and 443."""
-    feed = plane.feeds.open("node-1")
+    messages = plane.feeds.open("node-1")
     while True:
-        while (message := feed.take()) is not None:
+        while (message := messages.take()) is not None:
             node.assignments.apply(message.changes)
         documents = node.assignments.objects[ProxyPorts.KIND]
         if (sent := documents.get(PORTS)) is not None:
             ports = tuple(replace(port, number=node.ports.get(port.number, port.number)) for port in sent.ports)
             documents[PORTS] = replace(sent, ports=ports)
         node.proxy.outdated()
-        await feed.pending.wait()
+        await messages.pending.wait()
 
 
 @asynccontextmanager
@@ -165,6 +165,6 @@ async def two_teams(node: Node) -> AsyncIterator[Teams]:
         for team in (A, B):
             await teams.add(team)
         controller = IngressController(plane.client, plane.feeds, plane.clock)
-        plane.tasks += [asyncio.create_task(controller.run()), asyncio.create_task(_feed(plane, node))]
+        plane.tasks += [asyncio.create_task(controller.run()), asyncio.create_task(feed(plane, node))]
         await teams.settle()
         yield teams

@@ -7,7 +7,7 @@ import pytest
 
 from control.ingress import ingresses
 from control.ingress.nginx.annotations import settings_of
-from control.ingress.nginx.values import Annotations
+from tests.integration.envoy.annotations import ENABLING, supported
 from tests.integration.envoy.conftest import Node, echo
 from tests.unit.control.ingress.asking import ingress, rule
 
@@ -28,33 +28,10 @@ NUMBERS = (
     "2562047h",
 )
 TEXTS = ("x" * 300, "x" * 20_000, "%", "(", "\\", "$9", ":path", "ü", ",", "http://[", "http://a:0", "fe80::1%lo")
-# With these, every other annotation has an effect.
-ENABLING = {
-    "affinity": "cookie",
-    "enable_cors": "true",
-    "backend_protocol": "HTTPS",
-    "limit_rps": "1",
-    "canary_by_header": "x",
-    "canary_weight": "1",
-    "auth_type": "basic",
-    "auth_secret": "users",
-    "auth_url": "http://web.default.svc/",
-}
 
 
-def supported(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """The annotations that the translation asks for."""
-    names: set[str] = set()
-    raw = Annotations.raw
-    with monkeypatch.context() as patch:
-        patch.setattr(Annotations, "raw", lambda self, name: names.add(name) or raw(self, name))
-        for values in (ENABLING, {"canary": "true"}):
-            settings_of(ingress(rule("/"), **values))
-    return sorted(name.replace("-", "_") for name in names)
-
-
-async def test_envoy_accepts_whatever_annotations_say(node: Node, session: aiohttp.ClientSession, monkeypatch) -> None:
-    names = supported(monkeypatch)
+async def test_envoy_accepts_whatever_annotations_say(node: Node, session: aiohttp.ClientSession) -> None:
+    names = [name.replace("-", "_") for name in supported()]
     assert {"session_cookie_path", "cors_allow_headers", "upstream_hash_by"} < set(names)
     distinct = {}
     for name in names:

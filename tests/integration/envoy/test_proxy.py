@@ -365,6 +365,19 @@ async def test_a_rejected_rule_affects_only_itself_and_is_reported_on_its_ingres
         await node.until(session, lambda status, _, expected=expected: status == expected, path)
 
 
+async def test_a_rejected_rule_does_not_keep_an_earlier_version_that_lacks_its_restriction(
+    node: Node, session: aiohttp.ClientSession
+) -> None:
+    node.service("web", await node.backend(echo))
+    node.serve(ingress(rule("/")))
+    await node.until(session, lambda status, _: status == 200)
+    hosts, invalid = node.assignments.objects["ProxyHost"], HeaderChanges(set=((":path", "/other"),))
+    restricted = replace(hosts["http-80/*"].routes[0], allowed=("192.0.2.0/24",), request_headers=invalid)
+    hosts["http-80/*"] = replace(hosts["http-80/*"], routes=(restricted,))
+    node.proxy.outdated()
+    await node.until(session, lambda status, _: status == 503)
+
+
 @pytest.mark.parametrize(
     "fields",
     [{"status": 500}, {"backends": (Backend(),)}, {"backends": (Backend(weight=0),)}],

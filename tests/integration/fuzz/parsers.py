@@ -17,7 +17,7 @@ from control.api.rest import protobuf
 from control.api.rest.bodies import json_of_yaml
 from control.api.rest.streams.spdy import Spdy, SpdyError
 from control.cel.types import DYN
-from control.ingress import ingresses
+from control.ingress import ingresses, joining
 from control.ingress.nginx import annotations
 from control.ingress.nginx.values import PREFIX
 from control.registry.custom import jsonpath
@@ -101,7 +101,7 @@ def translate_annotations(text: str) -> None:
     path = {"path": "/a", "pathType": "Prefix", "backend": {"service": {"name": "s", "port": {"number": 80}}}}
     spec = {"rules": [{"host": "a.example", "http": {"paths": [path]}}]}
     ingress = Ingress.from_dict({"metadata": {"name": "a", "namespace": "n", "annotations": values}, "spec": spec})
-    ingresses.join([ingresses.translate(ingress)])
+    joining.join([ingresses.translate(ingress)])
 
 
 def read_yaml(text: str) -> None:

@@ -13,6 +13,7 @@ import msgspec
 import yaml
 
 from steersman import ApiError, AsyncClient
+from steersman.document import annotations_of
 from steersman.types import ConfigMap, KubeObject, ObjectMeta
 from steersman.types.ingress import Ingress
 from steersman_cli.framework.groups import LazyGroup
@@ -22,6 +23,7 @@ from steersman_cli.framework.servers import require_servers
 from steersman_cli.framework.session import Session
 from steersman_common import foreign
 from steersman_common.checks.ingress import BROKEN, DIFFERENT, IGNORED, Difference, from_finding
+from steersman_common.components import conflicts, switches
 from steersman_common.foreign.findings import COREDNS
 from steersman_common.foreign.values import TRAEFIK_CONTROLLER
 from steersman_common.notfound import ignoring
@@ -87,6 +89,7 @@ def check(session: Session, files: tuple[str, ...], recursive: bool, nginx_confi
     sources = {id(obj): source for obj, source in objects}
     rows = [_row(finding, sources.get(id(finding.obj), "")) for finding in findings]
     rows += _foreign_rows(manifests)
+    rows += _behind_traefik(manifests, served)
     skipped = [obj.key for obj in ingresses if not rules.served_by_nginx(obj, classes)]
     config = nginx_config if nginx_config in config_maps else None
     if output in DATA_FORMATS:
@@ -107,6 +110,8 @@ async def _from_cluster(client: AsyncClient, nginx_config: str) -> list[Manifest
     documents = await config_map(nginx_config)
     for key in [key for main in documents for name in HEADER_KEYS if (key := (main.get("data") or {}).get(name))]:
         documents += await config_map(key)
+    with ignoring("NotFound", "Forbidden"):
+        documents.append({"kind": "Namespace", **await client.get("v1/Namespace", "kube-system")})
     for kind in ("Ingress", "IngressClass"):
         documents += [{"kind": kind, **item} for item in await client.list(f"networking.k8s.io/v1/{kind}", "")]
     for info in await client.kinds():
@@ -120,6 +125,17 @@ async def _from_cluster(client: AsyncClient, nginx_config: str) -> list[Manifest
                 continue
             documents += [{"apiVersion": info.api_version, "kind": info.kind, **item} for item in items]
     return [Manifest(document, "") for document in documents]
+
+
+def _behind_traefik(manifests: Iterable[Manifest], served: Iterable[Ingress]) -> Iterator[dict[str, Any]]:
+    """Report the Ingresses that a Steersman cluster has closed beside its Traefik."""
+    for manifest in manifests:
+        if (manifest.document["kind"], manifest.name) != ("Namespace", "kube-system"):
+            continue
+        closed = switches.read(switches.INGRESS, annotations_of(manifest.document)).closed
+        for ingress in served:
+            if switches.short_uid(ingress.uid) in closed:
+                yield _row(Difference(ingress, BROKEN, "", conflicts.BEHIND_TRAEFIK.message), "")
 
 
 def _foreign_rows(manifests: Iterable[Manifest]) -> Iterator[dict[str, Any]]:

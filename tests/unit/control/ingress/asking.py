@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import yaml
 
-from control.ingress import ingresses, rules
+from control.ingress import ingresses, joining, rules
 from steersman.types.ingress import Ingress
 from steersman.types.proxy import PathMatch, Port, Route, TextMatch
 
@@ -42,7 +42,7 @@ class Proxies:
 
     def __init__(self, *served: Ingress) -> None:
         self.translated = ingresses.translate_all(served)
-        tables, self.ports = ingresses.join(self.translated)
+        tables, self.ports = joining.join(self.translated)
         self.tables = {name: rules.table(members) for name, members in tables.items()}
 
     def port(self, number: int) -> Port:

@@ -2,7 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from control.ingress.ingresses import join, translate
+from control.ingress.ingresses import translate
+from control.ingress.joining import join
 from steersman.types.ingress import Ingress
 from steersman_common.components.ingressclass import Rule
 from steersman_common.network.ingressproxy import BUILT_IN_CONTROLLER

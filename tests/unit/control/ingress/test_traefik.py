@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from control.admission import View, foreignsettings
-from control.ingress import ingresses
+from control.ingress import ingresses, joining
 from control.ingress.traefik import Backends
 from steersman.types import Service
 from steersman.types.ingress import Ingress
@@ -118,7 +118,7 @@ def test_no_other_annotation_opens_a_closed_route(options, by_service):
     guarded = with_nginx(site(middlewares="" if by_service else "a@file"), options)
     service = Service.from_dict({"metadata": {"annotations": {f"{TRAEFIK_PREFIX}service.middlewares": "a@file"}}})
     other = Ingress.from_dict(site("main")) if options is CANARY else with_nginx(site(), CANARY)
-    tables, ports = ingresses.join(ingresses.translate_all([guarded, other]))
+    tables, ports = joining.join(ingresses.translate_all([guarded, other]))
     backends = Backends(lambda _kind, _key: service if by_service else None)
     targets = [backends.rule(entry).route for table in tables.values() for entry in table]
     targets += [chain for port in ports for chain in backends.port(port).chains]

@@ -14,6 +14,7 @@ from control.api.handlers import Handlers
 from control.api.leadership import Leadership
 from control.api.local import LocalTransport
 from control.ca.identity import member
+from control.registry import REGISTRY
 from control.sessions.coordinator import Coordinator
 from control.sessions.feed import Feeds
 from control.sessions.heartbeats import Heartbeats
@@ -39,10 +40,12 @@ class Plane:
         clock = clock or ManualClock()
         self.clock: Any = clock
         self.store = LocalStore(clock)
-        context = ApiContext(
-            self.store, Leadership("control-1", alone=True), clock, SeededEntropy(1), dynamic_admission=tuple
+        leadership = Leadership("control-1", alone=True)
+        self.context = ApiContext(
+            self.store, leadership, clock, SeededEntropy(1), registry=REGISTRY.copy(), dynamic_admission=tuple
         )
-        self.client = AsyncClient(LocalTransport(Handlers(context), member("control-1")), actor="test")
+        self.handlers = Handlers(self.context)
+        self.client = AsyncClient(LocalTransport(self.handlers, member("control-1")), actor="test")
         self.feeds = Feeds(self.client, self.store, self._yield)
         self.writer = StatusWriter(self.client, self.feeds, clock, self._yield)
         self.lease = NodeLease(self.store, SessionSettings().lease_s)

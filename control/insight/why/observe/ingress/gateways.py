@@ -55,6 +55,9 @@ def examine(view: View, resource: Resource, document: Document) -> Iterator[Expl
         yield from of_secrets
         if any(explanation.grade is Grade.WAITING for explanation in of_secrets):
             return  # its listener is invalid until the certificate exists
+        if rules.is_pending(document):
+            yield from _missing_address(document)
+            return
         yield from _invalid_listeners(view, document, rules.invalid_listeners(document))
     if resource.kind == "Gateway":
         yield from _examine_gateway(view, document)
@@ -123,13 +126,14 @@ def route_faults(view: View, route: Document) -> Iterator[Explanation]:
             yield wrong(state, quoted("route-not-accepted", message), fix)
         else:
             yield wrong("has an invalid backend", quoted("route-backend-invalid", message), fix)
+    for message in rules.closures(route):
+        fix = Fix("correct or remove that filter or match", target, namespace=namespace)
+        yield wrong("answers 500", quoted("unsupported-setting", message), fix)
     for reference, gateway in rules.gateways_of(route, cluster_of(view)):
         gateway_namespace = reference.get("namespace") or namespace
         if gateway is not None:
-            faults = (
-                *_missing_address(gateway),
-                *_invalid_listeners(view, gateway, rules.closed_listeners(reference, gateway)),
-            )
+            closed = [] if rules.is_pending(gateway) else rules.closed_listeners(reference, gateway)
+            faults = (*_missing_address(gateway), *_invalid_listeners(view, gateway, closed))
             yield from (fault.behind("is not served") for fault in faults)
         elif view.is_missing(GATEWAY, gateway_namespace, reference["name"]):
             cause = Cause(

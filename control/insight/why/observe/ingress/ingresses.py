@@ -72,6 +72,7 @@ def examine(view: View, obj: Ingress) -> Iterator[Explanation]:
             faults += foreignsettings.closed_backend(target)
             faults += connections.blocks_proxies(view, target, port_name)
     faults += _basic_auth(view, obj) if is_builtin else ()
+    faults += _closures(view, obj) if is_builtin else ()
     yield from faults
     yield from _beside_traefik(view, obj) if is_builtin else ()
     of_secrets = ingresses.tls_faults(obj, cluster_of(view))
@@ -104,8 +105,20 @@ def examine(view: View, obj: Ingress) -> Iterator[Explanation]:
     yield requests.summary(tried, f"is served at {listed(map(str, addresses))}", findings)
 
 
+def _closures(view: View, ingress: Ingress) -> Iterator[Explanation]:
+    """Explain requests that are rejected because a restriction cannot be enforced."""
+    for problem in ingresses.closures(ingress):
+        fix = Fix("correct or remove that path or annotation", label("Ingress", ingress.name))
+        yield wrong("answers 503", quoted("unsupported-setting", problem), fix)
+    if ingresses.is_behind_traefik(ingress, cluster_of(view)):
+        conflict = conflicts.BEHIND_TRAEFIK
+        yield wrong("answers 503", quoted("add-on-conflict", conflict.problem), conflict.remedy)
+
+
 def _beside_traefik(view: View, ingress: Ingress) -> Iterator[Explanation]:
     """Note an Ingress that bypasses Traefik, although its author did not choose the built-in proxies."""
+    if ingresses.is_behind_traefik(ingress, cluster_of(view)):
+        return
     document = view.get(INGRESS, ingress.namespace, ingress.name)  # a view lacks managedFields
     if document is not None and (conflict := conflicts.of_served_ingress(document, addons.ingress_rule(view))):
         yield note("bypasses Traefik", quoted("add-on-conflict", conflict.problem), conflict.remedy)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from control.controllers.network.nodebalancer import POOL_REMEDY
 from control.insight.health.loadbalancers import Case, Fault, fault_of
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.cluster.view import View, cluster_of
@@ -78,6 +79,9 @@ def _explain(view: View, service: Service, fault: Fault) -> Explanation:
             return wrong("", cause, fix)
         case Case.NOT_SERVED:
             return wrong("", quoted("load-balancer-not-served", message), "check the nodes that should serve it")
+        case Case.OTHER_ADDRESS:
+            problem, _, remedy_text = message.partition(f". {POOL_REMEDY}")
+            return wrong("", quoted("no-load-balancer-address", problem), as_clause(POOL_REMEDY + remedy_text))
         case Case.FOREIGN_CLASS:
             cause = Cause(
                 "load-balancer-class-foreign",

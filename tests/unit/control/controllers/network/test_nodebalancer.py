@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from control.controllers.network.nodebalancer import CLOUD_FINALIZER, Host, taken_ports
+from control.ingress.gateway import addresses
 from steersman.types import Node, Service
 from steersman_common.components.services import CLASS
 from steersman_common.network.nodebalancer import condition_of
@@ -168,3 +169,22 @@ def test_a_conflict_does_not_name_the_service_of_another_namespace():
         "port 80/TCP is used by a Service in another namespace; "
         "port 8080/TCP is used by a Service in another namespace, whose externalIPs name a node"
     )
+
+
+@pytest.mark.parametrize(
+    "metadata",
+    [
+        {"annotations": {"metallb.io/address-pool": "internal"}},
+        {"annotations": {"metallb.universe.tf/address-pool": "internal"}},
+        {"annotations": {"service.beta.kubernetes.io/azure-load-balancer-internal": "true"}},
+        {"annotations": {"networking.gke.io/load-balancer-type": "Internal"}},
+        {"labels": {addresses.MANAGED_BY: addresses.MANAGER}},
+    ],
+)
+def test_a_service_that_asks_for_another_address_stays_pending_and_holds_no_port(metadata):
+    document = service("admin", 8443).to_dict()
+    document["metadata"] |= metadata
+    admin, web = settled(Service.from_dict(document), service("web", 8443))
+    assert not served(admin)
+    assert "no address pool" in condition_of(admin).message
+    assert served(web)

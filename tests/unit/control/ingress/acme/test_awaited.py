@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from control.ingress import ingresses
+from control.ingress import ingresses, joining
 from control.ingress.acme.awaited import awaited_secrets
 from steersman.types import Secret
 from steersman_common.annotations import ACME_ENABLED
@@ -19,6 +19,6 @@ def test_only_a_missing_automatic_certificate_is_replaced_by_the_default(annotat
     site = ingress(rule("/", host="shop.example") + "tls: [{hosts: [shop.example], secretName: own}]")
     site.metadata.annotations[ACME_ENABLED] = annotation
     awaited = awaited_secrets([site], lambda _key: secret)
-    _, ports = ingresses.join([ingresses.translate(site)], "edge/wildcard", awaited)
+    _, ports = joining.join([ingresses.translate(site)], "edge/wildcard", awaited)
     (chain,) = (chain for port in ports for chain in port.chains if "shop.example" in repr(chain))
     assert chain.certificates == (served,)

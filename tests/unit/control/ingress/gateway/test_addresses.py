@@ -35,14 +35,16 @@ def test_a_route_answers_only_at_the_address_of_its_gateway():
     assert not cluster.outcome.sharing
 
 
-def test_gateways_that_share_a_port_are_both_told():
-    cluster = Translated(*TWO_GATEWAYS, gateway("name: http, port: 81, protocol: HTTP", name="apart"))
+def test_a_gateway_is_told_when_another_shares_its_port():
+    internal = gateway(HTTP, name="internal", annotations={SHARED_ADDRESS: "true"})
+    apart = gateway("name: http, port: 81, protocol: HTTP", name="apart")
+    cluster = Translated(TWO_GATEWAYS[0], internal, *TWO_GATEWAYS[2:], apart)
     assert service_of(cluster.ask("http://a.example/admin")) == "other"
     assert cluster.reasons("Gateway", "public")[OWN_ADDRESS] == f"False/{reports.ROUTES_SHARED}"
     assert cluster.reasons("Gateway", "apart")[OWN_ADDRESS] == "False/SharedAddress"
     messages = {shared.name: message for shared, message in cluster.outcome.sharing}
-    assert messages.keys() == {"public", "internal"}
-    assert "port 80 with Gateway public" in messages["internal"]
+    assert messages.keys() == {"public"}
+    assert "port 80 with Gateway internal" in messages["public"]
 
 
 def test_sharing_with_ingresses_is_a_warning_unless_it_was_asked_for():

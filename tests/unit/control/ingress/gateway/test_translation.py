@@ -356,7 +356,7 @@ def test_later_rules_of_a_tcp_route_are_reported_and_the_first_is_served():
 
 
 def test_the_status_says_that_a_rule_is_served_without_its_backends_filter():
-    spec = "rules: [{backendRefs: [{name: web, port: 80, filters: [{type: URLRewrite, urlRewrite: {hostname: b}}]}]}]"
+    spec = "rules: [{backendRefs: [{name: web, port: 80, filters: [{type: CORS, cors: {}}]}]}]"
     cluster = Translated(gateway(HTTP), route(spec))
     assert service_of(cluster.ask("http://a.example/")) == "web"
     assert "only the filter is dropped" in cluster.status("HTTPRoute", "web")["parents"][0]["conditions"][-1]["message"]

@@ -67,6 +67,7 @@ class Translated:
         proxy_ports: dict | None = None,
         after: Translated | None = None,
         port_users: PortUsers | None = None,
+        private_addresses: tuple[str, ...] = (),
     ) -> None:
         self.objects: dict[type, list[Any]] = {}
         documents = [one for text in (BASE, *manifests) for one in yaml.safe_load_all(text) if one]
@@ -85,7 +86,12 @@ class Translated:
         labels = {"default": {"team": "a"}, "elsewhere": {"team": "b"}}
         gateway = {kind: objects for kind, objects in self.objects.items() if issubclass(kind, GatewayObject)}
         addressing = Addressing(
-            addresses, has_pool=pool, proxy_ports=proxy_ports or {}, services=port_users or PortUsers()
+            addresses,
+            private_addresses,
+            public=addresses,
+            has_pool=pool,
+            proxy_ports=proxy_ports or {},
+            services=port_users or PortUsers(),
         )
         world = GatewayInputs(
             gateway,

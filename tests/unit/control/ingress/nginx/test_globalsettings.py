@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from control.admission import proxysettings
 from control.admission.chain import CREATE, Request, View
-from control.ingress import ingresses
+from control.ingress import ingresses, joining
 from control.ingress.nginx.globalsettings import GlobalSettings, parse
 from control.registry import REGISTRY
 from steersman.types.proxy import HeaderChanges, Route
@@ -47,7 +47,7 @@ def test_headers_come_from_another_config_map():
 
 def test_the_default_certificate_serves_hosts_without_a_secret():
     translated = ingresses.translate(ingress("tls: [{hosts: [a.example]}]\n" + rule("/", host="a.example")))
-    _, (_, https) = ingresses.join([translated], "edge/wildcard")
+    _, (_, https) = joining.join([translated], "edge/wildcard")
     assert [chain.certificates for chain in https.chains] == [("edge/wildcard",)] * 2
 
 
