@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import io
 import itertools
 import json
 import re
 import shlex
+from contextlib import redirect_stdout
 from typing import Any
 
 import pytest
@@ -131,10 +133,21 @@ async def test_a_refusal_changes_nothing_and_its_command_lets_the_user_in(steer,
 async def test_a_second_role_needs_no_new_key_and_a_repeated_command_renews(site, steer, team):
     site.keep(team, (await steer("user", "add", team, "-n", "shop", "--role", "view")).out)
     second_role = ("user", "add", team, "-n", team, "--role", "view")
-    assert not (await steer(*second_role)).out
+    with redirect_stdout(io.StringIO()) as output:
+        await steer(*second_role)
+    assert not output.getvalue()
     assert await certificates(steer, team) == 1
     await site.everywhere(team, 200, f"/api/v1/namespaces/{team}/pods")
-    assert "client-key-data" in (await steer(*second_role)).out
+    with redirect_stdout(output):
+        await steer(*second_role)
+    assert "client-key-data" in output.getvalue()
+
+
+async def test_a_file_that_the_shell_has_emptied_gets_a_kubeconfig(steer, team, tmp_path):
+    for namespace in ("shop", team):
+        with (tmp_path / "kubeconfig").open("w") as file, redirect_stdout(file):
+            await steer("user", "add", team, "-n", namespace, "--role", "view")
+        assert "client-key-data" in (tmp_path / "kubeconfig").read_text()
 
 
 @pytest.mark.parametrize(

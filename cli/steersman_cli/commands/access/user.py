@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import hashlib
+import os
 import re
+import stat
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
@@ -82,7 +85,7 @@ def add(
     """Issue a certificate, grant roles, and print a kubeconfig for kubectl and steer.
 
     The kubeconfig contains the user's private key. The cluster keeps no copy. A user who has a valid certificate
-    gets a further role without a new key, unless you pass an option for the certificate, such as --file. Otherwise,
+    gets a further role without a new key, unless you ask for a kubeconfig, as with --file or `> FILE`. Otherwise,
     adding a user again issues another certificate. Earlier certificates and roles stay.
 
     If a role can create pods, and no Pod Security level applies to --namespace, the namespace gets the level baseline.
@@ -118,7 +121,8 @@ def add(
             is_new_role = any(result.outcome == "CREATED" for result in results)
         if namespace:
             await confine(client, namespace, granted)
-        keeps_key = is_new_role and not wants_certificate and await _has_certificate(client, name)
+        expects_kubeconfig = wants_certificate or _prints_to_empty_file()
+        keeps_key = is_new_role and not expects_kubeconfig and await _has_certificate(client, name)
         request.without_certificate = no_certificate or keeps_key
         issued = await client.transport.unary("Cluster", "AddUser", request, idempotent=request.without_certificate)
         if bindings:
@@ -144,6 +148,15 @@ def add(
     click.echo(f"user/{name} added{until}, with roles: {', '.join(all_roles) or 'none'}", err=True)
     if keeps_key and not no_certificate:
         click.echo("The user's kubeconfig stays valid. To get a new one, repeat this command.", err=True)
+
+
+def _prints_to_empty_file() -> bool:
+    """Return whether the output is redirected with `>`. The shell may just have emptied the user's kubeconfig."""
+    try:
+        status = os.fstat(sys.stdout.fileno())
+    except OSError:
+        return False
+    return stat.S_ISREG(status.st_mode) and status.st_size == 0
 
 
 async def _has_certificate(client: AsyncClient, name: str) -> bool:
