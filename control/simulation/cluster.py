@@ -98,7 +98,7 @@ class SimulatedCluster:
         self.assumptions: dict[str, None] = {}
         webhooks = _AssumedWebhooks(self.context, self.assumptions)
         self.policies: PythonPolicies = PythonPolicies(
-            self.context, WebhooksAndPolicies(self.context, webhooks), trusted=trusted_policies
+            self.context, WebhooksAndPolicies(self.context, webhooks), trusted=trusted_policies, is_simulation=True
         )
         metrics_cache = MetricsCache(self.clock, resource.pod_labels(self.context))
         metrics_cache.proxies.publish({}, ())  # no Ingress controller runs here

@@ -39,10 +39,13 @@ class PythonPolicies:
         trusted: policies may run without a sandbox. Only for a user's own tests, on the user's machine.
     """
 
-    def __init__(self, context: ApiContext, following: DynamicAdmission, *, trusted: bool = False) -> None:
+    def __init__(
+        self, context: ApiContext, following: DynamicAdmission, *, trusted: bool = False, is_simulation: bool = False
+    ) -> None:
         self.reported_failures: dict[str, str | None] = {}
         self.changed = asyncio.Event()
         self.trusted = trusted
+        self._is_simulation = is_simulation
         self._context = context
         self._following = following
         self._has_sandbox = False
@@ -70,7 +73,13 @@ class PythonPolicies:
         for key, document in sorted(documents.items()):
             loaded, metadata = previous.get(key), document["metadata"]
             if loaded is None or (loaded.uid, loaded.generation) != (metadata["uid"], metadata.get("generation", 1)):
-                loaded = LoadedPythonPolicy(document, self._threads, self._context.clock, trusted=self.trusted)
+                loaded = LoadedPythonPolicy(
+                    document,
+                    self._threads,
+                    self._context.clock,
+                    trusted=self.trusted,
+                    is_simulation=self._is_simulation,
+                )
             self._policies[key] = loaded
             self.reported_failures[loaded.name] = reported_failure(document)
         for key, policy in previous.items():

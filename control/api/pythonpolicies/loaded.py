@@ -20,6 +20,9 @@ FAILURE_KEPT_S: Final = (
 )
 FAILURE_RENEWED_S: Final = 60.0  # so that a stream of different failures causes few status writes
 STALLED_S: Final = 60.0  # how long a policy counts as stalled after a failure that took time
+# A simulation then assumes that the function keeps failing. An hour of controllers' retries would take minutes of real
+# time, and `steer policy apply` needs a simulation to replace the policy.
+SIMULATED_SLOW_FAILURES: Final = 3
 Function = Mapping[str, Any]
 
 
@@ -32,7 +35,15 @@ class LoadedPythonPolicy:
         is_retired: the policy was changed or deleted. The calls that have begun still get their answers.
     """
 
-    def __init__(self, document: Document, threads: ThreadPoolExecutor, clock: Clock, *, trusted: bool) -> None:
+    def __init__(
+        self,
+        document: Document,
+        threads: ThreadPoolExecutor,
+        clock: Clock,
+        *,
+        trusted: bool,
+        is_simulation: bool = False,
+    ) -> None:
         metadata, spec = document["metadata"], document["spec"]
         self.name: str = metadata["name"]
         self.uid: str = metadata["uid"]
@@ -46,6 +57,8 @@ class LoadedPythonPolicy:
         self._clock = clock
         self._turn = asyncio.Lock()
         self._calls = 0
+        self._is_simulation = is_simulation
+        self._slow_failures: dict[str, list[PolicyError]] = {}  # in a simulation: those in a row, by function
         self.last_failure: str | None = None
         self._failed_at = 0.0
         self._stalled_until = float("-inf")
@@ -66,18 +79,25 @@ class LoadedPythonPolicy:
 
     async def ask(self, function: Function, **arguments: Any) -> Any:
         """Call a function and return its result. Raises PolicyError."""
+        slow_failures = self._slow_failures.setdefault(function["name"], [])
+        if len(slow_failures) >= SIMULATED_SLOW_FAILURES:
+            raise slow_failures[-1].with_traceback(None)
         self._calls += 1
         try:
-            return await self._ask_in_turn({"function": function["name"], **arguments})
+            result = await self._ask_in_turn({"function": function["name"], **arguments})
         except PolicyError as error:
             if isinstance(error, LoadError | TimeLimitError):
                 self._stalled_until = self._clock.monotonic() + STALLED_S
+                if self._is_simulation:
+                    slow_failures.append(error)
             self._record_failure(f"{function['name']} failed: {error}")
             raise
         finally:
             self._calls -= 1
             if self.is_retired and not self._calls:
                 self.close()
+        slow_failures.clear()
+        return result
 
     async def _ask_in_turn(self, call: dict[str, Any]) -> Any:
         try:

@@ -26,6 +26,7 @@ from tests.support.patience import wait_until
 CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
 POLICIES = "/apis/steersman.io/v1/pythonpolicies"
 ALLOWS = "from steersman.policies import validate\n@validate('pods')\ndef check(pod): pass\n"
+HANGS = ALLOWS.replace("pass", "sum(iter(int, 1))")
 FAILS_FOR_MEMBERS = """
 from steersman.policies import validate
 
@@ -75,6 +76,16 @@ def test_an_agent_can_remove_its_pod_and_the_owner_can_repair_the_policy(cluster
     client.patch("nodes", "node-1", {"metadata": {"labels": {"a": "c"}}})
 
 
+@pytest.mark.slow
+def test_policy_apply_replaces_a_policy_that_hangs_while_controllers_retry(cluster, tmp_path):
+    install(cluster, HANGS)
+    for name in "abcde":
+        assert steer(cluster, "create", "deployment", name, "--image", "nginx") == 0
+    (tmp_path / "bug.py").write_text(ALLOWS)
+    assert steer(cluster, "policy", "apply", tmp_path / "bug.py") == 0
+    wait_until(lambda: len(cluster.client.list("pods", "default").items) == 5)
+
+
 @pytest.mark.parametrize(
     ("function", "error"),
     [
@@ -95,7 +106,7 @@ def test_policy_apply_refuses_a_function_that_fails_or_would_never_be_called(clu
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("source", ["import removed_module", "while True: pass"])
+@pytest.mark.parametrize("source", ["import removed_module", HANGS], ids=["cannot be loaded", "hangs"])
 async def test_a_member_restarts_and_leads_although_a_policy_fails_on_everything(tmp_path, source):
     site = InProcessCluster(tmp_path, 1)
     config = site.members[0].config
@@ -106,7 +117,7 @@ async def test_a_member_restarts_and_leads_although_a_policy_fails_on_everything
         await admin.delete("clusterroles", "system:heapster")  # the next leader tries to bring it back
         resources = [resource.qualified for resource in REGISTRY.resources]
         function = {"name": "check", "role": "validate", "resources": resources, "operations": list(OPERATIONS)}
-        spec = {"source": source, "functions": [function]}
+        spec = {"source": source, "functions": [function], "timeoutSeconds": 0.5}
         policy = {"apiVersion": "steersman.io/v1", "kind": "PythonPolicy", "metadata": {"name": "bug"}, "spec": spec}
         await site.rest().made(POLICIES, policy)
     site.members = [Member(config, SystemClock(), SystemEntropy())]

@@ -18,11 +18,11 @@ from control.insight.why.explanation import Explanation
 from control.insight.why.fixes import in_namespace
 from control.insight.why.observe.applications import hazards
 from control.insight.why.observe.autoscaling import autoscalers
-from control.insight.why.observe.custom import anything, apiservices, policies, webhooks
+from control.insight.why.observe.custom import anything, apiservices, webhooks
 from control.insight.why.observe.ingress import gateways, ingresses
 from control.insight.why.observe.network import services
 from control.insight.why.observe.nodes import nodes
-from control.insight.why.observe.objects import deletion, foreignsettings
+from control.insight.why.observe.objects import deletion, foreignsettings, policies
 from control.insight.why.observe.pods import pods
 from control.insight.why.observe.storage import claims
 from control.insight.why.observe.workloads import jobs, workloads

@@ -18,9 +18,8 @@ from control.insight.why.explanation import Explanation, Field, context, label, 
 from control.insight.why.fixes import Advice, Fix, Remedy, advise, reworded
 from control.insight.why.observe.access import permissions
 from control.insight.why.observe.network import services
-from control.insight.why.observe.objects import missing
+from control.insight.why.observe.objects import missing, policies
 from steersman.document import Document
-from steersman_common import pythonpolicies
 from steersman_common.wellknown import POD_SECURITY_ENFORCE
 
 MAX_MESSAGE_LENGTH: Final = 8192  # characters that are examined
@@ -61,7 +60,7 @@ def explain(view: View, namespace: str, message: str) -> Explanation:
     """
     message = message[:MAX_MESSAGE_LENGTH]
     return (
-        failed_policy(message)
+        policies.failure_in(message)
         or _by_authorization(view, message)
         or _by_webhook(view, message)
         or _exceeded_quota(namespace, message)
@@ -75,21 +74,6 @@ def explain(view: View, namespace: str, message: str) -> Explanation:
 def _reason_in(message: str) -> str:
     """Remove a prefix such as `pods "web" is forbidden: `."""
     return message.split(" is forbidden: ", 1)[-1]
-
-
-def failed_policy(message: str) -> Explanation | None:
-    """Explain a message that a function of a PythonPolicy failed."""
-    match = pythonpolicies.FAILURE.search(message)
-    if match is None:
-        return None
-    name = match["policy"]
-    cause = Cause(
-        "policy-failed",
-        "{object} fails on it: {error}",
-        object=Ref("PythonPolicy", "", name),
-        error=message[match.end() :].rstrip("."),
-    )
-    return wrong("", cause, pythonpolicies.how_to_repair(name), Field("spec", "PythonPolicy", name))
 
 
 def _by_authorization(view: View, message: str) -> Explanation | None:
