@@ -24,9 +24,9 @@ from control.images.quota import stored_bytes
 from control.images.service import ImageRegistry
 from control.registry.kinds.ipaddresses import range_status
 from control.store.interface import Cause, Committed, KeyValue, Put, Txn
+from control.views.kinds import Pod
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
-from steersman.types import Pod
 from steersman_common.cluster import settings
 from steersman_common.images.namespaces import DEFAULT_QUOTA, DEFAULT_SHARE, QUOTA, parse_quota
 from steersman_common.network import nodebalancer

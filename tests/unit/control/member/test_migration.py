@@ -128,6 +128,16 @@ async def test_load_balancers_are_enabled_on_nodes_only_if_no_port_opens(tmp_pat
     assert (await cluster.annotations()).get(ON_NODES) == expected
 
 
+@pytest.mark.parametrize("has_pool", [False, True])
+@pytest.mark.parametrize("disabled", [[], ["servicelb"]])
+async def test_a_new_cluster_keeps_the_settings_that_it_was_created_with(tmp_path, has_pool, disabled):
+    cluster = OldCluster(tmp_path)
+    await bootstrap.ensure(cluster.client, "10.96.0.0/16", "", balance_on_nodes=not has_pool, disabled=disabled)
+    before = cluster.objects()
+    await cluster.migrate(has_pool=has_pool)
+    assert cluster.objects() == before | {migration.DONE: True}
+
+
 async def test_a_later_leader_does_not_enable_what_an_administrator_has_removed(tmp_path):
     cluster = await OldCluster(tmp_path).start()
     await cluster.migrate()

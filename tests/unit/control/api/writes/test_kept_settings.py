@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import re
+from pathlib import Path
+
 import pytest
 
+from steersman_common.cluster import settings
 from tests.support.clusters import bootstrapped
 
 PERIOD, TRAEFIK = "steersman.io/trash-period", "steersman.io/component-traefik"
@@ -101,3 +105,12 @@ async def test_an_apply_that_owned_the_empty_map_keeps_settings_without_an_owner
     await client.apply(manifest(annotations={}), server_side=True)
     await client.apply(manifest(), server_side=True)
     assert await annotations(client) == before
+
+
+def test_every_documented_setting_of_kube_system_is_kept():
+    """Another test requires the reference to list every annotation in the code."""
+    page = (Path(__file__).parents[5] / "docs/reference/annotations.md").read_text()
+    section = page.partition("### Cluster settings")[2].partition("\n#")[0]
+    rows = re.findall(r"^\|([^|]*)\|[^|]*`kube-system`", page, re.MULTILINE)
+    documented = set(re.findall(r"`(steersman\.io/[-\w]+)`", " ".join((section, *rows))))
+    assert documented | {"steersman.io/created-by-version"} == settings.ALL
