@@ -17,8 +17,8 @@ from net.services.endpointslicecache import EndpointSliceCache
 from net.services.healthcheck import HealthCheck, check_of
 from net.view import NetworkView, NodeEndpoint
 from steersman.types import Node, Service
+from steersman_common import settings
 from steersman_common.annotations import ANNOUNCED_BY, DNS_GROUP
-from steersman_common.cluster import settings
 from steersman_common.network import externaladdresses
 from steersman_common.network.mesh import API, STRICT
 from steersman_common.network.nodebalancer import condition_of

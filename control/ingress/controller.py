@@ -57,7 +57,6 @@ from steersman.types import ConfigMap, ObjectMeta, Service
 from steersman.types.ingress import Ingress, IngressClass
 from steersman.types.networking import PodPeer
 from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts, Route
-from steersman_common.cluster.settings import is_enabled
 from steersman_common.components import switches
 from steersman_common.components.ingressclass import ACTOR, Rule
 from steersman_common.foreign.values import ENABLE_LB, disabled_nodes
@@ -65,6 +64,7 @@ from steersman_common.network import externaladdresses, mesh
 from steersman_common.network.ipfamilies import FAMILIES, family_of
 from steersman_common.network.networkpolicies import ParsedNetworkPolicy
 from steersman_common.nodes.nodelabels import EXCLUDED
+from steersman_common.settings import is_enabled
 
 log = logging.getLogger(__name__)
 

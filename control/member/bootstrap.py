@@ -36,7 +36,6 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.version import VERSION
 from steersman_common.cluster.identity import CREATED_BY_VERSION
-from steersman_common.cluster.settings import API_OVER_IPV6, spelled_out
 from steersman_common.components import switches
 from steersman_common.components.ingressclass import CLASS
 from steersman_common.components.ingressclass import DEFAULT as DEFAULT_INGRESS_CLASS
@@ -45,6 +44,7 @@ from steersman_common.network import nodebalancer, proxyhealth
 from steersman_common.network.ingressproxy import BUILT_IN_CONTROLLER
 from steersman_common.network.ipfamilies import family_of
 from steersman_common.notfound import or_none
+from steersman_common.settings import API_OVER_IPV6, spelled_out
 from steersman_common.volumes.local import PROVISIONER
 from steersman_common.wellknown import DEFAULT_CLASS_ANNOTATION, SERVICE_NAME_LABEL
 

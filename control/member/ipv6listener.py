@@ -16,7 +16,7 @@ from control.api.rest import RestServer
 from control.registry import REGISTRY
 from control.store.interface import CompactedError, Store, TooSlowError
 from steersman.types import Namespace
-from steersman_common.cluster.settings import API_OVER_IPV6, is_enabled
+from steersman_common.settings import API_OVER_IPV6, is_enabled
 
 log = logging.getLogger("control.member")
 RETRY_S: Final = 2.0

@@ -27,7 +27,7 @@ from control.store.interface import Cause, Committed, KeyValue, Put, Txn
 from control.views.kinds import Pod
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
-from steersman_common.cluster import settings
+from steersman_common import settings
 from steersman_common.images.namespaces import DEFAULT_QUOTA, DEFAULT_SHARE, QUOTA, parse_quota
 from steersman_common.network import nodebalancer
 from steersman_common.pods import failover

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
@@ -23,8 +22,8 @@ KINDS: Final = (
 )
 ROUTE_KINDS: Final = ("ingresses", "httproutes", "grpcroutes")
 # The events that the leader keeps for as long as an exemption is in use.
-OVERLAP: Final = re.compile(r".* in namespace (\S+) conflicts with .*\. It is served because both predate the upgrade")
-BACKEND: Final = re.compile(r"(the backend .*) is served only because it predates the upgrade: (.*)")
+OVERLAP: Final = ". It is served because both predate the upgrade"
+BACKEND: Final = " is served only because it predates the upgrade: "
 
 
 class _Tenant(NamedTuple):
@@ -60,14 +59,16 @@ def _reported(event: Document, route: Document) -> Iterator[Affected]:
     message, metadata = event.get("message", ""), event["metadata"]
     # An event outlives its cause by up to an hour. The leader records a deleted one again if it still applies.
     renew = shell_command("steer delete event {}", metadata["name"], namespace=metadata["namespace"])
-    if overlap := OVERLAP.match(message):
-        share = _share(route, overlap[1])
-        yield Affected(f"{_label(route)} overlaps a route of namespace {overlap[1]}: {share} && {renew}", breaks=True)
-    elif backend := BACKEND.match(message):
+    if OVERLAP in message:
+        namespace = message.partition(" conflicts with ")[0].rpartition(" ")[2]
+        share = _share(route, namespace)
+        yield Affected(f"{_label(route)} overlaps a route of namespace {namespace}: {share} && {renew}", breaks=True)
+    elif BACKEND in message:
+        backend, _, reason = message.partition(BACKEND)
         advice = f"Allow it in the NetworkPolicies or remove it, and run `{renew}`"
-        if "are not applied" in backend[2]:  # that release keeps this exemption even if a policy allows the address
+        if "are not applied" in reason:  # that release keeps this exemption even if a policy allows the address
             advice = "Once a policy allows its address and port, ignore this check"
-        yield Affected(f"{_label(route)} reaches {backend[1]}, although {backend[2]}. {advice}", breaks=True)
+        yield Affected(f"{_label(route)} reaches {backend}, although {reason}. {advice}", breaks=True)
 
 
 def _unreported(tenant: _Tenant, other: _Tenant) -> Iterator[Affected]:

@@ -8,8 +8,8 @@ from typing import Final
 from installer.upgradecheck.state import Affected, Cluster
 from steersman.client import AsyncClient
 from steersman.document import annotations_of
-from steersman_common.cluster.settings import DEFAULTS, RETIRED_SWITCHES, spelled_out
 from steersman_common.network import externaladdresses
+from steersman_common.settings import DEFAULTS, RETIRED_SWITCHES, spelled_out
 from steersman_common.text.shell import shell_command
 
 # The switches whose name in `steer cluster defaults` differs from their annotation's.

@@ -28,12 +28,12 @@ from node.settings.agent import AgentConfig
 from node.state.assignments import Assignments, Difference
 from steersman.clock import Clock
 from steersman_common import corefile
-from steersman_common.cluster.settings import is_enabled
 from steersman_common.kubelet.admission import ports_of
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.network import externaladdresses
 from steersman_common.network.externaladdresses import ExternalPorts
 from steersman_common.network.nodebalancer import port_name
+from steersman_common.settings import is_enabled
 
 if TYPE_CHECKING:  # it loads cryptography
     from node.envoy.mesh import Member

@@ -13,11 +13,11 @@ from typing import Final
 
 from node.host.isolation import Sleep
 from node.state.assignments import Assignments
-from steersman_common.cluster.settings import is_enabled
 from steersman_common.kubelet.admission import ports_of
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.network import proxyhealth
 from steersman_common.network.proxyhealth import ProxyHealth
+from steersman_common.settings import is_enabled
 
 CHECK_EVERY_S: Final = 5.0
 MAX_FAILED_SYNCS: Final = 60  # about a minute of retries, which is also kube-proxy's limit

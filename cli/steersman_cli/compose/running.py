@@ -36,8 +36,8 @@ from steersman_cli.compose.project import Project
 from steersman_common import notfound
 from steersman_common.annotations import DNS_GROUP
 from steersman_common.backups import savedobjects
-from steersman_common.cluster.settings import STRICT_COMPOSE
 from steersman_common.pods import compose, exits
+from steersman_common.settings import STRICT_COMPOSE
 from steersman_common.text import shell
 
 Say = Callable[[str], None]

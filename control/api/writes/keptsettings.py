@@ -14,7 +14,7 @@ from control.registry import Resource
 from control.registry.kinds.core import NAMESPACES
 from control.registry.managedfields.fieldset import Fields
 from steersman.document import Document, annotations_of
-from steersman_common.cluster import settings
+from steersman_common import settings
 
 NAMESPACE: Final = "kube-system"
 

@@ -42,12 +42,12 @@ from steersman.document import Document
 from steersman.types import Namespace, Service
 from steersman.types.core import LoadBalancerIngress
 from steersman_common.annotations import ANNOUNCED_BY
-from steersman_common.cluster.settings import is_enabled
 from steersman_common.components.services import CLASS, POOL_CONTROLLER, address_writers, is_switched_off
 from steersman_common.foreign.values import sharing_key
 from steersman_common.network import nodebalancer
 from steersman_common.network.ipfamilies import IPV4, IPV6, Family, canonical, families_of
 from steersman_common.notfound import or_none
+from steersman_common.settings import is_enabled
 
 NAME: Final = POOL_CONTROLLER
 ALL: Final = "all Services"  # the only key in the work queue

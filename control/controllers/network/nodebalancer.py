@@ -34,7 +34,6 @@ from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from steersman.types import EndpointSlice, Namespace, Node, Service
 from steersman.types.core import LoadBalancerIngress, PortStatus, ServicePort
-from steersman_common.cluster.settings import is_enabled
 from steersman_common.components.services import CLASS, is_claimed_by_kube_vip
 from steersman_common.foreign.values import ENABLE_LB, LB_POOL, disabled_nodes, other_address_key
 from steersman_common.network import externaladdresses
@@ -56,6 +55,7 @@ from steersman_common.network.nodebalancer import (
     reserved_web_ports,
 )
 from steersman_common.nodes.nodelabels import EXCLUDED
+from steersman_common.settings import is_enabled
 from steersman_common.wellknown import MANAGED_BY_LABEL
 
 NAME: Final = "node-lb-controller"

@@ -53,8 +53,8 @@ from steersman.selectors import Selector, from_label_selector, parse
 from steersman.types import Namespace, Node, Service
 from steersman.types.autoscaling import CrossVersionObjectReference, HorizontalPodAutoscaler, MetricSpec
 from steersman_common import scaledtozero
-from steersman_common.cluster.settings import is_enabled
 from steersman_common.pods import surges
+from steersman_common.settings import is_enabled
 from steersman_common.wellknown import PROMETHEUS_SCRAPE
 
 NAME = "horizontal-pod-autoscaler"

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from steersman_common.cluster.settings import API_OVER_IPV6
+from steersman_common.settings import API_OVER_IPV6
 from tests.integration.api.conftest import AskedMember, ControlPlane
 from tests.support.patience import wait_until
 

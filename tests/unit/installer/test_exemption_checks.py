@@ -11,8 +11,8 @@ from control.ingress.claims import digest
 from installer.upgradecheck import downgrade, hosts
 from installer.upgradecheck.report import examine
 from steersman.document import annotations_of
-from steersman_common.cluster.settings import RETIRED_SWITCHES
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
+from steersman_common.settings import RETIRED_SWITCHES
 from tests.support.clusters import bootstrapped
 from tests.unit.installer.clusters import affected, old_cluster
 from tests.unit.installer.test_upgradecheck import NOW, cluster_of

@@ -10,7 +10,7 @@ from control.registry import REGISTRY
 from control.store.interface import Put, Txn
 from control.store.local import LocalStore
 from steersman.clock import ManualClock
-from steersman_common.cluster.settings import API_OVER_IPV6
+from steersman_common.settings import API_OVER_IPV6
 from tests.support.patience import until
 
 

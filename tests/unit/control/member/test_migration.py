@@ -24,7 +24,7 @@ from control.store.local import LocalStore
 from steersman import AsyncClient
 from steersman.clock import ManualClock, SeededEntropy
 from steersman.document import annotations_of
-from steersman_common.cluster.settings import RETIRED_SWITCHES
+from steersman_common.settings import RETIRED_SWITCHES
 
 MARK, QUOTA = "steersman.io/default-toleration", "steersman.io/image-quota"
 ON_NODES, PERIOD = "steersman.io/load-balancer-on-nodes", "steersman.io/trash-period"

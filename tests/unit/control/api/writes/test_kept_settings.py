@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from steersman_common.cluster import settings
+from steersman_common import settings
 from tests.support.clusters import bootstrapped
 
 PERIOD, TRAEFIK = "steersman.io/trash-period", "steersman.io/component-traefik"
