@@ -37,9 +37,11 @@ from steersman import Client, snapshots
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.config import ClusterConfig
+from steersman.document import annotations_of
 from steersman.transport import GrpcTransport
 from steersman.types import Node
 from steersman_common.network.ipfamilies import host_port
+from steersman_common.settings import spelled_out
 from steersman_storage.backup.contents import catalog
 from steersman_storage.backup.contents.catalog import Backup
 from steersman_storage.backup.contents.selection import of_kind
@@ -205,6 +207,7 @@ def _write_log(
     old_members = peers.announced(state)
     _check_old_cluster_is_off(host, unpacked, plan, old_members)
     setup.check(host, plan)
+    _name_new_defaults(host, backup)
     confirm(
         f"No response from {', '.join(old_members)}. If they are only cut off, restoring creates a second cluster. Are "
         f"they switched off for good, so that {plan.name} can continue from the state of {manifest.time}?"
@@ -237,6 +240,17 @@ def _check_old_cluster_is_off(host: Host, unpacked: Host, plan: Plan, addresses:
             f"{survivors[0]} has survived, so nothing was changed. To continue from its data, run `steer cluster "
             "recover --apply` there. To use the backup instead, switch that member off first"
         )
+
+
+# Serves 0.9.0: only the annotations that it needs show what a backup lacks.
+def _name_new_defaults(host: Host, backup: Backup) -> None:
+    for namespace in of_kind(backup.objects, "Namespace"):
+        if namespace["metadata"]["name"] == "kube-system" and (missing := spelled_out(annotations_of(namespace))):
+            names = ", ".join(sorted(key.partition("/")[2] for key in missing))
+            host.warn(
+                f"the saved cluster lacked these defaults, which will apply: {names}. docs/operating/upgrade.md says "
+                "how they can affect applications"
+            )
 
 
 def _service_flags(backup: Backup) -> Flags:

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import json
 import subprocess
+from unittest.mock import Mock
 
 import pytest
 
 from control.ingress.claims import digest
+from installer import restore
 from installer.upgradecheck import downgrade, hosts
 from installer.upgradecheck.report import examine
 from steersman.document import annotations_of
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
-from steersman_common.settings import RETIRED_SWITCHES
+from steersman_common.settings import DEFAULTS, RETIRED_SWITCHES
 from tests.support.clusters import bootstrapped
 from tests.unit.installer.clusters import affected, old_cluster
 from tests.unit.installer.test_upgradecheck import NOW, cluster_of
@@ -66,6 +68,14 @@ async def test_a_rollback_is_refused_if_it_would_turn_the_trash_off():
     assert report.findings[0].objects == [
         "steer annotate namespace kube-system --overwrite steersman.io/trash-period=72h"
     ]
+
+
+def test_a_restore_names_the_defaults_that_its_backup_lacks():
+    host = Mock()
+    restore._name_new_defaults(host, Mock(objects=[system(ADOPTED | DEFAULTS)]))
+    host.warn.assert_not_called()
+    restore._name_new_defaults(host, Mock(objects=[system(ADOPTED | DEFAULTS | {SOURCES: "false"})]))
+    assert "which will apply: check-source-addresses. " in host.warn.call_args.args[0]
 
 
 # --- private ports ---
