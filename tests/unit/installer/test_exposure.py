@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import runpy
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 
 import pytest
@@ -64,8 +65,27 @@ def test_a_new_cluster_encrypts_at_a_public_address_if_it_can(monkeypatch, addre
     assert PLAYBOOK["with_encryption"]([], [examined(address, has_wireguard=has_wireguard)]) == expected
 
 
-def test_the_playbook_has_the_same_private_ranges():
-    assert PLAYBOOK["PRIVATE_RANGES"] == ipfamilies.PRIVATE_RANGES
+def test_the_playbook_takes_the_same_addresses_for_public():
+    addresses = [ip_address("::ffff:10.0.0.1"), ip_address("::ffff:203.0.113.1")]
+    for cidr in (
+        *ipfamilies.PRIVATE_RANGES,
+        *PLAYBOOK["PRIVATE_RANGES"],
+        "127.0.0.0/8",
+        "169.254.0.0/16",
+        "::1",
+        "fe80::/10",
+    ):
+        network = ip_network(cidr)
+        addresses += [network[0] - 1, network[0], network[-1], network[-1] + 1]
+    for address in map(str, addresses):
+        assert PLAYBOOK["is_public"](address) != ipfamilies.is_private(address), address
+
+
+def test_the_playbook_does_not_guess_about_hosts_outside_its_limit():
+    hosts = [examined(PUBLIC), {"steersman_address": OTHER_PUBLIC}]
+    with pytest.raises(ValueError, match="leave out --limit"):
+        PLAYBOOK["with_encryption"]([], hosts)
+    assert PLAYBOOK["with_encryption"]([ON], hosts) == [ON]
 
 
 @pytest.mark.parametrize(

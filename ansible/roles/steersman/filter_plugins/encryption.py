@@ -32,14 +32,22 @@ def with_encryption(flags: Sequence[str], hosts: Sequence[Mapping[str, Any]]) ->
 
 
 def _encrypts(hosts: Sequence[Mapping[str, Any]]) -> bool:
-    """An existing cluster stays as it is. If its control hosts were reinstalled, its nodes tell how that was."""
+    """An existing cluster stays as it is. If its control hosts were reinstalled, its nodes tell how that was.
+
+    Raises ValueError if --limit hides hosts that decide it.
+    """
     examined = [host["common_look"] for host in hosts if "common_look" in host]
     members = [facts for facts in examined if facts["has_member"]]
     nodes = [facts for facts in examined if facts["has_joined"]]
     if members or nodes:
         return any(facts["encrypts"] for facts in members or nodes)
-    has_public_host = any(is_public(host["steersman_address"]) for host in hosts)
-    return has_public_host and all(facts["has_wireguard"] for facts in examined)
+    if not any(is_public(host["steersman_address"]) for host in hosts):
+        return False
+    if len(examined) < len(hosts):
+        raise ValueError(
+            f"cannot tell whether this cluster encrypts pod traffic: leave out --limit, or put {ON} or {OFF} into control_flags"
+        )
+    return all(facts["has_wireguard"] for facts in examined)
 
 
 class FilterModule:
