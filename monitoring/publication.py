@@ -11,6 +11,7 @@ from steersman_common.annotations import ACME_ENABLED
 from steersman_common.components.ingressclass import CLASS
 from steersman_common.network.ingressevents import CERTIFICATE_FAILED, HOST_CONFLICT, NO_CA
 from steersman_common.notfound import or_none
+from steersman_common.wellknown import FORCE_SSL_REDIRECT
 
 INGRESS: Final = "steersman-grafana"  # a user's own Ingress may have the plain name
 CERTIFICATE: Final = "steersman-grafana-tls"
@@ -24,7 +25,7 @@ class Delay(NamedTuple):
 
 
 def ingress(host: str) -> Document:
-    annotations = {ACME_ENABLED: "true", "nginx.ingress.kubernetes.io/force-ssl-redirect": "true"}
+    annotations = {ACME_ENABLED: "true", FORCE_SSL_REDIRECT: "true"}
     path = {"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "grafana", "port": {"name": "http"}}}}
     return {
         "apiVersion": "networking.k8s.io/v1",

@@ -92,3 +92,4 @@ TOPOLOGY_MODE: Final = "service.kubernetes.io/topology-mode"
 H2C_PROTOCOL: Final = "kubernetes.io/h2c"  # a port's appProtocol
 CLASS_ANNOTATION: Final = "kubernetes.io/ingress.class"  # replaced by ingressClassName in Kubernetes 1.18
 NGINX_CONTROLLER: Final = "k8s.io/ingress-nginx"  # an IngressClass's controller
+FORCE_SSL_REDIRECT: Final = "nginx.ingress.kubernetes.io/force-ssl-redirect"

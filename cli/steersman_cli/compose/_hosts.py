@@ -25,7 +25,7 @@ from steersman_common.components.ingressclass import CLASS
 from steersman_common.network.holding import HOLD_REQUESTS
 from steersman_common.network.ingressproxy import POD_LABELS
 from steersman_common.pods.compose import HOSTS_SUFFIX
-from steersman_common.wellknown import NAMESPACE_NAME_LABEL
+from steersman_common.wellknown import FORCE_SSL_REDIRECT, NAMESPACE_NAME_LABEL
 
 INGRESS_PREFIX: Final = "x-ports."  # followed by the host
 _MAX_HOST_LENGTH: Final = 253 - len(INGRESS_PREFIX)
@@ -38,7 +38,7 @@ _PROXIES: Final = {
 _ANNOTATIONS: Final = {
     ACME_ENABLED: "true",
     HOLD_REQUESTS: "30s",
-    "nginx.ingress.kubernetes.io/force-ssl-redirect": "true",
+    FORCE_SSL_REDIRECT: "true",
 }
 _UNCONFIRMED: Final = (
     "an earlier version of steer started this project, and did not publish it. To make it public, run `steer compose up "
