@@ -25,6 +25,7 @@ CORE: Final = 2  # the load of a process that never waits; a process with server
 DOCUMENT_TESTS: Final = (
     "tests/unit/lab/test_differences.py",
     "tests/unit/check/test_testmap.py",
+    "tests/unit/control/api/writes/test_kept_settings.py",
     "tests/unit/control/envtest/test_flags.py",
     "tests/unit/control/insight/health/test_rules.py",
     "tests/unit/node/status/test_fields.py",

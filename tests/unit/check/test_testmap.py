@@ -52,7 +52,7 @@ def test_every_directory_of_simulations_and_integration_tests_has_a_row():
 def test_only_the_document_tests_read_the_files_that_discard_no_other_result():
     path = re.compile('"(' + "|".join(map(re.escape, DOCUMENTS)) + '|docs" /)')
     with_own_samples = ("tests/check/", "tests/unit/check/", "tests/unit/test_site.py")
-    helpers = ("tests/reference/", "tests/compatibility/why.py")  # of test_reference.py and test_surface.py
+    helpers = ("tests/reference/", "tests/compatibility/")  # of test_reference.py and test_surface.py
     sources = [file for file in source_files("tests/*.py") if not file.startswith((*with_own_samples, *helpers))]
     readers = {file for file in sources if path.search((ROOT / file).read_text())}
     assert readers <= set(DOCUMENT_TESTS), "add the test to DOCUMENT_TESTS in tests/check/steps.py"
