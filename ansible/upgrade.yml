@@ -36,46 +36,5 @@
       check_mode: false
       when: groups['nodes'] | default([]) | length > 0
 
-- name: Check what the upgrade would affect
-  hosts: control:nodes
-  gather_facts: false
-  any_errors_fatal: true
-  roles: [steersman]
-  tasks:
-    - name: Examine the host
-      ansible.builtin.command:
-        cmd: sh
-        stdin: "{{ lookup('ansible.builtin.file', 'upgrade-facts.sh') }}"
-      become: true
-      register: upgrade_host
-      changed_when: false
-      check_mode: false
-
-    - name: Add the flags that the inventory will set
-      ansible.builtin.set_fact:
-        upgrade_facts: |
-          {{ upgrade_host.stdout }}
-          control_flags=--load-balancer-addresses={{ steersman_load_balancer_addresses | replace(' ', '') }}
-          control_flags={{ control_flags | default([]) | join(' ') }}
-          node_flags={{ steersman_node_flags | join(' ') }}
-
-    - name: Check that no application would break # noqa: run-once[task]
-      ansible.builtin.command:
-        cmd: >-
-          {{ steersman_steer }} cluster upgrade --for-playbook {{ '--dry-run' if ansible_check_mode else '' }}
-          --ignore-check={{ [ignore_checks | default([])] | flatten | join(',') | quote }}
-        stdin: "{{ dict(ansible_play_hosts | zip(ansible_play_hosts | map('extract', hostvars, 'upgrade_facts'))) | to_json }}"
-      delegate_to: localhost
-      become: false
-      run_once: true
-      register: upgrade_report
-      changed_when: false
-      check_mode: false
-
-    - name: Print the warnings # noqa: run-once[task]
-      ansible.builtin.debug:
-        msg: "{{ upgrade_report.stderr_lines }}"
-      run_once: true
-
-- name: Upgrade
+- name: Check what the change of version would affect, and make it
   ansible.builtin.import_playbook: site.yml

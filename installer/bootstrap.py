@@ -186,8 +186,6 @@ def _ask(
 
 
 def _refusal(server: str, name: str, error: grpc.RpcError) -> str:
-    if error.code() is grpc.StatusCode.UNIMPLEMENTED:
-        return f"{server} runs a release without `steer cluster join`: upgrade the control plane first"
     if "not yet valid" in error.details() or "certificate has expired" in error.details():
         return f"the certificate of {server} is not valid at this host's time: set the clock with `timedatectl`"
     problem = ApiError.from_rpc(error)

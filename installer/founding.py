@@ -2,7 +2,7 @@
 
 The member's systemd unit reads either --initial-cluster or --join from the file `first-start`. The file has
 --initial-cluster only until the member is first ready, and --join from then on. The member also guards against creating
-a second cluster (`control.member.record`), but an older release may lack that guard after a rollback.
+a second cluster (`control.member.record`).
 """
 
 from __future__ import annotations

@@ -5,7 +5,6 @@ The evidence is measured: the source address that the leader has seen, and wheth
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Final
@@ -51,8 +50,6 @@ class Situation:
 
 def check_node(situation: Situation, *, is_installed: bool) -> list[str]:
     """Return warnings about a host that is to run pods. Raises InstallError if it would have no pod network."""
-    if not situation.offer.HasField("protection"):
-        return list(_about_older_leader(situation))
     own, encrypted = situation.own, situation.offer.protection.encrypt
     is_cause = bool(situation.gateway) or (bool(own.observed) and not situation.is_allowed_source)
     # Two hosts that reach the members through different public addresses may still share a network.
@@ -78,14 +75,6 @@ def _firewall_advice(situation: Situation) -> str:
         return ""
     members = ", ".join(map(host_of, situation.offer.members))
     return f"If only a firewall keeps this host from {members}, allow TCP ports 6443, 7443 and 7445 to those addresses instead. "
-
-
-def _about_older_leader(situation: Situation) -> Iterator[str]:
-    if situation.gateway:
-        yield (
-            f"the control hosts answer only at {situation.gateway}, as behind NAT, and their version cannot connect "
-            "pods across NAT: upgrade them"
-        )
 
 
 def check_member(situation: Situation) -> None:

@@ -283,12 +283,7 @@ def convert(archive: Path, directory: Path, target: Platform) -> None:
             shutil.rmtree(bytecode)
         for path in list(source_site.glob("steersman*")):
             path.rename(site / path.name)
-    if not (site / "steersman_cli").exists():  # Steersman 0.3 and earlier
-        (directory / "bin" / "steer").write_text(LAUNCHER.format("from steersman.cli.__main__ import main"))
     lock_file = site / "steersman_servers" / "installer" / LOCK_FILE.name
-    if not lock_file.exists():  # Steersman 0.3 and earlier
-        click.echo(f"warning: {archive} has no lock file, so it gets the dependencies of {LOCK_FILE}", err=True)
-        lock_file = LOCK_FILE
     _download_dependencies(site, target, lock_file)
 
 

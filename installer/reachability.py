@@ -51,7 +51,7 @@ def check_inbound(host: Host, client: Client, name: str) -> None:
         host.warn(f"this host's ports were not tested: {error}")
         return
     if not response.probed:
-        host.progress("this host's ports were not tested, because the leader has an older version or runs on this host")
+        host.progress("this host's ports were not tested, because the leader runs on this host")
     if closed := sorted(address for address, is_open in response.probed.items() if not is_open):
         host.warn(
             f"{response.leader} cannot connect to {', '.join(closed)}, so requests will fail while this member leads: "

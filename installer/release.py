@@ -21,7 +21,9 @@ from installer.packing import Release
 PROGRAMS_DIRECTORY: Final = Path("/usr/local/bin")
 # Importing these compiles the parts of the libraries that are used. The member cannot write bytecode itself.
 COMPILED_WHOLE: Final = ("steersman*", "click", "rich")  # the servers import the other libraries of `steer`
-SERVER_MODULES: Final = "steersman_servers, control.main, control.member.member, control.simulation.process, node.main"
+SERVER_MODULES: Final = (
+    "steersman_servers, control.main, control.member.member, control.simulation.process, node.main, net.dns.process"
+)
 
 
 def install_running(host: Host) -> Path:
@@ -77,9 +79,7 @@ def compile_bytecode(directory: Path) -> None:
     """Compile what the servers and `steer` import, unless the release came compiled. Raises InstallError."""
     if not (directory / packing.COMPILED_FILE).exists():
         python = directory / "bin" / "python3"
-        # The playbooks can roll back to version 0.2.0, which lacks this module.
-        has_dns = any(directory.glob("lib/*/site-packages/steersman_servers/net/dns/process.py"))
-        run(python, "-I", "-c", f"import {SERVER_MODULES}{', net.dns.process' if has_dns else ''}")
+        run(python, "-I", "-c", f"import {SERVER_MODULES}")
         # Users who run `steer` cannot write bytecode here.
         packages = [path for name in COMPILED_WHOLE for path in directory.glob(f"lib/*/site-packages/{name}/")]
         run(python, "-I", "-m", "compileall", "-qq", *packages, check=False)

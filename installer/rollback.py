@@ -81,7 +81,7 @@ def forget_system_files(host: Host, directory: Path) -> None:
 
 
 def _read(path: Path, content_type: type[T]) -> T:
-    """Read a saved file. The result is empty if an older installer made the upgrade. Raises InstallError."""
+    """Read a saved file. The result is empty if it does not exist. Raises InstallError."""
     try:
         return msgspec.json.decode(path.read_bytes() if path.exists() else b"{}", type=content_type)
     except msgspec.MsgspecError as error:

@@ -83,10 +83,8 @@ def _replaced_release(host: Host, request: Request) -> Path | None:
     return current if current and current.name != request.release else None
 
 
-def _activate(host: Host, request: Request, unit: str, flags: Flags) -> None:
+def _activate(host: Host, request: Request) -> None:
     directory = host.layout.releases / request.release
-    if directory.resolve() != Path(sys.prefix).resolve():  # an older release, which has no installer of its own
-        release.check_flags(directory, unit, flags)
     if current := _replaced_release(host, request):
         rollback.save(host, current)
     host.remove(host.layout.upgrade_journal)
@@ -113,7 +111,7 @@ def configure_member(host: Host, request: Request) -> None:
     others = [server for server in request.servers if server != member.grpc_address(flags)]
     node_flags = Flags.from_lines(request.node_flags)
     settings = Settings.of(request.cluster, flags, node_flags, request.tls_sans)
-    _activate(host, request, MEMBER, flags)
+    _activate(host, request)
     member.set_first_start(host, flags, initial_cluster=request.initial_cluster, servers=others)
     member.install_keys(host, request.keys)
     if request.restart:
@@ -172,7 +170,7 @@ def configure_agent(host: Host, request: Request) -> dict[str, bool]:
         _check_join(host, request, flags)
     if not host.dry_run:  # in check mode, the members have not been upgraded either
         upgradeorder.check(host, host.layout.releases / request.release)
-    _activate(host, request, AGENT, flags)
+    _activate(host, request)
     agent.configure(host, flags, request.token, request.pods_cgroup)
     if host.dry_run:
         return {}

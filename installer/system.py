@@ -90,17 +90,6 @@ def _missing_http2_library() -> list[str]:
     return [http2library.DNF_PACKAGE if packages.package_manager() == "dnf" else http2library.APT_PACKAGE]
 
 
-def install_http2_library(host: Host) -> None:
-    """Try to add the library to a control host that an earlier release has prepared."""
-    _install(host, [], _missing_http2_library())
-
-
-def install_btrfs(host: Host) -> None:
-    """Try to add the programs for replicated volumes to a node that an earlier release has prepared."""
-    if not packages.find("mkfs.btrfs"):
-        _install(host, [], [OPTIONAL_ON_NODES["mkfs.btrfs"]])
-
-
 def prepare(
     host: Host,
     cluster: str,

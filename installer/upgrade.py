@@ -1,8 +1,8 @@
 """Switches hosts to another release, one at a time, and switches back if a host does not recover.
 
-The new release's installer rewrites the systemd units, and keeps their flags. This also adopts a host that an earlier
-release's playbooks have installed. A rollback restores the earlier units instead. It restores them before it switches
-the release, so that a reboot in between never starts an older server with newer flags.
+The new release's installer rewrites the systemd units, and keeps their flags. A rollback restores the earlier units
+instead. It restores them before it switches the release, so that a reboot in between never starts an older server with
+newer flags.
 
 A journal keeps the host's earlier state until the switch has succeeded or has been reverted. After a rollback, the
 links `current` and `previous` name the same release. Repeating the rollback therefore changes nothing, even though the
@@ -27,7 +27,6 @@ from installer.flags import Flags
 from installer.host import Host, InstallError
 from installer.hostfacts import PYTHONS
 from installer.packing import Release
-from installer.settings import Settings
 from installer.units import AGENT, MEMBER, PODS
 from node.checks.python import HOST_LINKS
 from steersman import Client
@@ -45,12 +44,6 @@ AS_ROOT: Final = 'sudo=; [ "$(id -u)" = 0 ] || sudo="sudo -n"; $sudo'
 FIND_CURRENT: Final = (
     f"current=$(cd /etc/systemd/system; cat {MEMBER}.service {AGENT}.service 2>/dev/null | "
     r"sed -n 's,^ExecStart=\(.*\)/bin/steer-.*,\1,p' | head -n 1)"
-)
-INSTALLER_PACKAGE: Final = "lib/*/site-packages/steersman_servers/installer"
-# A host that was rolled back to version 0.2.0 has an installer only in the release that it has left.
-FIND_INSTALLER: Final = (
-    f'{FIND_CURRENT}; for package in "$current"/{INSTALLER_PACKAGE} "${{current%/*}}"/releases/*/{INSTALLER_PACKAGE}; '
-    'do if [ -d "$package" ]; then current=${package%/lib/*}; break; fi; done'
 )
 # Prints the path of the host's default Python if the release's own was removed.
 NEW_PYTHON: Final = (
@@ -76,18 +69,23 @@ def installed_servers(host: Host) -> dict[str, Flags]:
     return servers
 
 
-def has_installer(directory: Path) -> bool:
-    return any(directory.glob(INSTALLER_PACKAGE))
-
-
 def _unfinished(host: Host) -> Journal | None:
-    """The journal, unless an earlier release's installer has since deleted a release that it needs."""
+    """The journal, unless a release that it needs has since been deleted."""
     layout = host.layout
     if not layout.upgrade_journal.exists():
         return None
     journal = msgspec.json.decode(layout.upgrade_journal.read_bytes(), type=Journal)
     names = (journal.origin, journal.target)
     return journal if all((layout.releases / name / packing.VERSION_FILE).exists() for name in names) else None
+
+
+def require_supported(host: Host, target: str) -> None:
+    """Raise InstallError if a version is too old: the `target`, or one that this host's servers may still run."""
+    directories = [host.layout.current]
+    if journal := _unfinished(host):
+        directories.append(host.layout.releases / journal.origin)
+    for directory in directories:
+        upgradeorder.require_supported({"this host": Release.read(directory).version}, target)
 
 
 def previous_release(host: Host) -> Path:
@@ -186,16 +184,11 @@ def _revert(host: Host, servers: dict[str, Flags], journal: Journal, timeout_s: 
 def _write_units(host: Host, servers: dict[str, Flags]) -> None:
     system.update(host, runs_pods=AGENT in servers)
     if MEMBER in servers:
-        system.install_http2_library(host)
         firewall.warn_about_closed_ports(host, member.address_of(servers[MEMBER]), member.ports(servers[MEMBER]))
         if external_ip := canonical(servers.get(AGENT, Flags()).get("--node-external-ip")):
             member.issue_certificate(host, servers[MEMBER], [external_ip])
         member.write_unit(host, servers[MEMBER])
-        if Settings.read(host) is None:
-            cluster = host.layout.cluster_file.read_text().strip()
-            Settings.of(cluster, servers[MEMBER], servers.get(AGENT, Flags()), []).write(host, member.USER)
     if AGENT in servers:
-        system.install_btrfs(host)
         agent.write_unit(host, servers[AGENT])
         if (
             servers[AGENT].get("--cgroup-parent") == units.PODS_CGROUP
@@ -311,11 +304,6 @@ def not_upgraded(links: dict[str, list[str]]) -> set[str]:
     return behind
 
 
-def ignore_flags(version: str, ignored: Sequence[str]) -> list[str]:
-    """Return the --ignore-check flags for the steer of a version. Those before 0.4.0 have no checks."""
-    return [f"--ignore-check={name}" for name in ignored] if versions.parse(version) >= (0, 4, 0) else []
-
-
 def over_ssh(
     hosts: dict[str, str],
     ssh: Sequence[str],
@@ -359,6 +347,8 @@ def over_ssh(
     else:
         read = f'{FIND_CURRENT}; {AS_ROOT} cat "${{current%/*}}/previous/VERSION" || $sudo cat "$current/VERSION"'
         targets = {name: Release.parse(on(name, read)) for name in hosts if name not in skipped}
+    for target in targets.values():
+        upgradeorder.require_supported({name: each.version for name, each in installed.items()}, target.version)
     for change in sorted({(installed[name].version, target.version) for name, target in targets.items()}):
         check(*change)
     for name in hosts:
@@ -369,10 +359,10 @@ def over_ssh(
             results.append(unchanged | {"changed": False, "warnings": []})
             continue
         progress(f"{'upgrading' if archive else 'rolling back'} {name}")
-        steer = f'{FIND_INSTALLER}; {AS_ROOT} "$current/bin/steer"'
+        steer = f'{FIND_CURRENT}; {AS_ROOT} "$current/bin/steer"'
         # Only a rollback needs these. An upgrade's start is recorded, and the host may not know the newer checks.
         goes_back = versions.Build.parse(targets[name].version) < versions.Build.parse(installed[name].version)
-        flags = shlex.join(ignore_flags(installed[name].version, ignored if goes_back else ()))
+        flags = shlex.join(f"--ignore-check={check}" for check in ignored) if goes_back else ""
         if archive:
             results.append(json.loads(on(name, f"{steer} {upgrade} {flags} -", archives[name])))
         else:

@@ -1,7 +1,7 @@
-"""Keeps a node from being upgraded before the control plane, whose older members would not understand its agent.
+"""The order of upgrades: from the previous release only, and the control plane before the nodes.
 
 A node may not read the cluster's status, so it finds the members in the Endpoints of the Service `kubernetes`, and asks
-each for /version. Earlier versions allow both too.
+each for /version.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import ssl
 import tempfile
+from collections.abc import Mapping
 from contextlib import closing
 from http import HTTPStatus
 from http.client import HTTPException, HTTPSConnection
@@ -20,13 +21,32 @@ from installer.packing import Release
 from installer.units import MEMBER
 from node.controlplane.credentials import Identity
 from steersman.errors import ApiError
+from steersman.version import VERSION
 from steersman_common.cluster import versions
 from steersman_common.network.ipfamilies import host_port
 from steersman_common.transport.tls import client_context
 
 
+def require_supported(installed: Mapping[str, str], target: str) -> None:
+    """Raise InstallError if the target's version, or one of the `installed` versions by host, is too old."""
+    previous = versions.PREVIOUS_RELEASE
+    if versions.is_too_old(versions.Build.parse(target)):
+        raise InstallError(
+            f"nothing was changed, because version {VERSION} can go back only to {previous}, and not to {target}: go "
+            f"back to {previous} first, and continue with that release's steer or playbooks"
+        )
+    outdated = []
+    for name, version in installed.items():
+        if versions.is_too_old(versions.Build.parse(version)):
+            outdated.append(f"{name} runs version {version}")
+    if outdated:
+        raise InstallError(
+            f"nothing was changed, because {', '.join(outdated)}. First {versions.UPGRADE_THROUGH_PREVIOUS}"
+        )
+
+
 def check(host: Host, directory: Path) -> None:
-    """Raise InstallError if the release in `directory` would make this node newer than a member.
+    """Raise InstallError if this node is too old for the release in `directory`, or would become newer than a member.
 
     A member that does not answer causes only a warning, because the upgrade may be what repairs the connection.
     """
@@ -34,8 +54,10 @@ def check(host: Host, directory: Path) -> None:
     identity = agent.identity(host)
     if current is None or identity is None or host.layout.unit(MEMBER).exists():
         return
+    installed = Release.read(current).version
     target = Release.read(directory).version
-    if versions.Build.parse(target) <= versions.Build.parse(Release.read(current).version):
+    require_supported({"this node": installed}, target)
+    if versions.Build.parse(target) <= versions.Build.parse(installed):
         return
     older = []
     for address, version in _member_versions(host, identity).items():

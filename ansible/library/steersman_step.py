@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import glob
 import json
 import os
 
@@ -33,17 +32,10 @@ changes:
   type: list
   returned: always
 """
-INSTALLER = "lib/*/site-packages/steersman_servers/installer"
 # Imported objects live until exit. Scanning them for garbage would take a quarter of a short step's time.
 PROGRAM = (
     "import gc; gc.disable(); from steersman_servers import installer_step; gc.freeze(); gc.enable(); installer_step()"
 )
-
-
-def find_installer(home: str, release: str) -> str | None:
-    """Return the directory of a release that has an installer, preferably `release`. An older release may have none."""
-    candidates = [f"{home}/releases/{release}" if release else f"{home}/current", *glob.glob(f"{home}/releases/*")]
-    return next((path for path in candidates if not path.endswith(".part") and glob.glob(f"{path}/{INSTALLER}")), None)
 
 
 def main() -> None:
@@ -62,11 +54,9 @@ def main() -> None:
     home, release = request["home"], request.get("release", "")
     if module.check_mode and not os.path.exists(f"{home}/releases/{release}"):
         module.exit_json(changed=True, changes=[f"{home}/releases/{release}"])
-    directory = find_installer(home, release)
-    if directory is None:
-        module.fail_json(
-            msg="no release on this host contains the installer: build a current release, and run site.yml"
-        )
+    directory = f"{home}/releases/{release}" if release else f"{home}/current"
+    if not os.path.exists(directory):
+        module.fail_json(msg="Steersman is not installed on this host: run site.yml first")
     command = [f"{directory}/bin/python3", "-I", "-c", PROGRAM]
     code, output, errors = module.run_command(command, data=json.dumps(request), expand_user_and_vars=False)
     if code != 0:

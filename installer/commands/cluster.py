@@ -181,7 +181,7 @@ def join(server: str, control: bool, token_file: str, output: str, **given: Any)
 @click.option("--rollback", is_flag=True, help="Go back to the previous release.")
 @dry_run_flag("Only print what an upgrade to this steer's release would affect.")
 @click.option("--ignore-check", multiple=True, metavar="NAME,…", help="Continue even if these checks report errors.")
-@click.option("--for-playbook", is_flag=True, hidden=True, help="Run the checks with host facts from standard input.")
+@click.option("--for-playbook", is_flag=True, hidden=True, help="Run the checks for the hosts on standard input.")
 @click.option(
     "--ssh",
     callback=lambda context, parameter, value: sshcommand.parse(context, parameter, value or None),
@@ -208,10 +208,10 @@ def upgrade(
 
     ARCHIVE is a release from scripts/build-release, or - for standard input. Without it, this machine gets the
     installation that runs this command. Containers keep running. A host that does not recover is rolled back. Upgrade
-    the control hosts first.
+    the control hosts first. Only the previous release can be upgraded, or rolled back to.
 
-    The cluster is checked first, and the upgrade does not begin if it would break an application. --dry-run exits with 1
-    in that case, and also if a check is incomplete. Run it with the steer of the new release.
+    The cluster is checked first, and the upgrade does not begin if it would break an application, or if a check is
+    incomplete. --dry-run exits with 1 in these cases. Run it with the steer of the new release.
 
     \b
     Examples:
@@ -228,10 +228,9 @@ def upgrade(
 
     ignored = [name for names in ignore_check for name in names.split(",") if name]
     checks = Checks(session.connect, ignored, ssh, timeout_s=timeout)
-    if for_playbook and rollback:
-        checks.before_playbook_rollback()
-    elif for_playbook:
-        checks.before_playbook(start=not dry_run)
+    if for_playbook:
+        with _reported():
+            checks.before_playbook(start=not dry_run)
     elif dry_run:
         names_cluster = ssh or session.cluster or session.config
         with _reported():
@@ -246,24 +245,32 @@ def _upgrade_host(archive: Path | None, rollback: bool, checks: Checks, timeout:
     from installer import release
     from installer import upgrade as steps
     from installer.packing import Release
+    from steersman.version import VERSION
+    from steersman_common.cluster.versions import Build
 
     with this_host(timeout) as host:
         steps.installed_servers(host)
         if rollback:
             directory = steps.previous_release(host)
+            steps.require_supported(host, Release.read(directory).version)
         elif archive is None:
+            steps.require_supported(host, VERSION)
             directory = release.install_running(host)
         else:
             with _as_file(archive, host.layout.releases) as file:
+                steps.require_supported(host, Release.of_archive(file).version)
                 directory = release.install_archive(host, file)
+        current = Release.read(host.layout.current).version
         version = Release.read(directory).version
-        checks.before_host_rollback(host, Release.read(host.layout.current).version, version)
-        if archive and steps.has_installer(directory) and directory.resolve() != Path(sys.prefix).resolve():
-            # Hand over to the new release, which writes its own units; exec releases the lock.
+        checks.before_host_rollback(host, current, version)
+        if archive and directory.resolve() != Path(sys.prefix).resolve():
+            # Hand over to the archive's release, which writes its own units; exec releases the lock.
             steer = str(directory / "bin" / "steer")
-            flags = [f"--timeout={timeout:g}s", f"--output={output}", *steps.ignore_flags(version, checks.ignored)]
+            flags = [f"--timeout={timeout:g}s", f"--output={output}"]
+            if Build.parse(version) >= Build.parse(current):  # an older release does not know a rollback's checks
+                flags += [f"--ignore-check={name}" for name in checks.ignored]
             os.execv(steer, [steer, "cluster", "upgrade", *flags])  # noqa: S606
-        if not rollback and steps.has_installer(directory) and directory.resolve() != release.in_use(host):
+        if not rollback and directory.resolve() != release.in_use(host):
             checks.before_host(host)
         result = steps.switch(host, directory, timeout, rollback=rollback)
     runs = "now runs" if result["release"] != result["previousRelease"] else "already runs"
@@ -289,6 +296,8 @@ def _upgrade_all(
     session: Session, archive: Path | None, rollback: bool, checks: Checks, timeout: float, output: str
 ) -> None:
     from installer import upgrade as steps
+    from installer import upgradeorder
+    from installer.packing import Release
     from steersman import Client, config
     from steersman_cli.machine.progress import timed
 
@@ -296,6 +305,8 @@ def _upgrade_all(
         raise click.UsageError("--ssh needs the path of an ARCHIVE, or --rollback")
     name = config.load(session.config, session.cluster).name
     with _reported(), Client.connect(name, path=session.config or config.default_path()) as client:
+        if archive:
+            upgradeorder.require_supported({}, Release.of_archive(archive).version)
         hosts = steps.hosts_in_order(client, rollback=rollback)
         if not rollback:
             checks.before_upgrade("--ignore-check")

@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Final
 
 import click
 import msgspec
 
-from installer import member, units
+from installer import member, units, upgradeorder
 from installer.host import DEFAULT_TIMEOUT_S, Host, Layout
 from installer.upgradecheck import downgrade, hosts
-from installer.upgradecheck.report import VERSION_CHECK, Report, examine
+from installer.upgradecheck.report import ALL_CHECKS, VERSION_CHECK, Report, examine
 from installer.upgradecheck.table import NAMES
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
@@ -24,6 +24,16 @@ from steersman.version import VERSION
 from steersman_cli.framework.output import DATA_FORMATS, print_data
 from steersman_common.cluster import versions
 from steersman_common.text.terminal import printable
+
+PLAYBOOK_OVERRIDE: Final = "-e ignore_checks"
+
+
+class Change(msgspec.Struct, frozen=True):
+    """The version of a playbook's archive, and each host's version ("" for a new host) and facts by its name."""
+
+    target: str
+    installed: dict[str, str]
+    facts: dict[str, str]
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +47,7 @@ class Checks:
     timeout_s: float = DEFAULT_TIMEOUT_S
 
     def __post_init__(self) -> None:
-        names = NAMES.union(downgrade.CHECKS)
+        names = NAMES.union(downgrade.CHECKS, [ALL_CHECKS])
         if unknown := set(self.ignored) - names:
             message = f"{min(unknown)!r} is not one of {', '.join(sorted(names))}"
             raise click.BadParameter(message, param_hint="--ignore-check")
@@ -93,9 +103,10 @@ class Checks:
         if VERSION_CHECK in report.errors:
             raise click.ClickException(f"nothing was upgraded: first upgrade to version {versions.PREVIOUS_RELEASE}")
         if report.stops_upgrade:
+            reason = "applications would break" if report.errors else "it is unknown whether applications would break"
+            names = ",".join(dict.fromkeys((*report.errors, *report.undecided)))
             raise click.ClickException(
-                "nothing was upgraded, because applications would break. Fix the errors, or accept them with "
-                f"`{override}={','.join(report.errors)}`"
+                f"nothing was upgraded, because {reason}. Fix the causes above, or accept them with `{override}={names}`"
             )
         return lines
 
@@ -137,11 +148,23 @@ class Checks:
             host.progress(f"version {target} lacks {', '.join(names)}: only a control host checks what that affects")
 
     def before_playbook(self, *, start: bool) -> None:
-        """Run the checks for Ansible, which passes each host's facts as a JSON object on standard input."""
-        facts = {name: hosts.HostFacts(output) for name, output in json.load(sys.stdin).items()}
-        replace(self, facts=facts).before_upgrade("-e ignore_checks", start=start)
+        """Check a change of version for Ansible, which passes a `Change` as JSON on standard input.
 
-    def before_playbook_rollback(self) -> None:
-        """Run a rollback's checks for Ansible, which passes the hosts' and the archive's versions on standard input."""
-        given = json.load(sys.stdin)
-        self.before_rollback(max(given["installed"], key=versions.Build.parse), given["target"], "-e ignore_checks")
+        Raises ClickException or InstallError if no host may be changed.
+        """
+        change = msgspec.json.decode(sys.stdin.read(), type=Change)
+        installed = {name: version for name, version in change.installed.items() if version}
+        upgradeorder.require_supported(installed, change.target)
+        newest = max(installed.values(), key=versions.Build.parse)
+        if versions.Build.parse(change.target) < versions.Build.parse(newest):
+            self.before_rollback(newest, change.target, PLAYBOOK_OVERRIDE)
+            return
+        if change.target != VERSION:
+            raise click.ClickException(
+                f"nothing was changed, because the archive has version {change.target}, and this checkout has the checks "
+                f"of {VERSION}: run `scripts/setup` and `scripts/build-release` in one checkout, and use its playbooks"
+            )
+        # Once the upgrade has begun, the playbook must be able to repair a control plane that is down.
+        ignored = [*self.ignored, ALL_CHECKS] if newest == change.target else self.ignored
+        facts = {name: hosts.HostFacts(output) for name, output in change.facts.items()}
+        replace(self, facts=facts, ignored=ignored).before_upgrade(PLAYBOOK_OVERRIDE, start=start)

@@ -6,7 +6,7 @@ announcement() {
     $python -I -c 'from steersman_servers import restart_announcement; restart_announcement()' "$$1"
 }
 
-# A release before 0.7.0 has no such entry point, and an update may have removed the release's Python.
+# An update may have removed the release's Python.
 if ! announcement make 2>/dev/null; then
     echo "The restart of steersman-node could not be announced: if it takes over 15 s, the node's pods are evicted." >&2
     exec systemctl restart steersman-node.service

@@ -30,6 +30,7 @@ STARTED: Final = "steersman.io/upgrade-started"  # an annotation of kube-system:
 STARTED_VALID_FOR: Final = dt.timedelta(days=1)  # after that, only mixed versions show that an upgrade is in progress
 OBJECTS_SHOWN: Final = 20
 VERSION_CHECK: Final = "version"  # nothing overrides its error
+ALL_CHECKS: Final = "all"  # stands for the checks when the cluster cannot be read. Ignoring it accepts only that
 
 
 class Finding(msgspec.Struct, frozen=True):
@@ -43,11 +44,15 @@ class Finding(msgspec.Struct, frozen=True):
 
 
 class Report(msgspec.Struct, rename="camel"):
-    """The findings, and the names of the incomplete checks by the reason why they are incomplete."""
+    """The findings, and the names of the incomplete checks by the reason why they are incomplete.
+
+    `undecided` names the incomplete checks that stop an upgrade like an error, because they may have missed one.
+    """
 
     findings: list[Finding] = []
     not_checked: dict[str, list[str]] = {}
     in_progress: bool = False
+    undecided: list[str] = []
 
     @property
     def errors(self) -> list[str]:
@@ -55,7 +60,7 @@ class Report(msgspec.Struct, rename="camel"):
 
     @property
     def stops_upgrade(self) -> bool:
-        return VERSION_CHECK in self.errors or (bool(self.errors) and not self.in_progress)
+        return VERSION_CHECK in self.errors or (bool(self.errors or self.undecided) and not self.in_progress)
 
     def lines(self, limit: int = OBJECTS_SHOWN) -> Iterator[str]:
         for finding in sorted(self.findings, key=lambda finding: finding.status != Status.ERROR):
@@ -94,7 +99,7 @@ def judge(cluster: state.Cluster, ignored: Collection[str] = ()) -> Report:
     report = Report()
     if outdated := set(_outdated(cluster)):
         change = f"Version {VERSION} cannot run beside a version before {PREVIOUS_RELEASE}"
-        fix = f"first upgrade these hosts to {PREVIOUS_RELEASE}, with the archive and the steer of that release"
+        fix = versions.UPGRADE_THROUGH_PREVIOUS
         report.findings.append(_finding(VERSION_CHECK, change, fix, outdated, is_ignored=False))
         if report.errors:
             return report  # the other checks know only the previous release
@@ -109,8 +114,11 @@ def judge(cluster: state.Cluster, ignored: Collection[str] = ()) -> Report:
             cluster.gaps.add(f"the check failed with {error!r}")
         for reason in sorted(cluster.gaps):
             report.not_checked.setdefault(reason, []).append(check.name)
+        is_ignored = check.name in ignored
+        # Without --ssh, each control host examines only itself.
+        if cluster.gaps - {state.NOT_EXAMINED} and not is_ignored:
+            report.undecided.append(check.name)
         if affected:
-            is_ignored = check.name in ignored
             report.findings.append(_finding(check.name, check.change, check.fix, affected, is_ignored=is_ignored))
     return report
 
@@ -139,7 +147,8 @@ async def examine(
     try:
         cluster = await state.read(client, KINDS)
     except ApiError as error:
-        return Report(not_checked={f"cannot read the cluster: {error}": ["all"]})
+        undecided = [] if ALL_CHECKS in ignored else [ALL_CHECKS]
+        return Report(not_checked={f"cannot read the cluster: {error}": [ALL_CHECKS]}, undecided=undecided)
     addresses = cluster.members | {node.name: node.internal_ip for node in cluster.nodes}
     cluster.hosts = await asyncio.to_thread(hosts.read_over_ssh, addresses, ssh, timeout_s) if ssh else dict(facts)
     cluster.enforcing_namespaces = await access.enforcing_namespaces(client, cluster)

@@ -18,6 +18,7 @@ from steersman_common.notfound import ignoring
 
 K = TypeVar("K", bound=KubeObject)
 PAGE_SIZE: Final = 500
+NOT_EXAMINED: Final = "some hosts were not examined: use --dry-run with --ssh"
 
 
 class Affected(NamedTuple):
@@ -67,7 +68,7 @@ class Cluster:
     def facts(self, names: Collection[str]) -> Iterator[tuple[str, HostFacts]]:
         for name in sorted(names):
             if name not in self.hosts:
-                self.gaps.add("some hosts were not examined: use --dry-run with --ssh")
+                self.gaps.add(NOT_EXAMINED)
             elif self.hosts[name].failure:
                 self.gaps.add(f"cannot examine host {name}: {self.hosts[name].failure}")
             else:

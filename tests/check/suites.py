@@ -545,6 +545,7 @@ _SUITES = (
         "The upgrade from 0.2.0 through the previous release, and the stopped labs of old releases",
         (
             f"{_UPGRADES} chain",
+            "tests/provisioning/test_through_previous.py",
             "tests/e2e/backups/test_released_data.py",
             "tests/e2e/volumes/test_released_replicas.py",
             "tests/e2e/volumes/test_released_volumes.py",

@@ -56,19 +56,16 @@ def test_an_image_that_is_built_runs_on_every_node(site: Site, tmp_path: Path) -
         assert _output_on(site, node.name, f"on-{node.name}") == "built here\n"
 
 
-def test_a_rollback_that_would_open_an_ingress_is_stopped(site: Site, tmp_path: Path) -> None:
+def test_no_playbook_goes_back_past_the_previous_release(site: Site, tmp_path: Path) -> None:
     _, platform, _ = site.on(site.topology.controls[0], "cat /opt/steersman/current/VERSION").splitlines()
-    (tmp_path / "VERSION").write_text(f"0.3.0\n{platform}\nolder\n")
+    (tmp_path / "VERSION").write_text(f"0.8.0\n{platform}\nolder\n")
     with tarfile.open(archive := tmp_path / "older.tar.gz", "w:gz") as tar:
         tar.add(tmp_path / "VERSION", "./VERSION")
-    middleware = "--annotation=traefik.ingress.kubernetes.io/router.middlewares=auth"
-    site.steer("create", "ingress", "guarded", "--rule=guarded.example/=web:80", middleware)
-    for playbook in ("upgrade.yml", "site.yml"):
-        played = site.play(playbook, steersman_release=str(archive))
-        assert "-e ignore_checks=k3s-compatibility" in played.one_line
+    for playbook in ("upgrade.yml", "site.yml", "join-node.yml"):
+        played = site.play(playbook, steersman_release=str(archive), ignore_checks="all")
+        assert "can go back only to" in played.one_line
         assert played.code != 0
         assert not any(played.changed.values())
-    site.steer("delete", "ingress", "guarded")
 
 
 def test_an_upgrade_fails_no_request_and_restarts_no_container(site: Site, tmp_path: Path) -> None:

@@ -12,6 +12,12 @@ Version = tuple[int, ...]
 # The oldest release that may run beside this one, and so the only one to upgrade from or roll back to. Stored data opens
 # from every release. Code for mixed versions has a comment that starts with "Serves" and the release, and expires with it.
 PREVIOUS_RELEASE: Final = "0.9.0"
+# What to do about a host that is too old. It works on a running cluster of either release.
+UPGRADE_THROUGH_PREVIOUS: Final = (
+    f"upgrade to {PREVIOUS_RELEASE}: build that release's archive (`git checkout v{PREVIOUS_RELEASE}`, "
+    "`scripts/build-release`), unpack it on each older host, control hosts first, and run its "
+    "`bin/steer cluster upgrade` as root. The playbooks of that checkout do the same"
+)
 
 
 def parse(text: str) -> Version:

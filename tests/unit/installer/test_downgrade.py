@@ -65,10 +65,10 @@ def test_over_ssh_no_host_is_changed_without_the_override(monkeypatch):
 
 @with_shrunk_volume()
 def test_a_playbook_is_stopped_while_any_host_has_the_newer_release(monkeypatch):
-    given = {"installed": [PREVIOUS_RELEASE, VERSION], "target": PREVIOUS_RELEASE}
+    given = {"installed": {"a": PREVIOUS_RELEASE, "b": VERSION}, "facts": {}, "target": PREVIOUS_RELEASE}
     monkeypatch.setattr("sys.stdin", io.StringIO(json.dumps(given)))
     with pytest.raises(click.ClickException, match="-e ignore_checks=shrunk-volumes`"):
-        checks().before_playbook_rollback()
+        checks().before_playbook(start=True)
 
 
 async def test_a_claim_that_is_held_for_a_live_copy_warns_before_a_rollback_to_0_9_0():

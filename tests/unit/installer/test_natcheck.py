@@ -67,7 +67,6 @@ def test_a_layout_that_works_gets_no_warning(given):
         (situation(HOME, VPS, allowed_sources=["198.51.100.0/24"]), "NAT separates"),
         (situation(VPS, HOME), "NAT separates home (192.168.1.10, seen from outside as 198.51.100.1) from vps"),
         (situation(HOME, SAME_HOME._replace(observed="198.51.100.9")), "may not reach"),  # a pool of public addresses
-        (Situation(VPS, node_pb2.PrepareJoinResponse(), "203.0.113.11"), "upgrade them"),
     ],
 )
 def test_a_doubt_or_another_nodes_fault_is_only_a_warning(given, expected):

@@ -41,11 +41,10 @@ def test_no_archive_is_built_from_other_versions(tmp_path, monkeypatch):
         packing.build(tmp_path / "release.tar.gz", Platform.native())
 
 
-@pytest.mark.parametrize("package", ["steersman/cli", "steersman_cli"])
-def test_steer_starts_in_a_converted_archive_of_either_layout(package, tmp_path, monkeypatch):
+def test_steer_starts_in_a_converted_archive(tmp_path, monkeypatch):
     monkeypatch.setattr(packing, "_download_dependencies", lambda *_: None)
     source, converted, target = tmp_path / "source", tmp_path / "converted", Platform("3.13", "aarch64")
-    directory = Platform.native().site_packages(source) / package
+    directory = Platform.native().site_packages(source) / "steersman_cli"
     directory.mkdir(parents=True)
     (directory / "__main__.py").write_text("def main(): print('started')")
     (Platform.native().site_packages(source) / "steersman_root.pth").touch()
@@ -62,6 +61,7 @@ def test_a_release_is_not_unpacked_in_tmp_which_may_be_in_memory(tmp_path, monke
     (source / "VERSION").write_text("0.4.0\npython3.11 x86_64\nabc\n")
     archive = Path(shutil.make_archive(source, "gztar", source))
     monkeypatch.setattr(packing, "run", lambda *_arguments, **_options: "")
+    monkeypatch.setattr(packing, "_download_dependencies", lambda *_: None)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "unusable"))
     output = tmp_path / "build" / "release.tar.gz"
     assert packing.build(output, target, archive).platform == target

@@ -70,43 +70,6 @@ def test_igzip_is_installed_only_for_a_containerd_that_uses_it(monkeypatch, vers
     assert arguments == expected
 
 
-@pytest.mark.parametrize(
-    ("library", "manager", "expected"),
-    [
-        ("libmissing.so", "apt", ["--optional", "libnghttp2-14"]),
-        ("libmissing.so", "dnf", ["--optional", "libnghttp2"]),
-        ("libc.so.6", "apt", []),
-    ],
-)
-def test_a_control_host_gets_the_http2_library_if_it_lacks_it(monkeypatch, library, manager, expected):
-    arguments = []
-    monkeypatch.setattr(system.http2library, "NAMES", (library,))
-    monkeypatch.setattr(system.packages, "package_manager", lambda: manager)
-    monkeypatch.setattr(system.debian, "install", lambda *words: arguments.extend(words))
-    system.install_http2_library(Host(Layout()))
-    assert arguments == expected
-    assert set(expected[1:]) <= set(system._missing_optional_packages(runs_pods=False, runs_member=True))
-
-
-@pytest.mark.parametrize(("program", "expected"), [(None, ["--optional", "btrfs-progs"]), ("/sbin/mkfs.btrfs", [])])
-def test_an_upgraded_node_gets_btrfs_if_it_lacks_it(monkeypatch, program, expected):
-    arguments = []
-    monkeypatch.setattr(system.packages, "find", lambda _name: program)
-    monkeypatch.setattr(system.debian, "install", lambda *words: arguments.extend(words))
-    system.install_btrfs(Host(Layout()))
-    assert arguments == expected
-    assert set(expected[1:]) <= set(system._missing_optional_packages(runs_pods=True, runs_member=False))
-
-
-def test_an_upgrade_only_warns_if_btrfs_cannot_be_installed(monkeypatch):
-    warnings = []
-    monkeypatch.setattr(system.packages, "find", lambda _name: None)
-    monkeypatch.setattr(system.debian, "install", lambda *_words: "No match for argument")
-    monkeypatch.setattr(Host, "warn", lambda _host, text: warnings.append(text))
-    system.install_btrfs(Host(Layout()))
-    assert warnings == ["the optional packages btrfs-progs were not installed: No match for argument"]
-
-
 def test_the_agents_unit_lets_btrfs_mount_images_and_confine_itself():
     denied = re.findall(r"(?m)^\w+=~(.*)$", (FILES / "steersman-node.service").read_text())
     needed = {"CAP_MKNOD", "CAP_SETFCAP", "CAP_SYS_ADMIN", "CAP_SYS_CHROOT", "@mount", "@privileged", "@sync"}

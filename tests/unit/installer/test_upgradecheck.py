@@ -93,7 +93,7 @@ async def test_nothing_overrides_a_version_before_the_previous_release(monkeypat
     await client.create(node(agent))
     report = await examine(client, NOW, facts={}, ignored=["version"], start=True)
     assert report.stops_upgrade
-    assert f"first upgrade these hosts to {PREVIOUS_RELEASE}" in report.findings[0].fix
+    assert f"upgrade to {PREVIOUS_RELEASE}" in report.findings[0].fix
 
 
 def test_an_older_node_that_is_switched_off_is_listed_and_the_other_checks_run(only):

@@ -25,8 +25,8 @@
 - name: Create the cluster's secrets on this machine
   ansible.builtin.import_tasks: secrets.yml
 
-- name: Check a rollback
-  ansible.builtin.import_tasks: rollback.yml
+- name: Check a change of version
+  ansible.builtin.import_tasks: version.yml
   tags: [always]
 
 - name: Install packages

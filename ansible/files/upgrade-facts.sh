@@ -1,1 +1,0 @@
-../../installer/files/upgrade-facts.sh
