@@ -34,7 +34,6 @@ ENTRIES: Final = {
     "envtest_apiserver": "control.envtest.apiserver:main",
     "backup_job": "steersman_storage.backup.leaderjobs:main",
     "steer_dns": "net.dns.process:main",
-    "release_tables": "net.kernel.ownership:main",
     "steer_envoy": "node.envoy.sandbox:main",
     "lab": "lab.commands:lab",
     "doctor": "lab.doctor",

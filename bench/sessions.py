@@ -31,7 +31,6 @@ class _Agent:
         self._hello = node_pb2.Hello(
             node_name=name,
             node_json=msgspec.json.encode({"metadata": {"labels": {}}, "status": STATUS}),
-            takes_packed_changes=True,
         )
 
     async def read(self) -> Any:

@@ -116,7 +116,7 @@ async def check_autoscaler(cluster: ClusterConfig, current: Status, attempts: in
         await asyncio.sleep(SCRAPE_POLL_S)
         return await check_autoscaler(cluster, current, attempts - 1)
     if code == 404:
-        message = "the control plane runs a version that does not read this setting. Upgrade it"
+        message = "the control plane has not read this setting yet"
     elif code not in (200, 503):
         return replace(current, warnings=(*current.warnings, f"the autoscaler's connection was not checked: {message}"))
     elif code == 503 and connection.url == INSTALLED_URL and current.ready:

@@ -73,8 +73,8 @@ class Problem:
 
     @property
     def message(self) -> str:
-        """The condition's message. Versions before 0.5.0 split it at the first semicolon."""
-        return f"{self.cause.replace(';', ',')}; {self.fix}"
+        """The condition's message."""
+        return f"{self.cause}; {self.fix}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,7 +175,7 @@ def _problems_by_node(
 def has_own_fault(peer: Node, loss: Loss) -> bool:
     """Whether another node reports a fault that explains the loss on the path to it."""
     condition = peer.condition(PodNetworkProblem.TYPE)
-    if condition is None or not PodNetworkProblem.affects_all_pods(peer):
+    if condition is None:  # an agent gets this condition of a peer only if it affects all pods
         return False
     return condition.reason in CUTS_OFF_NODE or (condition.reason == IPV6_UNAVAILABLE and loss.family is IPV6)
 

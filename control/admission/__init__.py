@@ -16,7 +16,6 @@ from functools import lru_cache
 from typing import Final
 
 from control.admission import (
-    agentversions,
     certificates,
     composeimages,
     defaultingressclass,
@@ -81,7 +80,6 @@ VALIDATING: Final[tuple[Step, ...]] = (
     serviceaccount.validate,
     limitranger.validate,
     podsecurity.admit,
-    agentversions.validate,
     sysctls.validate,
     podresize.validate,
     externalips.validate,
@@ -120,7 +118,6 @@ PLUGINS: Final[Mapping[str, tuple[Step, ...]]] = {
     "ValidatingAdmissionPolicy": (),
     "ValidatingAdmissionWebhook": (),
     OWN_RULES: (
-        agentversions.validate,
         composeimages.admit,
         foreignsettings.admit,
         foreignsettings.validate,
@@ -170,7 +167,6 @@ RESOURCES_BY_STEP: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
     trashperiod.validate: frozenset(
         (_CLAIMS, ("namespaces", ""), ("persistentvolumes", ""), ("storageclasses", "storage.k8s.io"))
     ),
-    agentversions.validate: frozenset((_PODS, *((plural, group) for group, plural in podsecurity.TEMPLATES))),
     replicatedclaims.validate_claim: frozenset((_CLAIMS,)),
     replicatedclaims.validate_pod: frozenset((_PODS, *((plural, group) for group, plural in podsecurity.TEMPLATES))),
     sysctls.validate: frozenset((_PODS, *((plural, group) for group, plural in podsecurity.TEMPLATES))),

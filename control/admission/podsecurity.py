@@ -21,6 +21,7 @@ from control.admission.podsecuritylevels import (
     policy_of,
 )
 from control.registry.fielderrors import ErrorList, keyed
+from steersman.document import Document
 from steersman.errors import ApiError, invalid
 from steersman_common.pods.securitystandards import PRIVILEGED, violations
 
@@ -187,3 +188,10 @@ def _summarize_names(names: list[str]) -> str:
     if not others:
         return first
     return f"{first} (and {others} other {'pod' if others == 1 else 'pods'})"
+
+
+def pod_spec(request: Request, document: Document) -> Document:
+    """Return the spec of a pod, or of a workload's pod template."""
+    for key in (*TEMPLATES.get((request.resource.group, request.resource.plural), ()), "spec"):
+        document = document.get(key) or {}
+    return document

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from control.admission.agentversions import pod_spec
 from control.admission.chain import CREATE, UPDATE, Request, View
+from control.admission.podsecurity import pod_spec
 from control.admission.storageclass import default_class
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError

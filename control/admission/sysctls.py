@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from control.admission.agentversions import pod_spec
 from control.admission.chain import CREATE, UPDATE, Request, View
+from control.admission.podsecurity import pod_spec
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman_common.pods.sysctls import IPC_PREFIXES, SAFE

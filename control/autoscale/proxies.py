@@ -42,7 +42,7 @@ class Served:
 
 
 class _Report(NamedTuple):
-    counts: node_pb2.RequestCounts | None
+    counts: node_pb2.RequestCounts
     expires_at: float  # monotonic
 
 
@@ -61,7 +61,7 @@ class Proxies:
         self._reports: dict[str, _Report] = {}
         self._querying = asyncio.Lock()
         self._query_id = 0
-        self._answers: dict[str, node_pb2.RequestCounts | None] = {}  # to the latest query
+        self._answers: dict[str, node_pb2.RequestCounts] = {}  # to the latest query
         self._unanswered: set[str] = set()
         self._all_answered = asyncio.Event()
 
@@ -70,8 +70,8 @@ class Proxies:
         self.served = Served(hosts.values(), excluded)
 
     def report(self, node: str, samples: node_pb2.ResourceSamples, expires_at: float) -> None:
-        """Take the counts in a node's samples. Those of version 0.8.0 have none."""
-        self._reports[node] = _Report(samples.requests if samples.HasField("requests") else None, expires_at)
+        """Take the counts in a node's samples."""
+        self._reports[node] = _Report(samples.requests, expires_at)
 
     def answer(self, node: str, counts: node_pb2.RequestCounts) -> None:
         """Take an agent's answer to a query."""
@@ -92,12 +92,12 @@ class Proxies:
         self.served = None
         self._reports.clear()
 
-    def latest(self) -> dict[str, node_pb2.RequestCounts | None]:
-        """Return the counts of the nodes that have sent samples recently. None stands for an agent that never counts."""
+    def latest(self) -> dict[str, node_pb2.RequestCounts]:
+        """Return the counts of the nodes that have sent samples recently."""
         self.drop_expired()
         return {node: report.counts for node, report in self._reports.items()}
 
-    async def current(self) -> dict[str, node_pb2.RequestCounts | None]:
+    async def current(self) -> dict[str, node_pb2.RequestCounts]:
         """Like `latest`, but with counts that were taken after this call began. Agents that do not answer are left out.
 
         Callers that arrive during one query share the next.
@@ -110,10 +110,9 @@ class Proxies:
 
     async def _query(self) -> None:
         self._query_id += 1
-        latest = self.latest()
         message = node_pb2.GatewayMessage(request_query=node_pb2.RequestQuery(id=self._query_id))
-        self._answers = {node: None for node, counts in latest.items() if counts is None}
-        self._unanswered = {node for node in latest.keys() - self._answers.keys() if self.send(node, message)}
+        self._answers = {}
+        self._unanswered = {node for node in self.latest() if self.send(node, message)}
         self._all_answered.clear()
         if self._unanswered:
             with suppress(TimeoutError):

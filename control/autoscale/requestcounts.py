@@ -28,7 +28,7 @@ from steersman.v1 import node_pb2
 from steersman_common.cluster import versions
 from steersman_common.network.proxymetrics import RATE_METRICS, CountedObject
 
-Counts = Mapping[str, node_pb2.RequestCounts | None]  # as `Proxies.latest` returns them
+Counts = Mapping[str, node_pb2.RequestCounts]  # as `Proxies.latest` returns them
 
 NO_ROUTES_YET: Final = Gap(Step.NO_COUNTS_YET, "the leader has not loaded the Ingresses and routes yet")
 NOT_ASKED_YET: Final = Gap(Step.NO_COUNTS_YET, "the nodes have not been asked for their open requests yet")
@@ -83,8 +83,6 @@ def _failure(node: str, counts: Counts, keys: Collection[int]) -> Gap | None:
     if node not in counts:
         return Gap(Step.NO_COUNTS_YET, f"node {node} has not reported its requests yet")
     of_node = counts[node]
-    if of_node is None:
-        return Gap(Step.NO_COUNTS, f"the agent of node {node} is too old to report its requests")
     if of_node.unreadable:
         return Gap(Step.NO_COUNTS_YET, f"the proxy of node {node} does not answer its agent")
     if not all(key in of_node.rates for key in keys):

@@ -30,7 +30,6 @@ class Step(StrEnum):
     EMPTY_RULE = "RuleReturnsNothing"
     EMPTY_QUERY = "QueryReturnsNothing"
     NOT_SERVED = "RouteNotServed"
-    NO_COUNTS = "AgentTooOld"
     NO_COUNTS_YET = "NoRequestCountsYet"
     OPEN_REQUESTS = "OpenRequests"
 

@@ -1,8 +1,7 @@
 """Decides which replaced images of a tag are kept, and which of them give their space to a push.
 
-A tag's history is part of its own record, so it has the tag's scope and is deleted with the tag. An older member ignores
-the history: it may delete the blobs of replaced images, but never those of a tag. A kept image is therefore checked
-before a tag points to it again.
+A tag's history is part of its own record, so it has the tag's scope and is deleted with the tag. A kept image may have
+lost its blobs, so it is checked before a tag points to it again.
 
 An image that a workload or one of its revisions names by digest is kept beyond the limits of age and number.
 """

@@ -254,9 +254,8 @@ def _steps_on_node(events: Sequence[Event]) -> Iterator[_Step]:
 
 
 def _pulled_image(event: Event) -> str:
-    """Return the image of a Pulled event, or "" if it was already present. Agents before 0.5.0 give no annotation."""
-    annotated = event.metadata.annotations.get(EVENT_PULLED_IMAGE)
-    return annotated or event.message.partition('Successfully pulled image "')[2].partition('"')[0]
+    """Return the image of a Pulled event, or "" if it was already present."""
+    return event.metadata.annotations.get(EVENT_PULLED_IMAGE, "")
 
 
 def stamp(event: Event) -> float | None:

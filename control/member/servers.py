@@ -33,7 +33,6 @@ from control.controllers.network.addresspool import parse_pool
 from control.insight.state.collector import CONTENT_TYPE as STATE_TYPE
 from control.insight.targets import CONTENT_TYPE as TARGETS_TYPE
 from control.insight.targets import ROLES
-from control.member import peerversions
 from control.member.parts import Parts
 from control.sessions import servicers
 from control.transport.rpc import Service
@@ -103,9 +102,7 @@ def _user_services(parts: Parts) -> tuple[Service, ...]:
         parts.context,
         parse_pool(config.load_balancer_addresses),
         lambda: (*parts.members.grpc_addresses(), config.api_address),
-        parts.sessions.nodes_with_one_pod_range,
         parts.sessions.ipv6_obstacles,
-        lambda version: peerversions.require(parts.link, parts.members, config.name, version),
     )
     cluster = ClusterServicer(
         parts.cluster,

@@ -1,8 +1,7 @@
 """Sends Raft messages to one peer.
 
 Sending never blocks. The queue is bounded, and messages that do not fit or cannot be sent are dropped. The core is
-notified, and Raft retransmits as needed. A failed connection is retried with exponential backoff. The connection is a
-`stream`, or a gRPC call if the peer's version does not support streams.
+notified, and Raft retransmits as needed. A failed connection is retried with exponential backoff.
 """
 
 from __future__ import annotations
@@ -10,15 +9,12 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AsyncExitStack, asynccontextmanager
 from functools import lru_cache
-from typing import Any, NamedTuple, Protocol
+from typing import Protocol
 
 from control.raft import stream
 from control.raft import transport_pb2 as pb
-from control.raft import transport_pb2_grpc as rpc
-from control.raft.channels import open_channel, reason_of
+from control.raft.channels import reason_of
 from control.raft.interface import RaftConfig, TlsFiles
 from control.raft.messages import Append, Message, size
 from control.raft.metrics import RaftMetrics
@@ -29,7 +25,6 @@ from steersman_common.process.logs import fields
 logger = logging.getLogger(__name__)
 
 CONNECT_TIMEOUT_S = 2.0
-WRITE_TIMEOUT_S = 2.0  # a peer that reads nothing for this long has already lost leadership, or is not needed
 RECONNECT_MIN_S = 0.05
 RECONNECT_MAX_S = 1.0  # a member that comes back is found within a second
 MAX_QUEUED_MESSAGES = 4096
@@ -161,21 +156,31 @@ class Peer:
 
     async def _session(self) -> None:
         """Connect to the peer, and send queued messages until the connection ends."""
-        async with _link(self.address, self.name, self._transport.tls) as link:
-            link.ended.add_done_callback(lambda _: self._wake.set())
+        async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            connection = await stream.connect(self.address, self.name, self._transport.tls)
+        ended = asyncio.create_task(connection.receive(_raise_refusal))
+        ended.add_done_callback(lambda _: self._wake.set())
+        try:
             self._poked = True
-            while not link.ended.done():
+            while not ended.done():
                 if not self._queue and not self._poked:
                     self._wake.clear()
                     await self._wake.wait()
                     continue
-                await link.write(self._next_batch())
+                connection.send(self._next_batch())
+                await connection.writable.wait()
                 if not self.connected:
-                    logger.info("connected %s", fields(member=self.name, address=self.address, by=link.protocol))
-                    self.connected, self._stream = True, link.stream
+                    logger.info("connected %s", fields(member=self.name, address=self.address))
+                    self.connected, self._stream = True, connection
                     self._errors.clear()
                     self._transport.on_connected(self)
-            await link.ended
+            await ended
+        finally:
+            ended.cancel()
+            try:
+                await asyncio.gather(ended, return_exceptions=True)
+            finally:
+                connection.close()
 
     def _next_batch(self) -> bytes:
         """Serialize a batch from parts, which protobuf merges when it parses them."""
@@ -199,54 +204,8 @@ def _header(sender: str, address: str, cluster_id: str, problem: str) -> bytes:
     return pb.Batch(sender=sender, sender_address=address, cluster_id=cluster_id, problem=problem).SerializeToString()
 
 
-class _Link(NamedTuple):
-    """A connection to a peer. `ended` raises the error that closed it."""
-
-    protocol: str
-    write: Callable[[bytes], Awaitable[None]]
-    ended: asyncio.Future[Any]
-    stream: stream.Stream | None = None
-
-
-@asynccontextmanager
-async def _link(address: str, name: str, tls: TlsFiles) -> AsyncIterator[_Link]:
-    async with AsyncExitStack() as closing:
-        async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            try:
-                link = await _by_stream(address, name, tls, closing)
-            except stream.NotGreetedError:
-                link = await _by_grpc(address, name, tls, closing)
-        try:
-            yield link
-        finally:
-            link.ended.cancel()
-            await asyncio.gather(link.ended, return_exceptions=True)
-
-
-async def _by_stream(address: str, name: str, tls: TlsFiles, closing: AsyncExitStack) -> _Link:
-    connection = await stream.connect(address, name, tls)
-    closing.callback(connection.close)
-
-    def refused(reason: bytes) -> None:
-        raise ConnectionError(reason.decode(errors="replace"))
-
-    async def write(batch: bytes) -> None:
-        connection.send(batch)
-        await connection.writable.wait()
-
-    return _Link("stream", write, asyncio.create_task(connection.receive(refused)), connection)
-
-
-async def _by_grpc(address: str, name: str, tls: TlsFiles, closing: AsyncExitStack) -> _Link:
-    """Connect over gRPC. Writes are explicit, because a request iterator would drain the queue of a dead call."""
-    call = rpc.RaftTransportStub(await closing.enter_async_context(open_channel(address, name, tls))).Deliver()
-    await call.wait_for_connection()
-
-    async def write(batch: bytes) -> None:
-        async with asyncio.timeout(WRITE_TIMEOUT_S):
-            await call.write(pb.Batch.FromString(batch))
-
-    return _Link("gRPC", write, asyncio.ensure_future(call))
+def _raise_refusal(reason: bytes) -> None:
+    raise ConnectionError(reason.decode(errors="replace"))
 
 
 def is_empty_append(message: Message) -> bool:

@@ -1,4 +1,4 @@
-"""Receives Raft messages and snapshots from other members, over a `stream` or gRPC.
+"""Receives Raft messages from other members over a `stream`, and snapshots over gRPC.
 
 A client needs a certificate from the cluster CA with the common name `system:member:NAME`, and can send messages only as
 NAME.
@@ -60,15 +60,6 @@ class Servicer(rpc.RaftTransportServicer):
             await stream.receive(lambda message: self._receive_batch(pb.Batch.FromString(message), names))
         except _RefusedError as refused:
             await stream.refuse(str(refused))
-
-    async def Deliver(self, request_iterator: AsyncIterator[pb.Batch], context: Context) -> pb.Delivered:  # noqa: N802
-        names = _common_names(context)
-        try:
-            async for batch in request_iterator:
-                self._receive_batch(batch, names)
-        except _RefusedError as refused:
-            await context.abort(refused.code, str(refused))
-        return pb.Delivered()
 
     def _receive_batch(self, batch: pb.Batch, names: Sequence[str]) -> None:
         sender = batch.sender

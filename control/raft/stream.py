@@ -6,7 +6,7 @@ event loop reads and writes them itself (ADR 020).
     client: GREETING    server: GREETING    both: TLS handshake    client: messages …    server: why it refuses, if it does
 
 The greeting distinguishes these connections from gRPC connections, which share the port and begin with TLS. `Listener`
-proxies gRPC connections unchanged. An older member closes the connection when it receives the greeting.
+proxies gRPC connections unchanged.
 
 Each end sends an empty keepalive message after an idle second, and closes the connection if it receives nothing for
 `IDLE_TIMEOUT_S`.
@@ -34,10 +34,6 @@ HANDSHAKE_S: Final = 10.0  # the timeout for a client's greeting and TLS handsha
 LINGER_S: Final = 2.0  # the time that a rejected client gets to read the reason
 CHUNK_BYTES: Final = 256 << 10
 CLOSED: Final = "the connection was closed"
-
-
-class NotGreetedError(ConnectionError):
-    """The peer closed the connection after the greeting, because it supports only gRPC."""
 
 
 class Stream(asyncio.Protocol):
@@ -153,14 +149,14 @@ class Stream(asyncio.Protocol):
 
 
 async def connect(address: str, name: str, tls: TlsFiles) -> Stream:
-    """A stream to the member `name` at host:port. Raises NotGreetedError, other OSErrors."""
+    """A stream to the member `name` at host:port. Raises OSError."""
     host, port = _split(address)
     context = _context(ssl.PROTOCOL_TLS_CLIENT, tls)
     reader, writer = await asyncio.open_connection(host, port, limit=CHUNK_BYTES)
     try:
         writer.write(GREETING)
         if not await _is_greeted(reader):
-            raise NotGreetedError(f"{name} supports only Raft over gRPC")
+            raise ConnectionError(f"{name} did not answer the greeting")
         stream = Stream(writer)
         await stream.start_tls(context, name)
     except BaseException:

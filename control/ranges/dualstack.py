@@ -15,7 +15,6 @@ from control.store.interface import Put, Store
 from steersman_common.network.ipfamilies import IPV6_POD_RANGE, IPV6_SERVICE_RANGE, Network
 
 KEY: Final = "/cluster/dual-stack"
-SINCE_VERSION: Final = "0.4.0"  # an older leader would drop the Services' second cluster IPs
 USABLE: Final = IPv6Network("2000::/3"), IPv6Network("fc00::/7")  # global unicast and unique local addresses
 POD_PREFIXES, SERVICE_PREFIXES = range(40, 105), range(64, 125)
 

@@ -14,7 +14,7 @@ import hashlib
 import logging
 import math
 import zlib
-from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Network
 from typing import Final, Protocol
@@ -24,6 +24,7 @@ from control.ranges.dualstack import Ipv6Ranges
 from control.sessions import relay_pb2
 from control.sessions.feed import Feeds
 from control.sessions.heartbeats import Heartbeats
+from control.sessions.identity import outdated_agent
 from control.sessions.imagetracker import ImageTracker
 from control.sessions.lease import NodeLease
 from control.sessions.registration import ensure_node
@@ -35,7 +36,6 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2
 from steersman_common.annotations import OBSERVED_ADDRESS
-from steersman_common.network.ipfamilies import IPV4
 
 log = logging.getLogger(__name__)
 
@@ -143,7 +143,6 @@ class Coordinator:
         # When each node was first referred to a follower, by the event loop's clock.
         self._referred: dict[str, float] = {}
         self._leaving: dict[str, _Presence] = {}  # the leader's own sessions that the next round hands over
-        self._streaming: Collection[str] = ()  # nodes that had streams through the leader in the last round
         self._most_sessions = 0
         self._quiet_rounds = 0  # rounds since the number of sessions last reached a new maximum
         self._beginning = asyncio.Semaphore(MAX_STARTING_SESSIONS)
@@ -186,23 +185,15 @@ class Coordinator:
 
     def ipv6_obstacles(self) -> dict[str, str]:
         """Return why each connected node cannot use IPv6, or "" if it can."""
-        hellos = {node: presence.endpoint.hello for node, presence in self._presences.items()}
-        return {
-            node: hello.ipv6_obstacle if hello.takes_ipv6 else "the agent is too old; upgrade it"
-            for node, hello in hellos.items()
-        }
-
-    def nodes_with_one_pod_range(self) -> list[str]:
-        """The connected nodes whose agents are too old for added pod ranges."""
-        return sorted(
-            node for node, presence in self._presences.items() if not presence.endpoint.hello.takes_cluster_cidrs
-        )
+        return {node: presence.endpoint.hello.ipv6_obstacle for node, presence in self._presences.items()}
 
     # --- the life of a session ---
 
     async def open(self, endpoint: Endpoint) -> None:
         """Begin a session and send its Welcome. Raises ApiError."""
         node = endpoint.hello.node_name
+        if refusal := outdated_agent(endpoint.hello):  # a follower of the previous release has accepted it
+            raise refusal
         self._heartbeats.beat(node, endpoint.follower)
         follower = self._follower_for(node)
         stays = follower is not None
@@ -225,6 +216,8 @@ class Coordinator:
         presence = _Presence(endpoint, 0, state.lease_seconds)
         if node in self._presences:
             endpoint.end(ApiError("Conflict", f'node "{node}" has another session'))
+        elif refusal := outdated_agent(endpoint.hello):
+            endpoint.end(refusal)
         elif state.settings_digest != settings_digest(self._welcome(presence, "")):
             endpoint.end(ApiError("ServiceUnavailable", "the new leader has other settings"))
         else:
@@ -275,22 +268,18 @@ class Coordinator:
 
     # --- which member serves a node ---
 
-    def hand_over(self, streaming: Collection[str]) -> None:
-        """Move a batch of the leader's own sessions to followers, where they survive a change of leader.
-
-        The nodes that are `streaming` logs, an exec or a connection stay, because agents up to 0.7 end their streams
-        with their session.
-        """
+    def hand_over(self) -> None:
+        """Move a batch of the leader's own sessions to followers, where they survive a change of leader."""
         self._quiet_rounds = 0 if len(self._presences) > self._most_sessions else self._quiet_rounds + 1
         self._most_sessions = max(self._most_sessions, len(self._presences))
-        leaving, self._leaving, self._streaming = self._leaving, {}, streaming
+        leaving, self._leaving = self._leaving, {}
         for node, presence in leaving.items():
-            if self._presences.get(node) is presence and node not in streaming and (name := self._follower_for(node)):
+            if self._presences.get(node) is presence and (name := self._follower_for(node)):
                 self._end(node, ReferralError(self._address_of(name)))
 
     def _should_leave(self, node: str, presence: _Presence) -> bool:
         """Return whether the next round should hand this session over to a follower."""
-        if presence.endpoint.follower or presence.stays or node in self._streaming:
+        if presence.endpoint.follower or presence.stays:
             return False
         # While a member is down, the remaining follower would end up with all sessions.
         is_complete = len(self.followers) >= len(self._members()) - 1
@@ -348,7 +337,7 @@ class Coordinator:
         return min(len(self._feeds.nodes) / SESSIONS_PER_S, self._lease.granted_s / 2)
 
     def _welcome(self, presence: _Presence, pod_cidr: str = "", ipv6_pod_cidr: str = "") -> node_pb2.Welcome:
-        settings, sources = self._settings, self._settings.allowed_sources
+        settings = self._settings
         return node_pb2.Welcome(
             lease_seconds=presence.lease_s,
             heartbeat_seconds=self._period(presence),
@@ -362,12 +351,12 @@ class Coordinator:
             dns_ip=settings.dns_ip,
             cluster_domain=settings.cluster_domain,
             members=presence.known_members,
-            fences_on_request=True,
+            fences_on_request=True,  # Serves 0.9.0: its agent would stop all pods when its lease ends
             cluster_uid=settings.cluster_uid,
             ca_pem=settings.ca_pem,
             confine_by_default=settings.confine_by_default,
             protection=node_pb2.PodNetworkProtection(
-                allowed_sources=sources if presence.endpoint.hello.takes_ipv6 else IPV4.select(sources),
+                allowed_sources=settings.allowed_sources,
                 encrypt=settings.encrypt_pod_traffic,
                 key_rotation_seconds=settings.key_rotation_s,
             ),
@@ -380,8 +369,7 @@ class Coordinator:
             self._end(node, ApiError("ServiceUnavailable", reason, retry_after=1))
             return
         presence.confirmed = True
-        if presence.endpoint.hello.takes_longer_lease:  # false for agents of version 0.2.0
-            presence.lease_s = max(presence.lease_s, self._lease.granted_s)
+        presence.lease_s = max(presence.lease_s, self._lease.granted_s)
         ack = node_pb2.HeartbeatAck(
             lease_seconds=presence.lease_s,
             sequence=sequence,

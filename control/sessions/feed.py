@@ -230,9 +230,9 @@ class Feeds:
         stored = self._store.peek(key_prefix(type(cached)) + cached.key)
         return stored is not None and stored.mod_revision == cached.metadata.revision
 
-    def open(self, node: str, *, takes_packed: bool = False) -> Feed:
+    def open(self, node: str) -> Feed:
         """Create the feed for a new session, with every object that the node needs marked."""
-        feed = Feed(self, node, takes_packed=takes_packed)
+        feed = Feed(self, node)
         self._feeds.setdefault(node, set()).add(feed)
         for pod in self.pods.by_index("node", node):
             feed.mark(self._with_references(pod))

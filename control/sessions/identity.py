@@ -1,4 +1,4 @@
-"""Refuses agents that belong to a different cluster with the same CA.
+"""Refuses agents that are too old for this release, or that belong to a different cluster with the same CA.
 
 Such a cluster appears when a member starts with an empty data directory. That cluster has no pods, so an agent that
 connected to it would stop every pod on its node.
@@ -13,22 +13,34 @@ from __future__ import annotations
 import logging
 from typing import Final
 
-from control.ca.certificates import BACKDATED
-from control.ca.identity import Caller, holder_of
-from control.ca.node_keys import NodeKeys
-from control.sessions.documents import NodeDocument
-from control.sessions.follower import key_prefix
+from control.ca.identity import holder_of
 from control.store.interface import Store
 from steersman._reconciliation.events import Recorder
-from steersman.clock import parse_time
+from steersman.errors import ApiError
 from steersman.types import Namespace, ObjectMeta
 from steersman.types.core import ObjectReference
 from steersman.v1 import node_pb2
+from steersman.version import VERSION
+from steersman_common.cluster import versions
 from steersman_common.cluster.identity import foreign_cluster
 
 log = logging.getLogger(__name__)
 
 NAMESPACE_KEY: Final = "/core/namespaces/kube-system"
+AGENT_TOO_OLD: Final = "AgentTooOld"  # never Unauthorized, which makes an agent stop its pods
+
+
+def outdated_agent(hello: node_pb2.Hello) -> ApiError | None:
+    """Return the refusal of an agent that is older than the previous release. A simulated agent has no version."""
+    build = versions.Build.parse(hello.agent_version)
+    if not build.version or not versions.is_too_old(build):
+        return None
+    return ApiError(
+        AGENT_TOO_OLD,
+        f'node "{hello.node_name}" runs version {hello.agent_version}, which cannot run beside the control plane\'s '
+        f"{VERSION}. Its containers keep running. First {versions.UPGRADE_THROUGH_PREVIOUS}",
+        code=403,
+    )
 
 
 class ClusterIdentity:
@@ -44,29 +56,21 @@ class ClusterIdentity:
         return self._metadata().uid
 
     def check(self, hello: node_pb2.Hello, certificate: bytes) -> None:
-        """Raise ApiError if an agent belongs to a different cluster."""
+        """Raise ApiError if an agent is too old, or belongs to a different cluster."""
+        error = outdated_agent(hello)
         uid = self.uid()
-        if not uid or not certificate or hello.cluster_uid == uid:
+        name = holder_of(certificate).node if certificate else ""  # events are recorded only about the caller's node
+        if name and uid and hello.cluster_uid not in ("", uid):
+            error = foreign_cluster(name, hello.cluster_uid, uid)
+        if error is None:
             return
-        holder = holder_of(certificate)
-        if holder.node and (hello.cluster_uid or self._predates_cluster(holder)):
-            error = foreign_cluster(holder.node, hello.cluster_uid, uid)
-            node = ObjectReference(api_version="v1", kind="Node", name=holder.node)
+        if name:
+            node = ObjectReference(api_version="v1", kind="Node", name=name)
             self._events.record(node, "Warning", error.reason, error.message)
-            if holder.node not in self._logged:
-                self._logged.add(holder.node)
-                log.warning("refusing a session: %s", error)
-            raise error
-
-    def _predates_cluster(self, holder: Caller) -> bool:
-        """Return whether a node is unknown and its certificate is older than the cluster.
-
-        This check is for old agents, which do not name their cluster.
-        """
-        assert holder.certificate is not None
-        if NodeKeys(self._store).peek(holder.node) or self._store.peek(key_prefix(NodeDocument) + holder.node):
-            return False
-        return holder.certificate.not_before + BACKDATED < parse_time(self._metadata().creation_timestamp)
+        if name not in self._logged:
+            self._logged.add(name)
+            log.warning("refusing a session: %s", error)
+        raise error
 
     def _metadata(self) -> ObjectMeta:
         stored = self._store.peek(NAMESPACE_KEY)

@@ -89,12 +89,11 @@ class Feed:
         position: The session's position in the sequence of shared changes.
     """
 
-    def __init__(self, feeds: Source, node: str, *, takes_packed: bool) -> None:
+    def __init__(self, feeds: Source, node: str) -> None:
         self.node = node
         self.position = 0
         self.pending = asyncio.Event()
         self._feeds = feeds
-        self._takes_packed = takes_packed
         self._parts: deque[Part] = deque()  # shared state that is waiting to be sent
         self._marks: dict[Mark, None] = {}
         # The UID and digest of each object as it was last sent.
@@ -118,7 +117,7 @@ class Feed:
             part = self._parts.popleft()
             if self._parts or self._marks or not self._synced:
                 self.pending.set()
-            return part.packed if self._takes_packed else part.plain
+            return part.packed
         if not self._marks and self._synced:
             return None
         changes = self._own_changes()

@@ -1,7 +1,7 @@
 """Builds the pod status to store from an agent's report and the stored pod. Pure.
 
 The leader does this, and not the agent, because only the leader has the newest conditions of other components. It also
-completes the status of a failed or deleted pod, so that agents of older releases get that too.
+completes the status of a failed or deleted pod.
 
 Source: k8s.io/kubernetes/pkg/kubelet/status (mergePodStatus, TerminatePod, hasPodInitialized).
 """

@@ -37,7 +37,7 @@ def explain(
 ) -> Silence:
     """Describe the silence of a lost node that returns now.
 
-    - `absence`: the agent's report. Agents before 0.8.0 send none.
+    - `absence`: the agent's report.
     - `grace_s`: how long a node is silent before it is marked as lost.
     - `deaf_s`: returns for how many of the last seconds the leader heard from no node.
     """

@@ -215,10 +215,6 @@ class SessionService:
         """Return why each connected node cannot use IPv6, or "" if it can. Raises ApiError unless this member leads."""
         return self.term().coordinator.ipv6_obstacles()
 
-    def nodes_with_one_pod_range(self) -> list[str]:
-        """The connected nodes whose agents are too old for added pod ranges. Raises ApiError on a follower."""
-        return self.term().coordinator.nodes_with_one_pod_range()
-
     async def lead(self, *publishers: Publisher) -> None:
         """Coordinate the nodes' sessions until cancelled. The publishers start once the feeds are complete."""
         async with self._gateway.use() as gateway:
@@ -255,7 +251,7 @@ class SessionService:
                     while True:
                         await asyncio.sleep(ADAPT_PERIOD_S)
                         await self._update_settings(coordinator)
-                        coordinator.hand_over(self.bridges.nodes)
+                        coordinator.hand_over()
                         self.heartbeats.forget_deleted(lambda node: feeds.nodes.get("", node) is not None)
             finally:
                 self._term = None
@@ -307,7 +303,7 @@ class SessionService:
             await RelayClient(gateway.sessions, gateway.feeds, detours_only=not is_large).run(
                 channel, lambda: self._cluster.leader_channel() is channel and self._is_large == is_large
             )
-        except ApiError as error:  # the leader is not ready yet, has just failed, or runs an older release
+        except ApiError as error:  # the leader is not ready yet, or has just failed
             log.debug("cannot relay sessions to the leader: %s", error)
 
     # --- helpers for the servicers ---

@@ -47,7 +47,7 @@ class NodeGateway:
             raise ReferralError(self._sessions.member_to_ask, error.message, error.retry_after) from None
 
     async def _hello(self, context: Any) -> node_pb2.Hello:
-        """Read the agent's Hello. Raises ApiError if the agent belongs to another cluster."""
+        """Read the agent's Hello. Raises ApiError if the agent is too old, or belongs to another cluster."""
         hello = await hello_of(context)
         is_direct = hello.dialled in self._sessions.member_addresses()
         hello.observed_address = nat.observed_address(peer_address(context), hello.host_addresses, is_direct=is_direct)

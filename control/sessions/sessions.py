@@ -219,7 +219,7 @@ class Sessions:
         await leader.open(session)
         if self._leader is not leader:  # the next leader would never learn of this session
             raise unavailable(NOT_LEADING)
-        feed = self._feeds.open(node, takes_packed=session.hello.takes_packed_changes)
+        feed = self._feeds.open(node)
         self._sessions[node] = session
         log.info("node %s opened a session (agent %s)", node, session.hello.agent_version)
         writing = asyncio.create_task(session.write(feed, context))

@@ -44,11 +44,6 @@ class Part:
         self._changes = changes
 
     @cached_property
-    def plain(self) -> node_pb2.GatewayMessage:
-        """The uncompressed message, for agents that do not support compression."""
-        return node_pb2.GatewayMessage(changes=node_pb2.Changes.FromString(self._changes))
-
-    @cached_property
     def packed(self) -> node_pb2.GatewayMessage:
         """The compressed message, which is about a tenth of the size."""
         return node_pb2.GatewayMessage(packed_changes=zlib.compress(self._changes, COMPRESSION_LEVEL))

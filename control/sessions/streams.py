@@ -202,11 +202,6 @@ class Bridges:
         self._entropy = entropy
         self._bridges: dict[str, Bridge] = {}
 
-    @property
-    def nodes(self) -> set[str]:
-        """The nodes that have an open stream."""
-        return {bridge.node for bridge in self._bridges.values()}
-
     # --- the client's side ---
 
     async def connect(self, target: Target) -> Duplex:

@@ -15,7 +15,7 @@ from steersman_common.nodes import inspections
 
 
 class ListVolumes(NamedTuple):
-    """Asks for an agent's page `volumes`, which agents of earlier versions have too."""
+    """Asks for an agent's page `volumes`."""
 
     parents: tuple[str, ...]
 
@@ -30,7 +30,6 @@ class Unchecked:
     reason: str
 
     is_timeout: bool = False
-    is_too_old: bool = False  # the agent does not know the question
 
     def finding(self, step: str) -> Finding:
         return Finding(text=f"{step}: not checked, because {self.reason}")
@@ -58,8 +57,6 @@ async def _reply(duplex: Duplex, node: str) -> bytes | Unchecked:
         if frame.HasField("exit"):
             return reply
         if frame.HasField("refused"):
-            if frame.refused.reason == "BadRequest":  # the agent does not know this type of stream
-                return Unchecked(f"the agent of node {node} is too old for this check", is_too_old=True)
-            return Unchecked(frame.refused.message, is_too_old=frame.refused.message == inspections.TOO_OLD)
+            return Unchecked(frame.refused.message)
         reply += frame.stdout
     return Unchecked(f"the connection to node {node} was lost")

@@ -18,9 +18,7 @@ function common(kind, { metadata }) {
 const condition = (object, type) => (object.status?.conditions || []).find((entry) => entry.type === type)
 
 export function pod(object) {
-  const { spec, status = {} } = object
-  // During an upgrade, a member of the previous release sends no summary.
-  const { summary = { status: status.phase, ready: '?', total: '?', restarts: 0 } } = object
+  const { spec, status = {}, summary } = object
   const states = status.containerStatuses || []
   const ready = condition(object, 'Ready')?.status === 'True'
   const scheduled = condition(object, 'PodScheduled')

@@ -306,9 +306,7 @@ export async function travel(time) {
         }
       }),
     )
-    await view.loadHealth(revision).catch((error) => {
-      if (error.code !== 404) throw error // a member of an older version has no health
-    })
+    await view.loadHealth(revision)
   } catch (error) {
     message = error.message
   }

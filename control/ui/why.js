@@ -71,9 +71,7 @@ export function useProblems() {
   )
   const load = async () => {
     const answer = await get(`/why?${PASSIVE}&${query}`)
-    // During an upgrade, a member of the previous release sends only findings.
-    const problems =
-      answer.problems || (answer.findings || []).map(({ text, findings }) => ({ problem: text, findings, state: answer.state }))
+    const problems = answer.problems || []
     view.diagnose(problems)
     return { ...answer, problems, query }
   }

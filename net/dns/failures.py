@@ -18,7 +18,7 @@ from dnslib import DNSBuffer, DNSError, DNSQuestion
 from net.dns.messages import HEADER
 from net.dns.records import SERVFAIL, A
 
-REPORT_PREFIX: Final = b"\0\0failed lookups "  # an older server rejects this as a malformed query
+REPORT_PREFIX: Final = b"\0\0failed lookups "  # no valid query starts like this
 INSPECTION_ID: Final = 0x5354  # the ID of the queries that the agent sends in a pod's name, which are not recorded
 MAX_CLIENTS: Final = 256
 RESPONSES_PER_CLIENT: Final = 64  # a failed lookup takes about 8: two types for each search domain
@@ -30,7 +30,7 @@ REPORT_TIMEOUT_S: Final = 1.0
 class ReportRequest(msgspec.Struct, frozen=True):
     """Asks for a client's failures in the last `seconds`. `searches` are the client's search domains.
 
-    With `services`, it asks for the Services whose names resolved. An older server reports the failures anyway.
+    With `services`, it asks for the Services whose names resolved.
     """
 
     client: str

@@ -36,7 +36,7 @@ from steersman_common.process import logs
 log = logging.getLogger("net.dns.server")
 
 REPORT_S: Final = 1.0  # interval between metrics reports, while queries arrive
-AGENT_POLL_S: Final = 0.1  # short, because a version 0.1 agent serves DNS itself and needs the address soon
+AGENT_POLL_S: Final = 0.1
 
 
 class DnsProcess:

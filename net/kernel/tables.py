@@ -90,23 +90,10 @@ class TableSyncer:
         self._nft = Nftables()
         self._foreign_change = False
         self._generation = -1  # the generation after our last transaction, if no other writer intervened
-        self._release_after_exit: ownership.ReleaseAfterExit | None = None
-        if ownership.is_supported(self._nft):
-            try:
-                self._release_after_exit = ownership.ReleaseAfterExit()
-            except OSError as error:
-                log.warning("cannot protect the tables from `nft flush ruleset`: %s", error)
-
-    @property
-    def owns_tables(self) -> bool:
-        return self._release_after_exit is not None
+        self.owns_tables = ownership.is_supported(self._nft)
 
     def close(self) -> None:
         """Give up the tables, which keep working, and free the library's context."""
-        if self._release_after_exit is not None:
-            ownership.release(self._nft)
-            self._release_after_exit.cancel()
-            self._release_after_exit = None
         self._nft.close()
 
     def commit(self, commands: Iterable[str]) -> None:

@@ -260,7 +260,6 @@ class Agent:
             cluster_uid=self._home.uid,
             absence=self._absence.report(),
             host_addresses=[own.ip for own in _interfaces.read()],
-            takes_ipv6=True,
             ipv6_obstacle=self.parts.data_plane.network.ipv6_obstacle(),
         )
 

@@ -23,7 +23,7 @@ def check(release: Path) -> list[Finding]:
         if not python.exists():
             return [error(CHECK, f"the servers cannot start, because {python.readlink()} was removed", REINSTALL)]
         message = f"the servers will stop working if a distribution upgrade removes {python.resolve()}"
-        return [warning(CHECK, message, "run `steer cluster upgrade` with version 0.5.0 or newer first")]
+        return [warning(CHECK, message, "run `steer cluster upgrade` first, which saves a copy")]
     if removed := removed_files(release):
         message = f"{removed[0]} was removed, so the servers use a saved copy of Python that gets no security updates"
         return [warning(CHECK, message, REINSTALL)]

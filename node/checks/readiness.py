@@ -48,8 +48,6 @@ def check(listener: Port | None) -> list[Finding]:
         with closing(HTTPConnection(address, listener.number, timeout=TIMEOUT_S)) as connection:
             connection.request("GET", f"/{PAGE}")
             response = connection.getresponse()
-            if response.status == 404:
-                return [skipped(CHECK, "the running agent is too old to say whether the node is Ready")]
             return judge(msgspec.json.decode(response.read(MAX_PAGE_BYTES), type=Readiness))
     except (OSError, HTTPException, msgspec.MsgspecError) as problem:
         message = f"the agent does not answer on port {listener.number}, so the node may not be Ready: {problem}"

@@ -25,7 +25,7 @@ class ClusterClock:
         return self._host.now() + dt.timedelta(seconds=self._ahead_s)
 
     def follow(self, leader_time: float) -> None:
-        """Take the leader's Unix time, which is 0 if its release does not send it."""
-        ahead_s = leader_time - self._host.now().timestamp() if leader_time else 0.0
+        """Take the leader's Unix time."""
+        ahead_s = leader_time - self._host.now().timestamp()
         if abs(ahead_s - self._ahead_s) > TOLERANCE_S:
             self._ahead_s = ahead_s

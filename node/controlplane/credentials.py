@@ -234,14 +234,11 @@ async def renew_expired(identity: Identity, server: str, node_name: str) -> Iden
                 response = await node_pb2_grpc.NodeBootstrapStub(channel).RenewExpired(request, timeout=JOIN_TIMEOUT_S)
             except grpc.aio.AioRpcError as error:
                 problem = ApiError.from_rpc(error)
-                if error.code() is grpc.StatusCode.UNIMPLEMENTED:
-                    refusal = f"{server} runs a release that cannot renew expired certificates"
-                elif problem.reason in REFUSALS:
-                    refusal = problem.message
-                else:
+                if problem.reason not in REFUSALS:
                     raise JoinError(
                         f"the node's certificate has expired, or is not valid yet: {problem.message}"
                     ) from error
+                refusal = problem.message
             else:
                 return _renewed_identity(identity, key, response)
     raise JoinError(refusal, final=True)

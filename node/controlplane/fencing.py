@@ -43,12 +43,10 @@ class Terms:
     Attributes:
         acknowledged: when the last acknowledged heartbeat was sent, on the monotonic clock.
         lease_s: the lease duration; 0 if the node has never had a session.
-        everyone: fence all pods, as a leader of an older version expects.
     """
 
     acknowledged: float
     lease_s: float
-    everyone: bool = False
 
 
 def tolerated_seconds(tolerations: Iterable[Toleration]) -> float:
@@ -68,7 +66,7 @@ def tolerated_seconds(tolerations: Iterable[Toleration]) -> float:
 
 def deadline(pod: Pod, terms: Terms) -> float:
     """Return the monotonic time at which a pod must be stopped; infinity: never."""
-    if terms.lease_s <= 0 or not (terms.everyone or fenced_by_lease(pod)):
+    if terms.lease_s <= 0 or not fenced_by_lease(pod):
         return math.inf
     return terms.acknowledged + terms.lease_s + tolerated_seconds(pod.spec.tolerations)
 

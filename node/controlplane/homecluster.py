@@ -23,8 +23,8 @@ class HomeCluster:
         self._is_saved = bool(self.uid)
 
     def accept(self, node: str, uid: str) -> None:
-        """Check and remember the UID in a Welcome. Older leaders send none. Raises ApiError for a different cluster."""
-        if not uid:
+        """Check and remember the UID in a Welcome. Raises ApiError for a different cluster."""
+        if not uid:  # the first leader has not set the cluster up yet
             return
         if self.uid not in ("", uid):
             raise foreign_cluster(node, self.uid, uid)

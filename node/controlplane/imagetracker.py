@@ -15,7 +15,7 @@ from steersman.v1 import node_pb2
 log = logging.getLogger(__name__)
 
 ANSWER_S: Final = 2.0
-SILENT_S: Final = 60.0  # after an unanswered query, pulls do not ask for this long. An older leader never answers.
+SILENT_S: Final = 60.0  # after an unanswered query, pulls do not ask for this long
 OFFER_PERIOD_S: Final = 600.0  # a session at a follower outlives its leader, and the new leader knows no offers
 
 

@@ -48,8 +48,6 @@ class LeaderCalls:
         try:
             return await getattr(node_pb2_grpc.NodeGatewayStub(channel), method)(request, timeout=TIMEOUT_S)
         except grpc.aio.AioRpcError as error:
-            if error.code() is grpc.StatusCode.UNIMPLEMENTED:
-                raise TokenError("the leader runs an older release: upgrade the control plane") from None
             raise TokenError(ApiError.from_rpc(error).message) from None
         except asyncio.CancelledError:
             if is_cancelled():

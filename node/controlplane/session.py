@@ -60,12 +60,11 @@ class Lease:
     def __init__(self, lease_s: float, acknowledged: float) -> None:
         self.lease_s = lease_s
         self.acknowledged = acknowledged
-        self.everyone = False
         self._sent: deque[tuple[int, float]] = deque()
 
     @property
     def terms(self) -> Terms:
-        return Terms(self.acknowledged, self.lease_s, self.everyone)
+        return Terms(self.acknowledged, self.lease_s)
 
     def sent(self, sequence: int, at: float) -> None:
         """Record when a heartbeat was sent."""
@@ -247,7 +246,8 @@ class ControlPlane:
         call = node_pb2_grpc.NodeGatewayStub(channel).Session()
         outbox = self._outbox = Outbox()
         hello = handler.hello()
-        hello.takes_packed_changes = hello.takes_longer_lease = hello.takes_cluster_cidrs = True
+        # Serves 0.9.0: without these, its members treat the agent as too old.
+        hello.takes_packed_changes = hello.takes_longer_lease = hello.takes_cluster_cidrs = hello.takes_ipv6 = True
         hello.dialled = target
         hello.unreachable_leader = self._search.unreachable_leader(target)
         outbox.put(node_pb2.AgentMessage(hello=hello))
@@ -262,7 +262,7 @@ class ControlPlane:
                 return False, "", "the member closed the session without a response", 0.0
             welcome = first.welcome
             handler.check_cluster(welcome.cluster_uid)
-            self.lease.lease_s, self.lease.everyone = welcome.lease_seconds, not welcome.fences_on_request
+            self.lease.lease_s = welcome.lease_seconds
             self._spread_s, self._period_s = welcome.reconnect_seconds, welcome.heartbeat_seconds or 1.0
             self.lease.acknowledged = max(self.lease.acknowledged, began)  # the leader counts the Hello as a heartbeat
             self.learn(welcome.members)

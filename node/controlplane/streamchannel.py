@@ -2,8 +2,7 @@
 
 Streams need their own connection, because on a slow link heartbeats would wait behind their data. But a new connection
 to such an address may reach another member, which knows nothing of the node's streams. So the agent dials until the
-member that answers confirms that it has the session. Until then, streams share the session's connection. Members of
-version 0.6.0 and older never confirm.
+member that answers confirms that it has the session. Until then, streams share the session's connection.
 """
 
 from __future__ import annotations

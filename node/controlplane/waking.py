@@ -1,6 +1,6 @@
 """Tells the leader for which Services requests wait, so that it wakes their workloads (`control.autoscale.waking`).
 
-Nothing is acknowledged. The report is repeated instead, which also reaches a new leader. Leaders up to 0.8.0 ignore it.
+Nothing is acknowledged. The report is repeated instead, which also reaches a new leader.
 """
 
 from __future__ import annotations

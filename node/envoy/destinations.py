@@ -91,7 +91,7 @@ class Destinations:
 
 
 def origin_of(backend: Backend) -> str:
-    """The namespace on whose behalf a backend is reached. A control plane of version 0.2 does not send it."""
+    """The namespace on whose behalf a backend is reached."""
     return backend.origin or backend.service.partition("/")[0]
 
 

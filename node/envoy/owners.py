@@ -24,7 +24,7 @@ def ignore_warning(_owner: Mapping[str, str], _reason: str, _message: str) -> No
 def references(routes: Iterable[Route]) -> Iterator[dict[str, str]]:
     """Yield one reference to each object that owns any of the routes.
 
-    Routes without a UID are skipped. A control plane of version 0.2 sends no UIDs.
+    Routes without a UID are skipped.
     """
     for uid, route_name in {route.uid: route.name for route in routes if route.uid}.items():
         prefix, namespace, name = route_name.split("/")[:3]

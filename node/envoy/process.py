@@ -4,7 +4,7 @@
 <data>/envoy/pid               the process ID of the current Envoy; during a replacement there are others
 <data>/envoy/access.log        a line for each request; when it is full it becomes access.log.1
 <data>/envoy/envoy.log         its own log; when it is full it is copied to envoy.log.1 and truncated
-<data>/envoy/run/              the only directory that it may write to; `admin.sock` links to the current one's socket
+<data>/envoy/run/              the only directory that it may write to
 """
 
 from __future__ import annotations
@@ -96,13 +96,10 @@ class EnvoyProcess:
         self.folder = folder
         self._node = node
         self._pid_file = folder / "pid"
-        self._link = folder / "admin.sock"
         self._starting = threading.Lock()  # a start continues in its thread after its caller is cancelled
         self._current: Envoy | None = None
         with suppress(OSError, ValueError):
             self._current = instance.identify(folder, int(self._pid_file.read_text()))
-            if self._current is not None:
-                self._link_admin_socket(self._current)  # the last agent may have been killed before it did
 
     @property
     def current(self) -> Envoy | None:
@@ -182,18 +179,9 @@ class EnvoyProcess:
         return Envoy(self.folder, pid, name, fingerprint)
 
     def make_current(self, envoy: Envoy) -> None:
-        """Record the current Envoy in the two places where agents of all versions look for it. Raises OSError."""
+        """Record the current Envoy for the next agent. Raises OSError."""
         write_atomically(self._pid_file, str(envoy.pid))
         self._current = envoy
-        with suppress(OSError):  # only an older agent needs the link
-            self._link_admin_socket(envoy)
-
-    def _link_admin_socket(self, envoy: Envoy) -> None:
-        if envoy.name == instance.UNNAMED and self._link.is_socket() and not self._link.is_symlink():
-            envoy.admin_socket.parent.mkdir(exist_ok=True)
-            self._link.replace(envoy.admin_socket)  # an Envoy without a sandbox may listen at the link's own path
-        self._link.unlink(missing_ok=True)
-        self._link.symlink_to(envoy.admin_socket.relative_to(self.folder))
 
     async def stop(self) -> None:
         """Stop all Envoys, and wait until their ports are free."""

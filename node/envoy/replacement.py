@@ -13,8 +13,6 @@ Steps 3 and 4 need no record, so the next agent finishes a replacement that was 
 
 The Node gets the event `ProxyNotReplaced` if step 2 fails, and `ProxyConnectionsClosed` if step 4 closes connections.
 The agent turns on `net.ipv4.tcp_migrate_req`.
-
-A rollback to 0.5.0 or older keeps the newer Envoy.
 """
 
 from __future__ import annotations

@@ -52,7 +52,7 @@ class Meter:
         server, domains = (dns_ip, DNS_PORT), tuple(searches)
         failed = None if pod.spec.host_network else count_lookups(server, ReportRequest(local.ip, window_s, domains))
         used = None if failed is None else count_lookups(server, ReportRequest(local.ip, age_s, domains, services=True))
-        services = tuple(name for name in used or () if name.endswith(".svc"))  # an older server reports its failures
+        services = tuple(used or ())
         starts = [container.state.started_at for container in local.every() if isinstance(container.state, Running)]
         running_s = min(map(self._age_s, starts), default=age_s)
         retried = None

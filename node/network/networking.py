@@ -64,18 +64,13 @@ MakeNetwork = Callable[[NetworkRecord], PodNetworking]
 
 
 def network_record(welcome: node_pb2.Welcome, previous: NetworkRecord | None) -> NetworkRecord:
-    """Return the network settings in a Welcome.
-
-    A leader of an earlier release sends no protection settings or added ranges, so those of `previous` are kept.
-    """
+    """Return the network settings in a Welcome."""
     record = NetworkRecord(
         welcome.pod_cidr, welcome.cluster_cidr, welcome.service_cidr, welcome.dns_ip, welcome.cluster_domain
     )
-    protection = (previous or record).protection
-    if welcome.HasField("protection"):
-        sent = welcome.protection
-        protection = Protection(tuple(sent.allowed_sources), sent.encrypt, sent.key_rotation_seconds)
-    added_cidrs = tuple(welcome.cluster_cidrs[1:]) if welcome.cluster_cidrs else (previous or record).added_cidrs
+    sent = welcome.protection
+    protection = Protection(tuple(sent.allowed_sources), sent.encrypt, sent.key_rotation_seconds)
+    added_cidrs = tuple(welcome.cluster_cidrs[1:])
     dual_stack = previous.dual_stack if previous and previous.pod_cidr == record.pod_cidr else None
     if welcome.ipv6_pod_cidr:
         dual_stack = DualStack(welcome.ipv6_pod_cidr, welcome.ipv6_cluster_cidr, welcome.ipv6_service_cidr)

@@ -18,7 +18,7 @@ def obstacle(
 ) -> Obstacle | None:
     """Return a pod's obstacle in a step before its volumes. `Step.FEATURES` needs the document of its `spec`."""
     objects = host.assignments.objects
-    labelled = objects[NodeLabels.KIND].get(host.node.name)  # members of earlier versions send none
+    labelled = objects[NodeLabels.KIND].get(host.node.name)
     node = NodeState(
         name=host.node.name,
         allocatable=host.node.allocatable,

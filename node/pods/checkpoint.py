@@ -51,7 +51,7 @@ class LeaseRecord(Struct):
     boot_id: str
     acknowledged: float
     lease_s: float
-    everyone: bool = True
+    everyone: bool = False  # Serves 0.9.0: without it, its agent stops all pods when the lease ends
 
 
 class NetworkRecord(Struct, frozen=True):
@@ -62,7 +62,7 @@ class NetworkRecord(Struct, frozen=True):
     service_cidr: str
     dns_ip: str
     cluster_domain: str
-    # Records of earlier releases lack this setting, so all sources are allowed until an upgraded leader sends it.
+    # Records of earlier releases lack this setting, so all sources are allowed until the leader sends it.
     protection: Protection = Protection(allowed_sources=("0.0.0.0/0",))
     added_cidrs: tuple[str, ...] = ()  # the ranges of pods besides `cluster_cidr`
     dual_stack: DualStack | None = None

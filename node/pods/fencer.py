@@ -67,14 +67,12 @@ class Fencer:
         if record is not None:
             self._lease.lease_s = record.lease_s
             self._lease.acknowledged = record.acknowledged
-            self._lease.everyone = record.everyone
 
     def lease_renewed(self) -> None:
         """Save the lease after a heartbeat, but only while some pod depends on it."""
-        needed = self._lease.everyone or self._next_deadline < math.inf
-        if needed and self._clock.monotonic() - self._saved_at >= SAVE_PERIOD_S:
+        if self._next_deadline < math.inf and self._clock.monotonic() - self._saved_at >= SAVE_PERIOD_S:
             self.save_lease()
 
     def save_lease(self) -> None:
         self._saved_at, lease = self._clock.monotonic(), self._lease
-        self._checkpoint.save_lease(LeaseRecord(self._boot_id, lease.acknowledged, lease.lease_s, lease.everyone))
+        self._checkpoint.save_lease(LeaseRecord(self._boot_id, lease.acknowledged, lease.lease_s))

@@ -4,7 +4,9 @@ A pause takes effect at once, whereas a runaway writer would go on for its whole
 runs no command twice. The container's status shows it as waiting, and not ready.
 
 Unlike a backup's pause, this one outlasts the agent, or each restart would let the writers fill the disk. The next agent
-reads the holds from a note. An agent of 0.9.0 knows no holds, but thaws whatever another note lists.
+reads the holds from a note.
+
+Serves 0.9.0: its agent knows no holds, so a second note lists the paused pods for it to thaw.
 """
 
 from __future__ import annotations

@@ -234,7 +234,7 @@ class NodeStatus:
     def node(self, status: Document) -> Document:
         """Return the Node document with which the agent registers."""
         status = dict(status)
-        fields = status.pop(conditionfields.REPORTED_AS, "")  # an older member would refuse a new Node with this key
+        fields = status.pop(conditionfields.REPORTED_AS, "")  # a NodeStatus has no such field
         return {
             conditionfields.REPORTED_AS: fields,
             "apiVersion": "v1",

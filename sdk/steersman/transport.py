@@ -415,10 +415,7 @@ def _connection_error(problem: ApiError, member: str, timeout: float) -> ApiErro
             detail = "the server answered with plain HTTP or another protocol, not with TLS"
             advice = "check the address and its port."
         elif "ALPN" in detail:
-            advice = (
-                "the server must be Steersman, not Kubernetes. With a kubeconfig, the members must run version 0.3.0 or "
-                "later, and a load balancer must pass TLS through."
-            )
+            advice = "the server must be Steersman, not Kubernetes, and a load balancer must pass TLS through."
         # Under TLS 1.3, a rejected client certificate looks the same as a server that exits.
         elif "Socket closed" in detail:
             advice = "check that the cluster is running, and that its CA signed the client certificate."

@@ -53,7 +53,6 @@ control.raft.Message.6: control.raft.Heartbeat
 control.raft.Message.7: control.raft.HeartbeatResponse
 control.raft.Message.8: control.raft.ReadIndex
 control.raft.Message.9: control.raft.ReadIndexResponse
-control.raft.RaftTransport/Deliver: stream control.raft.Batch -> control.raft.Delivered
 control.raft.RaftTransport/InstallSnapshot: stream control.raft.SnapshotChunk -> control.raft.SnapshotReceived
 control.raft.RaftTransport/SnapshotProgress: control.raft.SnapshotHeader -> control.raft.SnapshotOffset
 control.raft.ReadIndex.1: uint64

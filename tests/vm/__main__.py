@@ -7,7 +7,7 @@ A scenario is a module with a `MACHINE` and the `STEPS` to run on it. Disks are 
 - `first_hour`: `./quickstart`, a logout and a reboot, beside Docker and ufw.
 - `container`: `./quickstart` in a privileged Docker container, and its refusal in an ordinary container.
 - `maintenance`: Package updates and the upgrade from Debian 12 to 13, with running applications.
-- `firewall`: `nft flush ruleset` on Debian 13, and the agent's tables across a restart, a rollback and an uninstall.
+- `firewall`: `nft flush ruleset` on Debian 13, and the agent's tables across a restart and an uninstall.
 - `arm64`: An arm64 guest with 16 KiB pages and an x86-64 node, upgraded from the previous release.
 - `vagrant`: `vagrant up` under libvirt. With `STEERSMAN_PLAIN_IMAGE=1`, the machines install all packages and build the
   release themselves. Name `arm64` and `vagrant` also with `--shell` and `--down`.

@@ -2,7 +2,7 @@
 
 Removing the name from those services would restart them. Nodes ignore such volumes, so their running pods need not
 delay the deletion. An empty claim takes its place, so that their next pods still name an existing claim. If the command is
-interrupted before that, the scheduler passes over the missing claim, which members before 0.8.0 do not.
+interrupted before that, the scheduler passes over the missing claim.
 """
 
 from __future__ import annotations

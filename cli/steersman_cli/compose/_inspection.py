@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import re
 from typing import Final
 
 import msgspec
@@ -26,10 +25,7 @@ from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.images.stored import stored_manifests
 
 INSPECTS: Final = "compose.steersman.io/inspects-image"  # label of such a pod: its project
-EVENT_POLLS: Final = 50  # events arrive later than a pod's status, and a node may drop them
-# Agents up to version 0.6.0 try to start this command, which no image has. Before that, they report the volumes in an event.
-_NO_COMMAND: Final = "/steersman-inspects-this-image"
-_OLD_REPORT: Final = re.compile(r"The image keeps data in (.*)\. Unlike with Docker")
+_NO_COMMAND: Final = "/steersman-inspects-this-image"  # never run; an image may have no command of its own
 
 
 class InspectionError(Exception):
@@ -120,8 +116,6 @@ async def _report(client: AsyncClient, namespace: str, name: str, timeout_s: flo
                 return msgspec.json.decode(ended.message or "", type=list[str])
             except msgspec.DecodeError:
                 raise InspectionError("it declares too many volumes") from None
-        if ended is not None and ended.reason == "StartError":
-            return await _old_report(client, container.pod)
         if container.state == "running":  # only a simulated node can run the command, and it has no images
             return []
         if container.start_error:
@@ -132,16 +126,3 @@ async def _report(client: AsyncClient, namespace: str, name: str, timeout_s: flo
         if asyncio.get_running_loop().time() > deadline:
             raise InspectionError(f"no node has read it after {timeout_s:g} s: {container.delay or container.summary}")
         await asyncio.sleep(POLL_S / 2)
-
-
-async def _old_report(client: AsyncClient, pod: Pod) -> list[str]:
-    """Read the volumes from the events of an older agent. The event Failed is the last of them."""
-    for _ in range(EVENT_POLLS):
-        events = (await client.list("events", pod.namespace, fields=f"involvedObject.uid={pod.uid}")).items
-        for event in events:
-            if match := _OLD_REPORT.match(event.get("message", "")):
-                return match[1].split(", ")
-        if any(event.get("reason") == "Failed" for event in events):
-            return []
-        await asyncio.sleep(POLL_S)
-    raise InspectionError(f"node {pod.spec.node_name} did not report it: upgrade that node")

@@ -90,7 +90,7 @@ class Container:
             return (condition.reason or "").lower()
         if self.pod.spec.containers[0].readiness_probe is None:
             return ""
-        return "healthy" if self.pod.ready else "starting"  # an older agent reports only readiness
+        return "healthy" if self.pod.ready else "starting"  # until the agent reports the condition
 
     @property
     def summary(self) -> str:

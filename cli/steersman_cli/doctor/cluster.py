@@ -150,7 +150,7 @@ def _host(endpoint: Endpoint) -> str:
 
 
 def _failed_call(problem: ApiError, config: ClusterConfig) -> Finding:
-    revoked = has_cause(problem, CREDENTIAL_REVOKED) or "revoked" in problem.message  # no cause before 0.5.0
+    revoked = has_cause(problem, CREDENTIAL_REVOKED)
     if problem.reason == "Unauthorized" and (config.certificate is None or revoked):
         message = f"the credentials are not accepted: {problem.message}"
         return error(endpoints.CHECK, message, "get a new token, or a new kubeconfig from `steer user add`")
@@ -196,7 +196,7 @@ async def _backup_schedule(client: AsyncClient, clock: Clock) -> list[Finding]:
             "Cluster", "GetBackupSchedule", BackupScheduleRequest(), timeout=LIST_TIMEOUT_S
         )
     except ApiError as refusal:
-        if refusal.reason in ("NotFound", "MethodNotAllowed"):  # no schedule, or an older member
+        if refusal.reason in ("NotFound", "MethodNotAllowed"):  # no schedule, or a simulated cluster
             return []
         raise
     if problem := schedule_problem(status, clock.now()):

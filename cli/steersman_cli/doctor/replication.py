@@ -56,8 +56,6 @@ def is_wanted(claims: Sequence[Document], classes: Sequence[Document]) -> bool:
 async def _of_node(client: AsyncClient, node: Node) -> Finding:
     problem = f"{node.name} cannot keep replicated volumes"
     status, reason = await nodepages.read(client, node.name, "btrfs", timeout_s=NODE_TIMEOUT_S)
-    if status == 404:
-        return warning(CHECK, f"{problem}: its agent is too old", f"upgrade it to {failover.SINCE} or newer")
     if status != 200:
         return warning(CHECK, f"{problem}, and does not say why: {reason}", failover.NEEDS_BTRFS)
     if not reason:
@@ -80,7 +78,7 @@ async def _of_volumes(client: AsyncClient, node: str, volumes: Sequence[Persiste
         risk = f"a full disk on {node} can lose writes of {name}"
         doubt = f"it is unknown whether {risk}"
         protection = protections.get(volume.name)
-        if status == 404:
+        if status == 404:  # Serves 0.9.0: its agent does not reserve the space
             findings.append(warning(CHECK, f"{risk}: its agent is too old", "upgrade that node"))
         elif status != 200:
             findings.append(warning(CHECK, f"{doubt}: {page}", shell_command("steer why node/{}", node)))

@@ -17,7 +17,7 @@ async def claim_usage(client: Reads, namespace: str) -> dict[tuple[str, str], Do
 
     The result is empty if the user may not read the metrics.
     """
-    with ignoring("Forbidden", "NotFound"):  # an older cluster does not measure them
+    with ignoring("Forbidden", "NotFound"):  # a simulation does not measure them
         listing = await client.list(METRICS, namespace)
         return {(claim["metadata"]["namespace"], claim["metadata"]["name"]): claim for claim in listing.items}
     return {}

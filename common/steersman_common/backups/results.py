@@ -20,7 +20,6 @@ ACCEPT_LIVE: Final = "steersman.io/backup-accept-live"  # "true": the user accep
 LIVE_COPY: Final = "steersman.io/backup-live-copy"  # why its last copy is not consistent; a backup sets and removes it
 ACCEPT_LIVE_ADVICE: Final = f"If live copies are good enough for a claim, annotate it with {ACCEPT_LIVE}=true"
 
-INCREMENTAL_SINCE: Final = "0.8.0"  # the first version that can read incremental backups
 SCHEDULE_USER: Final = "system:backup-schedule"  # the user that scheduled backups run as
 RECOVERY_USER: Final = "system:recovery"  # the user that the leader recovers a node as
 PRUNE_GRACE: Final = dt.timedelta(hours=1)  # the lock of a killed restic prevents pruning for 30 minutes

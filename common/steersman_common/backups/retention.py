@@ -13,10 +13,9 @@ from typing import Final, NamedTuple
 
 from steersman.v1 import cluster_pb2 as pb
 
-# The `keep` of a schedule that has periods. Version 0.7.0 reads only that field, and so deletes no backup by count.
+# The `keep` of a stored schedule that has periods.
 KEEP_ALL: Final = 2**32 - 1
 NO_COUNT: Final = "--keep, --keep-daily, --keep-weekly or --keep-monthly must be at least 1"
-PERIOD_FLAGS: Final = "--keep-daily, --keep-weekly and --keep-monthly"
 
 
 class Retention(NamedTuple):

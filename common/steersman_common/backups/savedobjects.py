@@ -152,7 +152,7 @@ def creatable(saved: Document, namespace: str = "") -> Document:
     document.pop("status", None)
     metadata = {key: value for key, value in document["metadata"].items() if key in ("name", "labels", "annotations")}
     document["metadata"] = metadata | ({"namespace": namespace} if namespace else {})
-    metadata.get("annotations", {}).pop(KEEP_STATUS, None)  # an older member does not remove it
+    metadata.get("annotations", {}).pop(KEEP_STATUS, None)  # old backups may have it
     spec = document.get("spec", {})
     match core_kind(document):
         case "Pod":
@@ -209,11 +209,6 @@ def with_saved_status(document: Document, saved: Document) -> Document:
         return document
     annotations = {**(document["metadata"].get("annotations") or {}), KEEP_STATUS: "true"}
     return document | {"metadata": document["metadata"] | {"annotations": annotations}, "status": status_at(saved, 1)}
-
-
-def is_status_pending(created: Document) -> bool:
-    """Whether an older member has created an object from `with_saved_status`, and has ignored the request."""
-    return KEEP_STATUS in (created["metadata"].get("annotations") or {})
 
 
 def status_at(saved: Document, generation: int) -> Any:

@@ -95,7 +95,7 @@ def judge_encryption(nodes: Sequence[Node], *, allows_clear_text: bool = False) 
     findings = []
     if unencrypted := [name for name, condition in conditions.items() if condition is None]:
         message = f"{_format_names(unencrypted)}: no WireGuard keys, so the other nodes exchange no pod traffic with it"
-        findings.append(error(check, message, "upgrade the agent there, and pass --encrypt-pod-traffic to all members"))
+        findings.append(error(check, message, "pass --encrypt-pod-traffic to all members"))
     blocked: dict[str, list[str]] = {}
     for node in nodes:
         if node.ready and (fields := podencryption.PodTrafficEncrypted.of(node)) and fields.rotation_problem:
@@ -162,11 +162,9 @@ def host_problems(events: Sequence[dict[str, Any]], nodes: Sequence[Node]) -> di
 
 def _host_problem(event: dict[str, Any]) -> Finding:
     fields = event.get("metadata", {}).get("annotations") or {}
-    if EVENT_CHECK in fields:
-        return warning(fields[EVENT_CHECK], fields.get(EVENT_CAUSE, ""), fields.get(EVENT_FIX, ""))
-    check, _, text = event.get("message", "").partition(": ")  # agents before 0.5.0 give no fields
-    message, _, fix = text.partition(". Fix: ")
-    return warning(check, message, fix)
+    return warning(
+        fields.get(EVENT_CHECK, "host"), fields.get(EVENT_CAUSE, event.get("message", "")), fields.get(EVENT_FIX, "")
+    )
 
 
 def _format_names(names: list[str]) -> str:

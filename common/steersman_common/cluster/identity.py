@@ -16,7 +16,7 @@ FOREIGN_CLUSTER: Final = "ForeignCluster"  # never Unauthorized, which makes an 
 def foreign_cluster(node: str, node_cluster_uid: str, member_cluster_uid: str) -> ApiError:
     return ApiError(
         FOREIGN_CLUSTER,
-        f'node "{node}" belongs to a different cluster ({node_cluster_uid or "an older one"}) than this control plane '
+        f'node "{node}" belongs to a different cluster ({node_cluster_uid}) than this control plane '
         f"({member_cluster_uid}), so the node keeps its pods and volumes. A member was probably started with an empty "
         "data directory: stop it, and bring back its data or restore a backup. To move the node to the new cluster "
         "instead, which stops its pods, delete cluster-uid and identity.json in the agent's data directory, and restart "

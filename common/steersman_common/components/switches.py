@@ -22,7 +22,6 @@ COMPONENTS: Final = (INGRESS, BALANCER)
 ENABLED, DISABLED = "enabled", "disabled"
 CHOICES: Final = {INGRESS: "steersman.io/component-traefik", BALANCER: "steersman.io/component-servicelb"}
 DETECTIONS: Final = {INGRESS: "steersman.io/detected-traefik", BALANCER: "steersman.io/detected-servicelb"}
-SINCE: Final = "0.8.0"  # older members ignore all these annotations
 ONLY_NEW_CLUSTERS: Final = "the flag applies only to a new cluster. Use `steer cluster components` for an existing one"
 UID_LENGTH: Final = 8  # characters. With whole UIDs, the annotations would be full at 6,000 objects.
 

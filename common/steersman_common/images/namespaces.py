@@ -15,7 +15,6 @@ from dataclasses import replace
 from typing import Final
 
 from steersman import quantity
-from steersman._skew import needs_upgrade
 from steersman_common.images.reference import ImageNameError, Reference, parse
 
 SUFFIX: Final = ".ns.steersman.internal"
@@ -27,11 +26,6 @@ GROUP: Final = "steersman.io"
 RESOURCE: Final = "images"
 
 _ENCODED_PORT = re.compile(r"^([^/]+)__(\d+)/")  # a repository's path cannot contain a colon
-
-
-def version_problem(git_version: str) -> str:
-    """Return an error message if a member with this `gitVersion` would make a namespace's image cluster-wide."""
-    return needs_upgrade("the images of namespaces") if re.search(r"\+steersman\.0\.[12]\.", git_version) else ""
 
 
 def prefix(namespace: str) -> str:

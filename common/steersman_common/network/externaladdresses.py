@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import ClassVar, Final, Self
+from typing import ClassVar, Final
 
 from steersman.types.core import NodeAddress
 from steersman_common.network.ipfamilies import canonical, is_private
@@ -26,10 +26,6 @@ class ExternalPorts(ConditionFields, frozen=True):
     @property
     def message(self) -> str:
         return ", ".join(self.ports)
-
-    @classmethod
-    def from_old_message(cls, message: str) -> Self:
-        return cls(tuple(message.split(", ")))
 
 
 def public_addresses(addresses: Iterable[NodeAddress]) -> frozenset[str]:

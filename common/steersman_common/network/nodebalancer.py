@@ -1,14 +1,14 @@
 """How the leader and the agents agree on LoadBalancer Services that are served at the nodes' own addresses.
 
-The leader lists each node and its ports in the Service's status, with `ipMode: Proxy`. Older agents ignore such
-entries; they would take an entry with `ipMode: VIP` for an address on which the host itself must not answer.
+The leader lists each node and its ports in the Service's status, with `ipMode: Proxy`. An entry with `ipMode: VIP` would
+be an address on which the host itself must not answer.
 An agent reports the ports that its host uses in a condition of its Node, and never serves those.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import ClassVar, Final, Self
+from typing import ClassVar, Final
 
 from steersman.types import Service
 from steersman.types.meta import Condition
@@ -60,7 +60,3 @@ class PortsInUse(ConditionFields, frozen=True):
     TYPE: ClassVar[str] = PORTS_IN_USE
 
     ports: tuple[str, ...]
-
-    @classmethod
-    def from_old_message(cls, message: str) -> Self:
-        return cls(tuple(message.split(", ")))

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import re
-from typing import Annotated, ClassVar, Final, NamedTuple, Self
+from typing import Annotated, ClassVar, Final, NamedTuple
 
 import msgspec
 
@@ -17,7 +16,6 @@ UNAVAILABLE: Final = "WireGuardUnavailable"  # the status is False
 WIREGUARD_PORTS: Final = (8473, 8474)  # not 51820, which a VPN on the host may use
 
 _KEY: Final = r"([A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=)"  # 32 bytes in canonical base64
-_MESSAGE: Final = re.compile(rf"key generation ([0-9]{{1,15}}), public keys {_KEY} and {_KEY}")
 _Key = Annotated[str, msgspec.Meta(pattern=rf"\A{_KEY}\Z")]
 
 
@@ -39,11 +37,6 @@ class PodTrafficEncrypted(ConditionFields, frozen=True):
     generation: Annotated[int, msgspec.Meta(ge=0, lt=10**15)]
     keys: tuple[_Key, _Key]
     rotation_problem: str = ""
-
-    @classmethod
-    def from_old_message(cls, message: str) -> Self | None:
-        match = _MESSAGE.match(message)
-        return cls(int(match[1]), (match[2], match[3]), message.partition("; ")[2]) if match else None
 
 
 def published_keys(node: Node) -> PublicKeys | None:

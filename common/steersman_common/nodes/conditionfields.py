@@ -2,16 +2,11 @@
 
 Kubernetes' conditions have no room for fields, so these are in one annotation of the Node. The agent sends it with its
 status, and only a write of the status can change it.
-
-An older member updates the conditions, but not the annotation. Each entry therefore has the checksum of its condition's
-message. Without a matching entry, a reader falls back to the message, as agents before 0.5.0 wrote it. Agents keep that
-form, because older agents and members read it.
 """
 
 from __future__ import annotations
 
 import zlib
-from abc import abstractmethod
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import ClassVar, Final, Self
@@ -39,20 +34,11 @@ class ConditionFields(msgspec.Struct, frozen=True, rename="camel", omit_defaults
     @classmethod
     def reported_by(cls, node: Node) -> Self | None:
         """Return the fields whatever the condition's status is, or None without the condition or valid fields."""
-        condition = node.condition(cls.TYPE)
-        if condition is None:
+        if node.condition(cls.TYPE) is None:
             return None
         with suppress(KeyError, TypeError, RecursionError, msgspec.MsgspecError):
-            entry = msgspec.json.decode(node.metadata.annotations[ANNOTATION])[cls.TYPE]
-            if entry["checksum"] == _checksum(condition.message):
-                return msgspec.convert(entry, cls)
-        return cls.from_old_message(condition.message)
-
-    @classmethod
-    @abstractmethod
-    def from_old_message(cls, message: str) -> Self | None:
-        """Parse the message of an agent before 0.5.0. Each condition has its own form."""
-        raise NotImplementedError
+            return msgspec.convert(msgspec.json.decode(node.metadata.annotations[ANNOTATION])[cls.TYPE], cls)
+        return None
 
 
 class FailedPath(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
@@ -123,11 +109,6 @@ class PodNetworkProblem(ConditionFields, frozen=True):
         of_paths = ((path.cause, path.fix) for path in self.explained_paths())
         return list(dict.fromkeys(((self.cause, self.fix), *of_paths)))
 
-    @classmethod
-    def from_old_message(cls, message: str) -> Self:
-        cause, _, fix = message.partition("; ")
-        return cls(cause, fix)
-
 
 def annotation(messages: Mapping[ConditionFields, str]) -> str:
     """Return the annotation's value, given each condition's fields and message. It is empty without conditions."""
@@ -153,4 +134,5 @@ def store(metadata: Document, value: str) -> None:
 
 
 def _checksum(message: str) -> int:
+    # Serves 0.9.0: it ignores an entry that lacks the checksum of its condition's message.
     return zlib.crc32(message.encode())

@@ -20,7 +20,7 @@ from steersman_common.pods.keptlogs import Owner
 CONNECT_TIMEOUT_S: Final = 2.5  # allows for one lost SYN
 RESPONSE_TIMEOUT_S: Final = 7.0  # longer than the proxy waits for a connection to a backend
 USER_AGENT: Final = "steer-why"  # such a request neither waits for a pod nor wakes one
-TOO_OLD: Final = "the node's agent is too old for this check"  # released agents refuse a new question in these words
+TOO_OLD: Final = "the node's agent is too old for this check"  # the answer to a question that it cannot decode
 DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 _HOST: Final = re.compile(r"[a-z0-9_.-]{1,253}")
 _ESCAPE: Final = re.compile(r"%[0-9a-fA-F]{2}")

@@ -11,7 +11,7 @@ The causes, and their evidence:
 - `disk`: the agent was held up by a wait for its disk.
 - `network`: the agent ran, but did not reach the control plane. The fault can be at either end.
 - `control-plane`: all nodes, and at least two, fell silent together.
-- `unknown`: nothing accounts for half of the silence, or the agent is older than 0.8.0.
+- `unknown`: nothing accounts for half of the silence.
 
 Nothing is recorded for the time in which the control plane has no leader. Answers about pods and workloads need the
 events and the history, which last an hour by default.

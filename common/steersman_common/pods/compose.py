@@ -13,7 +13,6 @@ PLACEMENT_PREFIX: Final = "same-node-"  # of the volumes that a pod has only for
 # Annotations of a pod: its image's digest in the cluster's registry, and the hash of its template, configs and secrets.
 IMAGE_DIGEST: Final = "compose.steersman.io/image"
 CONFIG_HASH: Final = "compose.steersman.io/config-hash"
-PINNED_SINCE: Final = "0.9.0"  # from this version on, the registry keeps the digests that workloads name
 
 
 def image_of(template: Document) -> tuple[str, str]:

@@ -33,7 +33,6 @@ HOST_GATEWAY: Final = "host-gateway"  # in `hosts`: the address of the pod's nod
 TMPFS_OPTION: Final = r"(no)?(exec|suid|dev|atime)|r[ow]|(size|nr_inodes)=\d+[kKmMgG%]?|mode=[0-7]{1,5}|[ug]id=\d+"
 TUN_DEVICE: Final = "/dev/net/tun"
 IMAGE_INSPECTED: Final = "ImageInspected"  # the reason of a terminated container with `inspect_image`
-RECENT_SINCE: Final = "0.6.0"  # older agents ignore the options that `recent_keys` names
 
 NamespaceKind = Literal["network", "ipc", "pid"]
 # The limits that protect a container from itself. Those that protect the node, such as memlock, cannot be changed.
@@ -104,18 +103,6 @@ class ContainerOptions(msgspec.Struct, frozen=True, omit_defaults=True, rename="
     ulimits: dict[Ulimit, tuple[_Limit, _Limit]] = {}
     pids_limit: Annotated[int, msgspec.Meta(ge=0, le=2**31)] = 0
     inspect_image: bool = False
-
-    def recent_keys(self) -> list[str]:
-        """Return the Compose keys behind the options that only agents of version RECENT_SINCE and newer apply."""
-        used = {
-            "network_mode": self.no_network or "network" in self.joins,
-            "ipc": "ipc" in self.joins,
-            "pid": "pid" in self.joins,
-            "devices": self.tun,
-            "ulimits": self.ulimits,
-            "pids_limit": self.pids_limit,
-        }
-        return [key for key, value in used.items() if value]
 
     def restarts(self, exit_code: int, reason: str, restart_count: int) -> bool:
         """Return whether to restart an exited container. A container that was lost with its host always restarts."""

@@ -10,8 +10,7 @@ Such a replacement is Ready as soon as its process runs, as under the kubelet. T
 The expected ports are those of the pod's Services, or else of its containers. If none is named, the condition lasts for
 `LIMIT_S`. A Service without ports, as in Compose, switches when any port opens.
 
-If the silent node is dead, nothing is delayed: each port gets traffic as soon as it can accept any. Agents before 0.9.0
-do not report the condition, so their pods take over when they are Ready.
+If the silent node is dead, nothing is delayed: each port gets traffic as soon as it can accept any.
 """
 
 from __future__ import annotations

@@ -21,7 +21,6 @@ from steersman_common.nodes.recovery import recover_command
 from steersman_common.volumes import local
 from steersman_common.volumes.lineage import Lineage
 
-SINCE: Final = "0.8.0"
 CLASS: Final = "replicated"
 PARAMETER: Final = "replicated"  # of a StorageClass: "true"
 FEATURE: Final = "SteersmanReplicatedVolumes"  # in the `declaredFeatures` of a node that has Btrfs
@@ -74,7 +73,7 @@ class FailoverCopy(msgspec.Struct, frozen=True, rename="camel"):
         path: that of its volume.
         number: that of its snapshot.
         time: it has all writes that were acknowledged before this time, by the clock of its own node.
-        allocated: the bytes that it takes on its disk. Only listings have it, and not those of 0.8.0.
+        allocated: the bytes that it takes on its disk. Only listings have it.
     """
 
     volume: str

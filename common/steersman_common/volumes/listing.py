@@ -39,12 +39,12 @@ class Disks(msgspec.Struct, frozen=True):
     Attributes:
         volumes: the description of each provisioned volume.
         unreadable: by directory, why it cannot be searched.
-        hand_made: the names of the hand-made volumes that have data on the node. None: the agent is too old to tell.
+        hand_made: the names of the hand-made volumes that have data on the node.
     """
 
     volumes: list[dict[str, Any]]
     unreadable: dict[str, str] = {}
-    hand_made: list[str] | None = msgspec.field(default=None, name="handMade")
+    hand_made: list[str] = msgspec.field(default_factory=list, name="handMade")
     failover_copies: list[FailoverCopy] = msgspec.field(default=[], name="failoverCopies")
 
 
@@ -209,7 +209,7 @@ def _with_holders(volume: Volume, disks: Mapping[str, Disks]) -> Volume:
     """Find the data of a hand-made volume that is not tied to one node. It is wherever its pods have run."""
     if volume.node or is_provisioned(volume.document):
         return volume
-    nodes = [node for node, answer in disks.items() if answer.hand_made is None or volume.name in answer.hand_made]
+    nodes = [node for node, answer in disks.items() if volume.name in answer.hand_made]
     return replace(volume, seen_on=tuple(nodes))
 
 
@@ -237,7 +237,7 @@ def _without_trash(
 
 
 def _is_same_file(description: Document, other: Document) -> bool:
-    """Whether two nodes describe one volume. A copy has the same UID, but another inode. Older agents send no inode."""
+    """Whether two nodes describe one volume. A copy has the same UID, but another inode."""
     inodes = {entry["inode"] for entry in (description, other) if "inode" in entry}
     return description.get("uid") == other.get("uid") and len(inodes) <= 1
 

@@ -20,8 +20,7 @@ COPY_OF: Final = "steersman.io/copy-of"  # annotation of a cloned volume: the pa
 FINALIZER: Final = "steersman.io/local-volume"  # keeps a volume until its node has deleted the directory
 DEFAULT_PARENT: Final = "/var/lib/steersman/volumes"  # on the nodes; a class's parameter `path` names another directory
 
-# Annotations in which a node reports the state of a local volume. A volume without them has not been used yet, or its
-# node's agent is too old to report.
+# Annotations in which a node reports the state of a local volume. A volume without them has not been used yet.
 LAYOUT: Final = "steersman.io/layout"  # how its data is stored; records that the volume has data
 IMAGE: Final = "image"
 DIRECTORY: Final = "directory"

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import ClassVar, Final, NamedTuple, Self
+from typing import ClassVar, Final, NamedTuple
 
 import msgspec
 
@@ -36,8 +36,7 @@ class Space(NamedTuple):
 class DiskFloor(msgspec.Struct, frozen=True, order=True):
     """The bytes and inodes that must stay free on the disk with a `disk_id`.
 
-    `lower` is the floor for a backup's small temporary files. Agents up to 0.7.0 report none. They erase trash at the
-    eviction threshold, so nothing may pass their floor.
+    `lower` is the floor for a backup's small temporary files.
     """
 
     disk: str
@@ -52,10 +51,6 @@ class DiskFloors(ConditionFields, frozen=True):
     TYPE: ClassVar[str] = "DiskPressure"
 
     floors: tuple[DiskFloor, ...] = ()
-
-    @classmethod
-    def from_old_message(cls, message: str) -> Self:  # noqa: ARG003 - it has no floors
-        return cls()
 
 
 class Floor(NamedTuple):

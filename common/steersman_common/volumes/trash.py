@@ -180,7 +180,7 @@ def _is_low_on_space(volume: PersistentVolume, node: Node | None) -> bool:
     annotations = volume.metadata.annotations
     if annotations.get(PROBLEM_REASON) == LOW_ON_SPACE or annotations.get(PROBLEM) == DISK_FULL:
         return True
-    # The condition changes sooner than the volume's report, and older agents have only that.
+    # The condition changes sooner than the volume's report.
     pressure = node.condition("DiskPressure") if node is not None and volume.spec.local is not None else None
     return pressure is not None and pressure.status == "True"
 

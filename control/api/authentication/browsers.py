@@ -10,28 +10,22 @@ sends them automatically.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from typing import Final
 
 TRUSTED_FETCH_SITES: Final = ("same-origin", "none")  # "none": typed in, or a bookmark
-# Earlier releases of `steer ui` forward their page's Origin, with watches and logs only.
-_LOOPBACK_ORIGIN: Final = re.compile(r"http://(127\.0\.0\.1|localhost|\[::1\])(:\d+)?")
-_WATCH_OR_LOG: Final = re.compile(r"/(api/v1|apis/[\w.-]+/\w+)(/namespaces/[\w-]+)?/([\w-]+|pods/\w[\w.-]*/log)(\?.*)?")
 
 
-def is_cross_site(method: str, target: str, headers: Mapping[str, str]) -> bool:
+def is_cross_site(method: str, headers: Mapping[str, str]) -> bool:
     """Whether a request was sent by a page from another origin."""
     site = headers.get("Sec-Fetch-Site")
     if site is None:
-        return _has_foreign_origin(target, headers)
+        return _has_foreign_origin(headers)
     return site not in TRUSTED_FETCH_SITES and (method != "GET" or headers.get("Sec-Fetch-Mode") != "navigate")
 
 
-def _has_foreign_origin(target: str, headers: Mapping[str, str]) -> bool:
+def _has_foreign_origin(headers: Mapping[str, str]) -> bool:
     origin = headers.get("Origin")
     if origin is None or not headers.get("User-Agent", "").startswith("Mozilla/"):
         return False  # WebSocket libraries send arbitrary origins, and a page cannot change a WebSocket's User-Agent
-    if _LOOPBACK_ORIGIN.fullmatch(origin) and _WATCH_OR_LOG.fullmatch(target):
-        return False
     return origin != f"https://{headers.get('Host')}"

@@ -6,7 +6,7 @@ session (`control.sessions.sessions`).
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from ipaddress import IPv4Network, ip_address, ip_network, summarize_address_range
 from typing import Final
@@ -39,9 +39,7 @@ class PodRangeHandlers:
     Args:
         pool: the addresses for LoadBalancer Services.
         api_addresses: returns the addresses at which the API is served, each with or without a port.
-        outdated_nodes: returns the connected nodes whose agents know only `--cluster-cidr`.
         ipv6_obstacles: returns why each connected node cannot use IPv6, or "" if it can.
-        require_members: raises ApiError unless all members have at least the given version.
     """
 
     def __init__(
@@ -49,16 +47,12 @@ class PodRangeHandlers:
         context: ApiContext,
         pool: AddressPool,
         api_addresses: Callable[[], Iterable[str]],
-        outdated_nodes: Callable[[], Sequence[str]],
         ipv6_obstacles: Callable[[], Mapping[str, str]] = dict,
-        require_members: Callable[[str], Awaitable[None]] | None = None,
     ) -> None:
-        self._require_members = require_members
         self._ipv6_obstacles = ipv6_obstacles
         self._context = context
         self._pool = pool
         self._api_addresses = api_addresses
-        self._outdated_nodes = outdated_nodes
         self._first = ip_network(context.network.cluster_cidr)
 
     async def list(self, _request: pb.ListPodRangesRequest, _caller: Caller) -> pb.PodRanges:
@@ -81,8 +75,6 @@ class PodRangeHandlers:
         for description, used in self._used_addresses(added.networks):
             if network.overlaps(used):
                 raise bad_request(f"{network} overlaps {description}: choose an unused range")
-        if outdated := self._outdated_nodes():
-            raise bad_request(f"the agents of these nodes support only one pod range: {_names(outdated)}. Upgrade them")
         networks = (*added.networks, network)
         await self._write(added.replaced_by(networks), caller)
         return self._response(networks)
@@ -117,8 +109,6 @@ class PodRangeHandlers:
         except ValueError as error:
             raise bad_request(str(error)) from None
         if current is None:
-            if self._require_members is not None:
-                await self._require_members(dualstack.SINCE_VERSION)
             self._check_nodes_for_ipv6()
             await self._write(ranges.creation(), caller)
         elif ranges != current:

@@ -34,7 +34,7 @@ class HistoryReader:
         return pb.MomentResponse(
             revision=point.revision,
             at=point.text,
-            simulates_undo=True,
+            simulates_undo=True,  # Serves 0.9.0: its clients refuse a partial undo without it
             time=rfc3339_micro(point.time) if point.time is not None else "",
             oldest_revision=retained.oldest,
             oldest_time=_oldest_time(retained),

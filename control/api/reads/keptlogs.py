@@ -41,7 +41,6 @@ MAX_OPTIONAL_NODES: Final = 100  # above this, `steer why` searches only if it l
 MAX_CONCURRENT: Final = 32  # nodes that one search asks at a time
 MAX_SELECTOR: Final = 4 << 10  # characters, which every node parses
 NAMED_NODES: Final = 3  # in a note
-TOO_OLD: Final = "keeps no logs, because its agent is too old"
 
 
 class KeptLogReader:
@@ -188,7 +187,7 @@ def _check_selector(text: str) -> None:
 
 def _listing(node: str, reply: bytes | Unchecked) -> KeptPods:
     if isinstance(reply, Unchecked):
-        return KeptPods(notes=(TOO_OLD,)) if reply.is_too_old else KeptPods(unanswered={node: reply.reason})
+        return KeptPods(unanswered={node: reply.reason})
     try:
         return msgspec.json.decode(reply, type=KeptPods)
     except msgspec.DecodeError:

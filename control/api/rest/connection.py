@@ -200,7 +200,7 @@ class Connection(asyncio.Protocol):
             self._outbox.hold()
 
     def _choose_version(self, data: bytes) -> None:
-        """Go by the first bytes, because released versions of `steer doctor` offer HTTP/2 and then send HTTP/1.1."""
+        """Go by the first bytes, because a client may offer HTTP/2 and then send HTTP/1.1."""
         self._received += data
         if self._received.startswith(HTTP2_START):
             self._hand_over(self._http2)

@@ -69,7 +69,7 @@ class RestExchange(Exchange[Answer]):
     def authenticate(self) -> Awaitable[Caller]:
         request = self._request
         certificate = request.connection.certificate
-        if certificate and is_cross_site(request.method, request.target, request.headers):
+        if certificate and is_cross_site(request.method, request.headers):
             raise ApiError(
                 "Forbidden",
                 "cross-site request refused: a browser's client certificate is accepted only from this server's "

@@ -42,7 +42,7 @@ from control.images.scopes import CLUSTER, Scope
 from control.images.service import ImageRegistry, MissingContentError, NotKeptError, TooFewCopiesError
 from control.store.interface import StoreError
 from steersman.errors import ApiError, bad_request
-from steersman_common.images import namespaces, reference
+from steersman_common.images import reference
 from steersman_common.transport import networkerrors
 
 ACTOR: Final = "Steersman-User"  # the caller on whose behalf a member forwards a request to the leader
@@ -162,8 +162,6 @@ class ImageRoutes:
             raise RegistryError(404, "NAME_UNKNOWN", f"{path} is not a registry API path")
         is_read = request.method in ("GET", "HEAD")
         if not is_read and not self._context.leadership.is_self:
-            if location.namespace and request.method == "PUT":
-                await self._require_namespaces_on_leader()
             return await self._forward_to_leader(request, caller)
         if not is_digest(location.target):  # reading by digest works without a quorum
             await self._context.barrier.wait()
@@ -409,13 +407,6 @@ class ImageRoutes:
             raise
 
     # --- between members ---
-
-    async def _require_namespaces_on_leader(self) -> None:
-        """Raise RegistryError if the leader's version does not support namespaced images."""
-        async with self._ask_leader("GET", "/version") as response:
-            response.raise_for_status()
-            if problem := namespaces.version_problem((await response.json())["gitVersion"]):
-                raise RegistryError(405, "UNSUPPORTED", problem)
 
     async def _forward_to_leader(self, request: web.Request, caller: Caller) -> web.StreamResponse:
         """Forward a request to the leader and return its response."""

@@ -19,7 +19,7 @@ from control.insight.undo.entry import Inverse
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
-from steersman_common.backups.savedobjects import dependents_first, is_status_pending, owner_uids
+from steersman_common.backups.savedobjects import dependents_first, owner_uids
 
 Write = Callable[[pb.BatchRequest], Awaitable[pb.BatchResponse]]
 Replan = Callable[[], Awaitable[Sequence[Inverse]]]
@@ -30,7 +30,6 @@ DEFINITION_POLL_S: Final = 0.25  # the delay between attempts to create an objec
 BATCH_WRITES: Final = 200
 BATCH_BYTES: Final = 1 << 20
 NOT_FINISHED: Final = "not undone, because another write failed"
-STATUS_IGNORED: Final = "recreated without its status, because the leader runs an older version: finish the upgrade"
 _UID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 # Objects come before the objects that need them, and before the rules that could reject or modify them.
 _CREATION_ORDER: Final = (
@@ -130,9 +129,7 @@ class UndoWriter:
         for (entry, write), result in zip(batch, response.results, strict=True):
             if not result.HasField("error"):
                 self.errors.pop(entry.key, None)
-                if write.HasField("create") and is_status_pending(msgspec.json.decode(result.response.object.json)):
-                    self.errors[entry.key] = STATUS_IGNORED
-                elif entry.uid in self._new_uids:
+                if entry.uid in self._new_uids:
                     self._new_uids[entry.uid] = result.response.object.uid
                 if result.response.outcome != pb.WriteResponse.UNCHANGED:
                     self.cause = self.cause or result.response.object.revision

@@ -214,7 +214,7 @@ def _find_volume(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
     elif class_name := class_of(claim):
         text = f'storageclass.storage.k8s.io "{class_name}" not found'
         if class_name == failover.CLASS:
-            text += f". It is created when every node has Btrfs and version {failover.SINCE}. "
+            text += ". It is created when every node has Btrfs. "
             text += f"If a node lacks Btrfs, {failover.NEEDS_BTRFS}"
         plan.add(RecordEvent(reference(claim), WARNING, "ProvisioningFailed", text))
     else:

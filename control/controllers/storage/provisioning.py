@@ -26,7 +26,6 @@ from steersman_common.volumes import failover
 from steersman_common.volumes.data import HELD, SALVAGED_FROM, awaits_acceptance
 from steersman_common.volumes.local import (
     COPY_OF,
-    IMAGE,
     LAYOUT,
     PROVISIONER,
     SELECTED_NODE,
@@ -42,8 +41,6 @@ PROVISIONER_ANNOTATIONS: Final = (
     "volume.kubernetes.io/storage-provisioner",
     "volume.beta.kubernetes.io/storage-provisioner",
 )
-# The first version whose agents copy a clone into the layout of its class, and confirm a new shared volume.
-CLASS_AWARE_AGENTS: Final = (0, 7, 0)
 
 
 def provision(
@@ -87,8 +84,8 @@ def _provision_local(
         problem = _request_problem(claim) or _clone_problem(claim, original)
     except volumebuilder.UnsuitableClassError as error:
         problem = str(error)
-    if not problem and original is not None:
-        problem = _copier_problem(original, storage_class, node)
+    if not problem and original is not None and node is None:
+        problem = f"the source is on {node_of(original)}, which is not in the cluster"
     if not problem and settings.is_replicated and node and failover.FEATURE not in node.status.declared_features:
         problem = f"{node.name} cannot keep replicated volumes: {failover.NEEDS_BTRFS}"
     if problem:
@@ -113,22 +110,6 @@ def _request_problem(claim: PersistentVolumeClaim) -> str:
     if SELECTED_NODE not in claim.metadata.annotations and claim.spec.data_source is None:
         return "no node is selected: set volumeBindingMode WaitForFirstConsumer in the StorageClass"
     return "" if claim.spec.selector is None else "claim.Spec.Selector is not supported"
-
-
-def _copier_problem(original: PersistentVolume, storage_class: StorageClass, node: Node | None) -> str:
-    """Return why the source's node cannot make a clone, or ""."""
-    if node is None:
-        return f"the source is on {node_of(original)}, which is not in the cluster"
-    version = _agent_version(node)
-    may_be_image = original.spec.host_path is None or original.metadata.annotations.get(LAYOUT) == IMAGE
-    is_shared = volumebuilder.settings_of_class(storage_class.to_dict()).is_shared
-    if may_be_image and is_shared and version and version < CLASS_AWARE_AGENTS:
-        return f"the agent of {node.name} is too old to clone this volume into shared storage: upgrade it"
-    return ""
-
-
-def _agent_version(node: Node) -> versions.Version:
-    return versions.of_agent(node.status.node_info.kubelet_version)
 
 
 def _clone_problem(claim: PersistentVolumeClaim, original: PersistentVolume | None) -> str:
@@ -193,7 +174,7 @@ def awaits_shared_storage(volume: PersistentVolume, node: Node | None) -> bool:
     """Whether a new shared volume's node has yet to confirm its directory. If it cannot answer, any node may create it."""
     if not is_local(volume) or volume.spec.host_path is None or LAYOUT in volume.metadata.annotations:
         return False
-    return node is not None and node.ready and _agent_version(node) >= CLASS_AWARE_AGENTS
+    return node is not None and node.ready and bool(versions.of_agent(node.status.node_info.kubelet_version))
 
 
 def directory_is_gone(volume: PersistentVolume, node: Node | None) -> bool:

@@ -128,7 +128,7 @@ async def trash_replaced(
     annotations |= Ancestry().annotations  # the volume may show that of its new data already
     annotations[WAS_RETAINED] = "true" if document["spec"].get(POLICY) == "Retain" else None
     metadata = {"name": name, "uid": uid, "annotations": annotations | {DATA_ID: data_id}}
-    spec = {source: {"path": str(path)}, POLICY: "Delete"}  # agents up to 0.6.0 erase no other trash
+    spec = {source: {"path": str(path)}, POLICY: "Delete"}
     document = merge_patch(document, {"metadata": metadata, "spec": spec})
     volume = PersistentVolume.from_dict(document)
     period_s = await period_of_replaced(client, volume)

@@ -314,9 +314,7 @@ class _PassthroughRoutes:
                 result.unresolved.append(problem)
                 # Connections that are assigned to this backend are closed.
                 backends.append(replace(INVALID_BACKEND, weight=ref.weight))
-        weighted = [backend for backend in backends if backend.weight] or [INVALID_BACKEND]
-        # Valid backends come first, because older agents use only the first backend for UDP.
-        served = tuple(sorted(weighted, key=lambda backend: not backend.service))
+        served = tuple(backend for backend in backends if backend.weight) or (INVALID_BACKEND,)
         for attachment in attached:
             for entry, domains in attachment.listeners:
                 if entry.serves:

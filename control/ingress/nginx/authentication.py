@@ -56,7 +56,7 @@ def external(reader: Annotations, constants: Mapping[str, str]) -> ExternalAuth 
         host="" if own_host else f"[{parts.hostname}]" if ":" in parts.hostname else parts.hostname,
         path=path if path.startswith(("/", "$")) else f"/{path}",
         method=method,
-        signin=re.sub(r"\$\{(\w+)\}(?!\w)", r"$\1", signin),  # agents of version 0.2 know only this form
+        signin=signin,
         signin_parameter=parameter,
         forward=forward,
         request_redirect=request_redirect,

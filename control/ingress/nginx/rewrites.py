@@ -81,7 +81,7 @@ def rewritten(route: Route, text: str) -> Route:
 
 
 def _redirect_to(url: str, code: int) -> Redirect | None:
-    """Return a redirect to exactly this URL. Agents of version 0.2 do not know `location`, and use the parts."""
+    """Return a redirect to exactly this URL. The proxy uses `location`, and `steer why` the parts."""
     parts = split_url(url.partition("$")[0].rstrip(":"))
     if parts is None or (parts.scheme and not parts.hostname and "$" not in url):
         return None

@@ -21,6 +21,5 @@ fails for a reason that its record has, and no other user has changed it. Each f
 A record names the last change to the object, or to one that it names, such as a ConfigMap. That change must be in the
 history when the problem starts. A change that came while the object was failing in the same way is not named.
 
-Nothing is recorded while the control plane is down, or while the leader has version 0.7.0 or older. A problem that ends
-in that time gets a late end.
+Nothing is recorded while the control plane is down. A problem that ends in that time gets a late end.
 """

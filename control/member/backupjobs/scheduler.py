@@ -21,7 +21,6 @@ from control.api.cluster.members import Members
 from control.api.context import ApiContext
 from control.api.grpc.forwarding import LeaderClient
 from control.config.member import MemberConfig
-from control.member import peerversions
 from control.member.backupjobs import settings, timing
 from control.member.backupjobs.process import JobRunner
 from control.member.backupjobs.recoveries import NodeRecoveries
@@ -35,8 +34,8 @@ from steersman.errors import ApiError, bad_request
 from steersman.v1 import cluster_pb2 as pb
 from steersman.v1.cluster_pb2_grpc import ClusterStub
 from steersman_common.backups.job import Report
-from steersman_common.backups.results import INCREMENTAL_SINCE, SCHEDULE_USER, schedule_failure
-from steersman_common.backups.retention import KEEP_ALL, PERIOD_FLAGS
+from steersman_common.backups.results import SCHEDULE_USER, schedule_failure
+from steersman_common.backups.retention import KEEP_ALL
 from steersman_common.process.cancellation import cancel_all
 
 log = logging.getLogger("control.backups")
@@ -111,7 +110,7 @@ class BackupScheduler:
 
     async def check_repository(self, job: pb.BackupJob) -> pb.BackupJobResult:
         result = await self._jobs.run("check", job, CHECK_TIMEOUT_S)
-        result.supports_retention = True
+        result.supports_retention = True  # Serves 0.9.0: its leader refuses daily, weekly and monthly counts without it
         return result
 
     async def advance(self) -> None:
@@ -133,8 +132,6 @@ class BackupScheduler:
         elif delay_s := timing.seconds_until_due(status, self._clock.now()):
             await alarm.wait(delay_s, lambda: changed(self._store, revision))
         else:
-            answers = await peerversions.ask(self._link, self._members, self._config.name)
-            status.incremental = peerversions.all_have(INCREMENTAL_SINCE, answers, if_unknown=status.incremental)
             status.running_on, self.step = self._config.name, ""
             await self._run_unless_changed(status, await self._write(status, revision))
 
@@ -185,24 +182,13 @@ class BackupScheduler:
 
     async def _check_member(self, name: str, job: pb.BackupJob) -> str:
         """Raises ApiError if a member cannot run the schedule. Returns a warning if it does not respond."""
-        has_periods = job.status.schedule.HasField("retention")
         try:
             async with self._link.new_channel(self._members.grpc_address(name)) as channel:
                 result = await ClusterStub(channel).CheckBackupRepository(job, timeout=1.5 * CHECK_TIMEOUT_S)
-        except grpc.aio.AioRpcError as error:
-            if error.code() == grpc.StatusCode.UNIMPLEMENTED:
-                raise _refusal(name, "its version has no scheduled backups: upgrade it") from None
-            had_periods = self._store.peek(KEY) and stored(self._store)[0].schedule.HasField("retention")
-            if has_periods and not had_periods:
-                raise bad_request(
-                    f"the schedule was not set, because {name} did not respond, and its version may lack "
-                    f"{PERIOD_FLAGS}. Repeat this command when it is back, or use only --keep"
-                ) from None
+        except grpc.aio.AioRpcError:
             return f"{name} did not respond, so it may be unable to make backups. Repeat this command when it is back"
         if result.error:
             raise _refusal(name, result.error)
-        if has_periods and not result.supports_retention:
-            raise _refusal(name, f"its version lacks {PERIOD_FLAGS}: upgrade it, or use only --keep")
         return ""
 
     def _tag(self) -> str:

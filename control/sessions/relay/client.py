@@ -32,12 +32,7 @@ CALL_TIMEOUT_S: Final = 10.0
 async def locate(channel: grpc.aio.Channel, start: Frame) -> str:
     """Ask the leader for the address of the follower that serves a stream, or "" for itself. Raises ApiError."""
     with _raising_api_errors(not_started):
-        try:
-            location = await relay_pb2_grpc.SessionRelayStub(channel).Locate(start, timeout=CALL_TIMEOUT_S)
-        except grpc.aio.AioRpcError as error:
-            if error.code() == grpc.StatusCode.UNIMPLEMENTED and not _is_api_error(error):
-                return ""  # a leader of version 0.2.0 has no relay, and serves every session
-            raise
+        location = await relay_pb2_grpc.SessionRelayStub(channel).Locate(start, timeout=CALL_TIMEOUT_S)
     return str(location.address)
 
 

@@ -465,7 +465,7 @@ groups:
           or last_over_time(kube_node_status_condition{job="kube-state-metrics", status="true"}[1m]) and on (job) up == 0
 
       # The conditions that deserve an alert. A node's health decides. A dead node must always be reported, so the
-      # conditions stand in while health is missing: if a scrape fails, if the member is too old or cannot judge the node,
+      # conditions stand in while health is missing: if a scrape fails, if the member cannot judge the node,
       # or if the metric is truncated. The rule is in this group, because another would delay the alerts.
       - record: node_condition:kube_node_status_condition:fault
         expr: |

@@ -81,15 +81,9 @@ groups:
           or 0 * envoy_route:answered_requests:rate1m
       - record: envoy_route:invalid_requests:rate1m
         expr: sum by (envoy_route) (rate(steersman_envoy_route_errors_total[1m])) > 0
-      # Envoy also counts the requests of `steer why`, so the agents' count of visitors limits its figures. Agents of 0.8.0
-      # have no such count.
+      # Envoy also counts the requests of `steer why`, so the agents' count of visitors limits its figures.
       - record: envoy_route:visitors:rate1m
-        expr: |
-          sum by (envoy_route) (rate(steersman_envoy_route_requests_total{job="envoy"}[1m]))
-          unless on () (
-            last_over_time(steersman_ingress_requests_total{job="envoy"}[1m])
-            unless on (node) last_over_time(steersman_envoy_route_requests_total{job="envoy"}[1m])
-          )
+        expr: sum by (envoy_route) (rate(steersman_envoy_route_requests_total{job="envoy"}[1m]))
       - record: envoy_route:forwarded_requests:rate1m
         expr: |
           envoy_route:visitors:rate1m < envoy_route:answered_requests:rate1m + envoy_route:unanswered_requests:rate1m

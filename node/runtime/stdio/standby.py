@@ -109,8 +109,5 @@ def _read(data_dir: Path) -> None:
 
 
 def _is_needed(lock: Path) -> bool:
-    """Return False if an agent wants to take over.
-
-    Agents of version 0.1 signal this only by emptying the lock file on each attempt.
-    """
+    """Return False if an agent wants to take over. It empties the lock file on each attempt."""
     return lock.exists() and lock.stat().st_size > 0

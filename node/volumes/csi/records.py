@@ -4,8 +4,7 @@ A restarted agent therefore repeats calls that may not have completed, and undoe
 a reboot nothing is mounted, but drivers may still hold resources, so steps recorded as done count as only begun. A
 soft reboot keeps the boot ID, so every new agent repeats the steps of a volume that is not ready for its pod.
 
-A record without targets is a volume that waits to be unstaged. Agents of earlier releases keep such a record, report
-its volume as in use, and unstage it after the next pod.
+A record without targets is a volume that waits to be unstaged.
 """
 
 from __future__ import annotations

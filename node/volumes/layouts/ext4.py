@@ -4,7 +4,7 @@ Another writer can take the disk's last space during a recovery. So the kernel r
 it can start again, whereas e2fsck can leave the superblock corrupt. The check that follows creates nothing (`e2fsck.conf`).
 
 Images never have ext4's `fast_commit`. When e2fsck 1.47.0 replays such a journal, it corrupts the file system if a synced
-file has reused the inode of a deleted directory. After a rollback, an agent up to 0.8.0 would have e2fsck replay it.
+file has reused the inode of a deleted directory.
 
 A mounted image grows at once only if the agent has CAP_SYS_RESOURCE. Otherwise it grows at its next mount.
 """

@@ -1,7 +1,6 @@
 """Keeps the lineage of a volume's data (`steersman_common.volumes.lineage`) in its description file (`inventory`).
 
-An agent of 0.5.0 or older does not record writes. It rewrites the description of each volume that it serves, and
-so drops the lineage. After a rollback, a lineage is therefore unknown and never wrong.
+A description without a lineage, as old versions wrote it, means that the lineage is unknown.
 
 No node keeps the lineage of a shared volume, because none sees all writes. All functions block.
 """

@@ -230,8 +230,10 @@ class VolumeStreams:
         return Overwrite(str(provisioned.path_of(volume)), users, [pod.key for pod in self._pods_using(volume)])
 
     def _import(self, start: pb.VolumesStart, volume: PersistentVolume, peer: _BlockingPeer) -> None:
-        overwrite, hold = start.mode == start.IMPORT_OVERWRITE, start.hold
-        keeps_old_data = bool(start.spare_bytes) or not hold  # clients before 0.5 set neither
+        if not start.hold:
+            raise ConfigError("an import must set `hold`, so the volume was not changed: use a current steer")
+        overwrite = start.mode == start.IMPORT_OVERWRITE
+        keeps_old_data = bool(start.spare_bytes)
         is_assigned = volume.name in self._assignments.volumes
         restore = Restore(
             volume,
@@ -242,13 +244,12 @@ class VolumeStreams:
             renames_orphan=start.renames_orphan,
         )
         with restore.directory(self._room, keeps_old_data=keeps_old_data) as target:
-            peer.send(Frame(volumes_ready=pb.VolumesReady(holds=hold)))
+            peer.send(Frame(volumes_ready=pb.VolumesReady(holds=True)))  # Serves 0.9.0: its steer reads `holds`
             _unpack(peer, target, block=provisioned.is_block(volume))
             sealed = target.seal()
-            if hold:
-                peer.send(Frame(volumes_ready=pb.VolumesReady()))
-                if not peer.receive(target.allowance.check).HasField("volume_end"):
-                    raise ConfigError("the import was cancelled, so the volume was not changed")
+            peer.send(Frame(volumes_ready=pb.VolumesReady()))
+            if not peer.receive(target.allowance.check).HasField("volume_end"):
+                raise ConfigError("the import was cancelled, so the volume was not changed")
             try:
                 with provisioned.volume_lock(volume):  # no pod may write before the lineage is recorded
                     layout = restore.commit(sealed)

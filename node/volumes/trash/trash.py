@@ -172,7 +172,7 @@ class Trash:
                 await self._sleep(TICK_S)
 
     async def _report_replaced(self) -> None:
-        """Report replaced data at growing intervals, because a leader of an older version never answers."""
+        """Report replaced data at growing intervals, until the leader has moved it to the trash."""
         reported_at = 0.0
         while True:
             now, since = self._clock.monotonic(), self._replaced_at

@@ -9,9 +9,7 @@ from collections.abc import (
     Sequence,
 )
 
-from steersman import _skew
 from steersman._client.base import ClientBase
-from steersman.errors import ApiError
 from steersman.transport import DEFAULT_TIMEOUT_S, GrpcTransport
 from steersman.v1 import cluster_pb2, scheduling_pb2
 from steersman.v1 import objects_pb2 as pb
@@ -82,8 +80,6 @@ class Cluster(ClientBase):
         token: cluster_pb2.JoinToken = await self.transport.unary(
             "Cluster", "CreateJoinToken", request, timeout=timeout, idempotent=False
         )
-        if control and not token.control:
-            raise ApiError("MethodNotAllowed", _skew.needs_upgrade("tokens for control hosts"))
         return token
 
     async def offers(self, scheduler: str, *, wait_s: int = 20) -> scheduling_pb2.OffersResponse:

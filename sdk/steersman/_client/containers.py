@@ -34,13 +34,11 @@ from steersman.v1 import streams_pb2
 
 START_WAIT_S: Final = 60.0  # how long a followed log waits for its container
 START_POLL_S: Final = 0.5
-# Members and agents up to 0.3 do not send the cause POD_STARTING. Their messages have these endings.
-_OLD_STARTING: Final = ("does not have a host assigned", "is not on this node", "ContainerCreating", "PodInitializing")
 
 
 def _is_starting(error: ApiError) -> bool:
     """Return whether the container is starting normally. Reading the pod instead would need another permission."""
-    return has_cause(error, POD_STARTING) or error.message.endswith(_OLD_STARTING)
+    return has_cause(error, POD_STARTING)
 
 
 class Containers(Reads):

@@ -4,16 +4,12 @@ from __future__ import annotations
 
 import builtins
 
-import msgspec
-
-from steersman import _skew
 from steersman._client.base import Kind, type_of
 from steersman._client.reads import Reads
 from steersman.answers import Answer, Finding, ProblemRecords
-from steersman.errors import ApiError
 from steersman.traces import Trace
 from steersman.transport import DEFAULT_TIMEOUT_S
-from steersman.undoing import CONFIRM_ALL, Undoing
+from steersman.undoing import Undoing
 from steersman.v1 import objects_pb2 as pb
 
 
@@ -111,16 +107,6 @@ class Insight(Reads):
         An undo by revision is safe to repeat. To repeat an undo by object, pass the revision that `moment` returned
         before the first attempt as `started_at`.
         """
-        if not (await self._objects("Moment", pb.MomentRequest(), timeout)).simulates_undo:
-            if partial:
-                raise ApiError("MethodNotAllowed", _skew.needs_upgrade("a partial undo"))
-            if not (confirm or dry_run):  # the member would delete without asking
-                plan = await self.undo(change, dry_run=True, timeout=timeout)
-                if any(step.action == "delete" for step in plan.steps) and not any(
-                    step.conflicts for step in plan.steps
-                ):
-                    reason = "the member runs an older version, which does not simulate it"
-                    return msgspec.structs.replace(plan, confirmation=CONFIRM_ALL, forecast_error=reason)
         request = pb.UndoRequest(
             change=_change_name(change), dry_run=dry_run, confirm=confirm, partial=partial, started_at=started_at
         )

@@ -279,7 +279,7 @@ async def _create(
                 schedule.max_freeze_seconds,
                 hook_budget_s=schedule.timeout_seconds / 4,
                 is_scheduled=True,
-                mode=Mode.INCREMENTAL if status.incremental else Mode.PLAIN,
+                mode=Mode.INCREMENTAL,
             )
             manifest, _ = await creator.run()
     return manifest, creator

@@ -20,7 +20,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from steersman import _skew, types
+from steersman import types
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman.kubeconfig import server_of
@@ -149,11 +149,6 @@ class ClusterRegistry:
                 "image registry: select a Steersman cluster",
             )
 
-    def member_version(self) -> tuple[int, ...]:
-        """Return the version of Steersman that the member runs, such as (0, 9, 0)."""
-        with self._explaining():
-            return versions.parse(versions.own_part(self._version()))
-
     # --- namespaces ---
 
     def stored_name(self, image: Reference) -> Reference:
@@ -235,20 +230,12 @@ class ClusterRegistry:
         return manifest.media_type, manifest.digest, manifest.data
 
     def history(self, image: Reference) -> TagHistory:
-        """Return a tag's history. Raises ApiError `NotFound`, or `MethodNotAllowed` if the member keeps no histories."""
+        """Return a tag's history. Raises ApiError `NotFound`."""
         with self._explaining(), self._history_request("GET", image) as response:
             return msgspec.json.decode(response.read(_MAX_LIST_BYTES), type=TagHistory)
 
     def _history_request(self, method: str, image: Reference, query: str = "") -> transport.Response:
-        repository = self._repository(image)
-        try:
-            return self._request(method, repository, f"_history/{image.tag}{query}")
-        except errors.RegistryError as error:
-            # An older member does not know the path, and asks a namespace's user for a cluster-wide permission.
-            is_unknown = error.status == 404 or repository.partition("/")[0].endswith(namespaces.SUFFIX)
-            if is_unknown and "/_history/" in error.reason:
-                raise ApiError("MethodNotAllowed", _skew.needs_upgrade("the earlier images of a tag")) from None
-            raise
+        return self._request(method, self._repository(image), f"_history/{image.tag}{query}")
 
     @contextmanager
     def blob(self, image: Reference, digest: str) -> Iterator[io.BufferedReader]:
@@ -290,9 +277,6 @@ class ClusterRegistry:
     def put_manifest(self, image: Reference, media_type: str, data: bytes, target: str = "") -> None:
         """Upload a manifest. If the target is a tag, the tag then refers to this manifest. Raises ApiError."""
         with self._explaining():
-            is_of_namespace = namespaces.namespace_of(self.stored_name(image))
-            if is_of_namespace and (problem := namespaces.version_problem(self._version())):
-                raise ApiError("MethodNotAllowed", problem)
             repository = self._repository(image)
             target = target or image.target
             self._members.ask(lambda member: member.registry.put_manifest(repository, target, media_type, data))

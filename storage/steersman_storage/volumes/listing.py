@@ -100,7 +100,7 @@ async def _on_disk(client: AsyncClient, node: str, parents: Sequence[str]) -> Di
     query = urlencode({"parent": parents}, doseq=True)
     status, body = await nodepages.read(client, node, "volumes", query, NODE_TIMEOUT_S)
     if status != 200:
-        return "its agent is too old to list volumes" if status == 404 else body
+        return body
     try:
         return msgspec.json.decode(body, type=Disks)
     except msgspec.DecodeError:

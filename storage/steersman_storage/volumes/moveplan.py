@@ -17,7 +17,8 @@ from steersman_storage.volumes.listing import list_volumes
 from steersman_storage.volumes.orphaned import VolumeError
 from steersman_storage.volumes.placement import Fit, NodeFinder, has_replicated, ready_node
 
-DIRECTORY_AGENTS: Final = (0, 10, 0)  # older agents store a default volume in a sparse disk image
+# Serves 0.9.0: its agent stores a default volume in a sparse disk image, and converts none.
+DIRECTORY_AGENTS: Final = (0, 10, 0)
 TOO_OLD: Final = "the agent of {} is too old to store a volume as a directory: upgrade it"
 
 

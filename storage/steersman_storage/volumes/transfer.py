@@ -111,8 +111,6 @@ class _Call:
         except ApiError as error:
             if error.reason == "Forbidden":
                 raise
-            if "streams of the kind" in error.message:  # only agents that cannot transfer volumes say this
-                raise VolumeError(f"the agent of {self._node} is too old to transfer volumes: upgrade it") from None
             kinds = {"AlreadyExists": DataExistsError, "Gone": NoDataError, "Expired": MomentLostError}
             raise kinds.get(error.reason, VolumeError)(f"{self._node}: {error.message}") from None
         if frame is None or frame.WhichOneof("frame") not in expected:
@@ -239,7 +237,7 @@ async def steps(
 ) -> AsyncGenerator[Export, None]:
     """Have a node send the files that it would have no space for in `exported`. Each step has one `layered` volume.
 
-    There is no step if the node refuses the call. Its agent is then too old, or `exported` fails for the same reason.
+    There is no step if the node refuses the call. `exported` then fails for the same reason.
 
     Raises VolumeError.
     """
@@ -349,7 +347,7 @@ async def staged_import(
     volume = merge_patch(volume, {"spec": {"capacity": {"storage": attainable_capacity(volume)}}})
     commit = None
     try:
-        ready = await call.start(
+        await call.start(
             Start.IMPORT_OVERWRITE if overwrite else Start.IMPORT,
             [volume],
             hold=True,
@@ -357,17 +355,14 @@ async def staged_import(
             lineage=lineage,
             renames_orphan=renames_orphan,
         )
-        if overwrite and not ready.holds and "uid" in volume["metadata"]:
-            progress.warn(f"the agent of {node} is too old to keep the replaced data in the trash")
         async for chunk in archive:
             digest.update(chunk)
             if not await call.send(pb.StreamFrame(stdin=chunk)):
                 await call.receive()  # raises the reason
             progress.advance(len(chunk))
         end = pb.StreamFrame(volume_end=pb.VolumeEnd(sha256=digest.hexdigest()))
-        if ready.holds:
-            await call.send(end)
-            await call.receive("volumes_ready")
+        await call.send(end)
+        await call.receive("volumes_ready")
         yield (commit := Commit(call, end))
     finally:
         if commit is not None:

@@ -84,7 +84,7 @@ class Application:
 
         client = Mock(transport=Mock(duplex=duplex), list=AsyncMock(return_value=Pods([user])), watch=watch)
         writer = incremental.VolumeWriter(self.restic, [], self.manifest, Mock())
-        mode = volumesaving.Mode.PLAIN
+        mode = volumesaving.Mode.FULL
         saver = volumesaving.VolumeSaver(client, self.manifest, Mock(), writer, Mock(), "id", mode, max_freeze_s, 60)
         await saver.save([Group("node-1", volumes, [user])], accepting.__contains__)
         await asyncio.gather(*(call.serving for call in calls), return_exceptions=True)

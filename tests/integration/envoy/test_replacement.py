@@ -100,17 +100,16 @@ async def test_an_envoy_with_another_bootstrap_is_replaced(serving: Node, monkey
         await until_replaced(serving, old)
 
 
-@pytest.mark.parametrize("admin", ["run/admin.sock", pytest.param("admin.sock", marks=pytest.mark.slow)])
 async def test_a_root_envoy_of_a_released_version_is_replaced_by_a_confined_one(
-    serving: Node, session: aiohttp.ClientSession, admin: str
+    serving: Node, session: aiohttp.ClientSession
 ) -> None:
     folder = serving.proxy.process.folder
     await serving.stop()
     await serving.proxy.process.stop()
+    admin = "run/admin.sock"
     bootstrap = process.bootstrap(folder, "node-1") | {"admin": {"address": {"pipe": {"path": str(folder / admin)}}}}
     bootstrap["dynamic_resources"]["ads_config"]["grpc_services"] = [{"envoy_grpc": {"cluster_name": "agent"}}]
     (folder / "bootstrap.json").write_text(json.dumps(bootstrap))
-    (folder / "admin.sock").unlink()
     command = [bundled_envoy(), "-c", folder / "bootstrap.json", *process.FLAGS, "--concurrency", "2"]
     with subprocess.Popen(command) as old:  # noqa: ASYNC220 - it returns at once
         try:
@@ -175,7 +174,6 @@ async def test_the_next_agent_finishes_an_interrupted_replacement(
         assert len(pids(serving)) == 2
         serving.start()
         await until_replaced(serving, old)
-    assert (serving.proxy.process.folder / "admin.sock").resolve() == serving.proxy.process.current.admin_socket
 
 
 @pytest.mark.slow

@@ -13,11 +13,12 @@ from typing import Any
 import pytest
 
 from steersman.types import EndpointSlice, Namespace, Node, Service
-from steersman_common.network.externaladdresses import ENABLED
+from steersman_common.network.externaladdresses import ENABLED, ExternalPorts
 from steersman_common.network.ipfamilies import IPV4
 from steersman_common.network.podencryption import WIREGUARD_PORTS
 from tests.integration.net.packets import answering, tcp, udp
 from tests.integration.net.policies import PolicedPods
+from tests.support.conditions import with_fields
 from tests.support.patience import PATIENCE_S, until
 
 
@@ -56,7 +57,9 @@ def give_address(cluster: Any, host: Any, ports: str = "", *, ready: bool = True
         {"type": "Ready", "status": str(ready)},
         {"type": "ExternalPorts", "status": "True", "message": ports},
     ]
-    cluster.world.nodes[host.name] = Node.from_dict(document)
+    cluster.world.nodes[host.name] = Node.from_dict(
+        with_fields(document, ExternalPorts(tuple(filter(None, ports.split(", ")))))
+    )
 
 
 def add_balancer(cluster: Any, pods: list[Any]) -> None:

@@ -21,6 +21,7 @@ from net.view import Protection
 from steersman.types import Node
 from steersman_common.network import podencryption
 from tests.integration.net.packets import Capture, answering, datagram_socket, tcp
+from tests.support.conditions import with_fields
 from tests.support.patience import PATIENCE_S
 
 pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
@@ -46,7 +47,7 @@ async def step(world: Any, protection: Protection, hosts: Any = None, *, publish
         if status:
             conditions.append({"type": podencryption.CONDITION, "status": "True", "message": status.message})
         if publish:
-            document = msgspec.to_builtins(host.node())
+            document = with_fields(msgspec.to_builtins(host.node()), status and status.fields)
             world.nodes[host.name] = Node.from_dict(
                 {**document, "status": {**document["status"], "conditions": conditions}}
             )

@@ -19,6 +19,7 @@ from net.view import Protection
 from steersman.types import Node
 from steersman_common.annotations import OBSERVED_ADDRESS
 from steersman_common.network import podencryption
+from tests.support.conditions import with_fields
 from tests.support.patience import PATIENCE_S
 
 pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
@@ -91,7 +92,7 @@ class Sites:
                 {"type": "Ready", "status": "True"},
                 {"type": podencryption.CONDITION, "status": "True", "message": status.message},
             ]
-            self.world.nodes[host.name] = Node.from_dict(node)
+            self.world.nodes[host.name] = Node.from_dict(with_fields(node, status.fields))
         await self.world.sync()
 
     async def delivers(self, source: str, destination: str, address: str, timeout_s: float = 2) -> bool:

@@ -2,38 +2,22 @@
 
 from __future__ import annotations
 
-import os
 import re
-import signal
 import subprocess
-import sys
-from collections.abc import Iterator
-from contextlib import closing, suppress
+from contextlib import closing
 from typing import Any
 
 import pytest
 
 from net.kernel import guards, ownership
-from net.kernel.nft import Nftables, NftError
+from net.kernel.nft import Nftables
 from net.kernel.tables import TableSyncer, rebuild_commands
 from steersman_common.network.ipfamilies import IPV6
 from tests.integration.net.conftest import inside
 from tests.integration.net.packets import answering
 from tests.integration.net.policies import PolicedPods
-from tests.support.patience import wait_until
 
 TABLE = guards.unused_family(IPV6)
-# Owns a table, starts a child that inherits every inheritable descriptor, and waits to be killed.
-AGENT = """
-import os, signal, sys
-sys.executable = sys.argv[1]
-from net.kernel import guards, tables
-from steersman_common.network.ipfamilies import IPV6
-syncer = tables.TableSyncer()
-syncer.sync([guards.unused_family(IPV6)])
-print(os.posix_spawnp("sleep", ["sleep", "600"], {}), flush=True)
-signal.pause()
-"""
 
 
 def nft(netns: str, command: str) -> str:
@@ -53,29 +37,6 @@ def netns(bare_world: Any) -> str:
     if not inside(name, is_supported):
         pytest.skip("this kernel or libnftables has no persistent owned tables")
     return name
-
-
-def a_released_agent_rebuilds() -> bool:
-    with closing(Nftables()) as library, suppress(NftError):
-        library.run(rebuild_commands(TABLE))
-        return True
-    return False
-
-
-@pytest.fixture
-def killed_agent(netns: str) -> Iterator[None]:
-    command = ["ip", "netns", "exec", netns, sys.executable, "-c", AGENT, sys.executable]
-    with subprocess.Popen(command, stdout=subprocess.PIPE) as agent:
-        child = int(agent.stdout.readline())
-        try:
-            was_protected = not inside(netns, a_released_agent_rebuilds)
-            agent.kill()
-            agent.wait()
-            assert was_protected
-            yield
-        finally:
-            agent.kill()
-            os.kill(child, signal.SIGKILL)
 
 
 async def test_flush_ruleset_leaves_networkpolicies_in_force(netns, world):
@@ -106,26 +67,11 @@ async def test_a_restart_keeps_the_rules_and_session_affinity(netns, world):
     before = content()
     assert any(f"elements = {{ {client.address}" in line for line in before)
     await host.network.stop()
-    assert content() == before - {"\tflags owner,persist"}
+    assert content() == before - {"\tflags owner,persist"} | {"\tflags persist"}
     host.network = host.make_network()
     await host.network.start(host.pod_cidr)
     await cluster.update(host)
     assert content() == before
-
-
-def test_a_released_agent_can_rebuild_the_table_of_an_agent_that_stopped(netns):
-    def run_agent() -> None:
-        with closing(TableSyncer()) as syncer:
-            syncer.sync([TABLE])
-            assert not a_released_agent_rebuilds()
-
-    inside(netns, run_agent)
-    assert inside(netns, a_released_agent_rebuilds)
-
-
-def test_a_released_agent_can_rebuild_the_table_of_an_agent_that_was_killed(netns, killed_agent):
-    assert "unused-family" in nft(netns, f"list table {TABLE.name}")
-    wait_until(lambda: inside(netns, a_released_agent_rebuilds), "the table has lost its flags")
 
 
 @pytest.mark.parametrize("is_outdated", [False, True])

@@ -77,23 +77,19 @@ async def test_a_new_member_gets_a_snapshot_through_the_wire_and_votes(raft_lab:
     assert gone not in {member.name for member in joined.status().members}
 
 
-async def refused(lab: Lab, tls: TlsFiles, batch: pb.Batch) -> grpc.RpcError:
-    """Through the blocking client: the asynchronous one loses a refusal that arrives while it writes."""
+async def refused(lab: Lab, tls: TlsFiles, header: pb.SnapshotHeader) -> grpc.RpcError:
     options = [("grpc.ssl_target_name_override", "control-1")]
     with (
         grpc.secure_channel(lab.addresses["control-1"], channel_credentials(tls), options=options) as channel,
         pytest.raises(grpc.RpcError) as error,
     ):
-        await asyncio.to_thread(rpc.RaftTransportStub(channel).Deliver, iter([batch]), timeout=PATIENCE_S)
+        await asyncio.to_thread(rpc.RaftTransportStub(channel).SnapshotProgress, header, timeout=PATIENCE_S)
     return error.value
 
 
-async def test_only_members_of_this_cluster_are_heard(raft_lab: Lab) -> None:
-    leader = await start_all(raft_lab)
-    forged = pb.Batch(
-        sender="control-2",
-        messages=[pb.Message(term=99, vote_request=pb.VoteRequest(last_index=9999, last_term=99, transfer=True))],
-    )
+async def test_only_members_of_this_cluster_may_send_snapshots(raft_lab: Lab) -> None:
+    await start_all(raft_lab)
+    forged = pb.SnapshotHeader(sender="control-2", term=99)
     node = raft_lab.authority.issue("system:node:node-1", "node-1")
     error = await refused(raft_lab, node, forged)
     assert error.code() is grpc.StatusCode.PERMISSION_DENIED
@@ -109,10 +105,9 @@ async def test_only_members_of_this_cluster_are_heard(raft_lab: Lab) -> None:
     assert error.code() is grpc.StatusCode.UNAVAILABLE  # the handshake already fails
 
     member = raft_lab.authority.issue("system:member:control-2", "control-2-again")
-    error = await refused(raft_lab, member, pb.Batch(sender="control-2", cluster_id="another"))
+    error = await refused(raft_lab, member, pb.SnapshotHeader(sender="control-2", cluster_id="another"))
     assert error.code() is grpc.StatusCode.FAILED_PRECONDITION
     assert "belongs to cluster another" in (error.details() or "")
-    assert leader.term < 99
 
 
 async def test_two_processes_cannot_share_a_folder(raft_lab: Lab) -> None:

@@ -8,16 +8,14 @@ import random
 from dataclasses import replace
 from unittest.mock import Mock
 
-import grpc.aio
 import pytest
 
 from control.raft import stream
 from control.raft import transport_pb2 as pb
-from control.raft.channels import server_credentials
 from control.raft.messages import Append, Entry
 from steersman_common.process.eventloop import EventLoop
-from tests.integration.raft.conftest import Authority, Lab, start_all, write
-from tests.support.patience import PATIENCE_S, until
+from tests.integration.raft.conftest import Authority, Lab, start_all
+from tests.support.patience import until
 
 VOTE = pb.Message(term=99, vote_request=pb.VoteRequest(last_index=9999, last_term=99, transfer=True))
 
@@ -59,28 +57,6 @@ async def test_a_server_must_be_the_member_that_was_meant(raft_lab: Lab) -> None
     node = await raft_lab.start("control-1")
     with pytest.raises(OSError, match="not valid for 'control-2'"):
         await stream.connect(raft_lab.addresses["control-1"], "control-2", node.config.tls)
-
-
-async def test_a_member_of_an_older_version_is_known_by_its_hanging_up(raft_lab: Lab) -> None:
-    tls, server = raft_lab.authority.issue("system:member:control-1", "control-1"), grpc.aio.server()
-    server.add_secure_port(raft_lab.addresses["control-1"], server_credentials(tls))
-    await server.start()
-    try:
-        with pytest.raises(stream.NotGreetedError):
-            await stream.connect(raft_lab.addresses["control-1"], "control-1", tls)
-    finally:
-        await server.stop(0)
-
-
-async def test_members_that_speak_grpc_only_agree_all_the_same(raft_lab: Lab, monkeypatch) -> None:
-    async def not_greeted(*_) -> None:
-        raise stream.NotGreetedError
-
-    monkeypatch.setattr(stream, "connect", not_greeted)
-    await start_all(raft_lab)
-    await write(raft_lab, b"by gRPC")
-    await asyncio.gather(*(node.barrier(PATIENCE_S) for node in raft_lab.nodes.values()))
-    assert all(b"by gRPC" in machine.history for machine in raft_lab.machines.values())
 
 
 async def test_other_connections_are_passed_on_by_the_event_loop_of_a_member(raft_lab: Lab) -> None:

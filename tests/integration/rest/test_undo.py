@@ -11,9 +11,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from control.api.reads.history import HistoryReader
 from control.api.simulations import Simulations, UndoForecast
-from steersman.v1 import objects_pb2 as pb
 from steersman_cli.main import main
 from tests.interruptions import Scenario, interrupt_each_step, run
 
@@ -37,17 +35,6 @@ async def test_a_claim_is_deleted_only_after_confirmation(rest, place, env):
     assert "cannot predict" not in refused.output
     agreed = await asyncio.to_thread(run, partial(agree_at_a_terminal, "undo", "pvc/rows"), env)
     assert (agreed.status, "persistentvolumeclaim/rows deleted" in agreed.output) == (0, True), agreed.output
-
-
-async def test_an_older_member_is_not_asked_to_delete_without_confirmation(rest, place, env, monkeypatch, tmp_path):
-    monkeypatch.setattr(HistoryReader, "moment", AsyncMock(return_value=pb.MomentResponse(revision=1)))
-    monkeypatch.setattr(Simulations, "forecast_undo", AsyncMock(return_value=UndoForecast()))
-    await rest.made(f"{place}/configmaps", {"metadata": {"name": "kept"}})
-    for arguments, message in ((["cm/kept"], "older version"), (["cm/absent", "--yes"], "not found")):
-        refused = await asyncio.to_thread(run, ["undo", *arguments], env)
-        assert (refused.status, message in refused.output) == (1, True), refused.output
-    assert (await rest.get(f"{place}/configmaps/kept")).status == 200
-    assert not list(tmp_path.glob("undo-*"))
 
 
 async def test_a_repeat_after_a_lost_reply_does_not_redo_the_change(env, monkeypatch):

@@ -12,8 +12,7 @@ import pytest
 from steersman import ApiError
 from steersman.document import Document
 from steersman.v1 import objects_pb2 as pb
-from steersman_common.backups.savedobjects import KEEP_STATUS, is_status_pending
-from steersman_storage.backup.restoring.writer import ObjectWriter
+from steersman_common.backups.savedobjects import KEEP_STATUS
 from tests.sim.undo.world import UndoCluster, caller, definition, manifest, simulated
 
 DB = "example.com/v1/Db"
@@ -124,21 +123,6 @@ async def test_a_resource_that_came_back_without_its_status_gets_no_dependents(w
 
 
 @simulated
-async def test_an_older_leader_does_not_lose_the_status_silently(world: UndoCluster, monkeypatch) -> None:
-    await add_database(world)
-    change = await world.delete("dbs", "shop/prod")
-
-    async def write(batch: pb.BatchRequest) -> pb.BatchResponse:
-        with monkeypatch.context() as older:
-            older.setattr("control.api.writes.keptstatus.take", lambda *_: None)
-            return await world.cluster.handlers.batch(batch, caller("alice"))
-
-    assert "older version" in str(await undo_through(world, change, write))
-    assert not (await world.undo(change)).done
-    assert not await owners(world)
-
-
-@simulated
 async def test_custom_resources_come_back_before_their_owners(world: UndoCluster) -> None:
     await add_database(world)
     await world.apply(manifest(DB, "shop/replica", owner=await world.get("dbs", "shop/prod")))
@@ -200,27 +184,3 @@ async def test_a_policy_for_the_status_applies_to_a_kept_status(world: UndoClust
     await world.client().create(manifest(DB, "shop/a", "status: {primary: db-1}", metadata=KEEPING))
     with pytest.raises(ApiError, match="no such replica"):
         await world.client().create(manifest(DB, "shop/b", "status: {primary: db-9}", metadata=KEEPING))
-
-
-@pytest.mark.parametrize("is_operator_faster", [False, True])
-@simulated
-async def test_a_restore_writes_the_status_on_an_older_member_and_reports_a_race(
-    world: UndoCluster, monkeypatch, is_operator_faster: bool
-) -> None:
-    await add_database(world)
-    saved, warnings = await world.get("dbs", "shop/prod"), []
-    await world.delete("dbs", "shop/prod")
-    monkeypatch.setattr("control.api.writes.keptstatus.take", lambda *_: None)
-    create = ObjectWriter._create_new
-
-    async def create_and_react(writer: ObjectWriter, document: Document) -> Document:
-        created = await create(writer, document)
-        if is_operator_faster:
-            await world.patch("dbs", "shop/prod", {"status": {"primary": "db-1"}}, "operator", subresource="status")
-        return created
-
-    monkeypatch.setattr(ObjectWriter, "_create_new", create_and_react)
-    await ObjectWriter(world.client(), warnings.append).create(saved, with_status=True)
-    restored = await world.get("dbs", "shop/prod")
-    assert (restored["status"]["primary"], len(warnings)) == ("db-2", is_operator_faster)
-    assert not is_status_pending(restored)

@@ -21,16 +21,18 @@ from steersman_common.checks.health import judge_encryption
 from steersman_common.network import podencryption
 from steersman_common.network.nat import Addresses
 from steersman_common.network.podencryption import PublicKeys, published_keys
+from tests.support.conditions import with_fields
 from tests.support.patience import PATIENCE_S, wait_until
 
 ON = Protection(encrypt=True, key_rotation_s=60)
 
 
-def node(name: str, message: str | None, reason: str = podencryption.ENCRYPTING) -> Node:
+def node(name: str, status: keeper.EncryptionStatus | None) -> Node:
     conditions = [{"type": "Ready", "status": "True"}]
-    if message is not None:
-        conditions.append({"type": podencryption.CONDITION, "status": "True", "reason": reason, "message": message})
-    return Node.from_dict({"metadata": {"name": name}, "status": {"conditions": conditions}})
+    if status is not None:
+        conditions.append({"type": podencryption.CONDITION, "status": "True", "reason": status.reason})
+    document = {"metadata": {"name": name}, "status": {"conditions": conditions}}
+    return Node.from_dict(with_fields(document, status and status.fields))
 
 
 class KeyExchange:
@@ -52,7 +54,7 @@ class KeyExchange:
             self.learn(learner, subject)
 
     def keys(self, name: str) -> PublicKeys:
-        return published_keys(node(name, self.nodes[name].status.message))
+        return published_keys(node(name, self.nodes[name].status))
 
     def learn(self, learner: str, subject: str) -> None:
         self.views[learner][subject] = Peer("", "", self.keys(subject))
@@ -139,7 +141,7 @@ def test_a_closed_port_blocks_the_rotation_and_is_reported(cluster):
     cluster.run(60)
     status = cluster.nodes["a"].status
     assert (cluster.keys("a").generation, status.reason) == (1, podencryption.ROTATION_BLOCKED)
-    (finding,) = judge_encryption([node("a", status.message, status.reason)])
+    (finding,) = judge_encryption([node("a", status)])
     assert finding.status == Status.WARNING
     assert "no handshake with b, c has used the newest keys: allow UDP ports 8473 and 8474" in finding.message
 
@@ -182,16 +184,8 @@ def test_a_node_without_keys_or_with_copied_keys_gets_no_route(cluster):
     peers = {**cluster.views["a"], "copy": cluster.views["a"]["b"], "old": Peer("", "")}
     assert cluster.nodes["a"].routed(peers).keys() == {"b", "c"}
     assert judge_encryption([node("old", None)]) == []
-    (finding,) = judge_encryption([node("a", str(cluster.keys("a"))), node("old", None)])
+    (finding,) = judge_encryption([node("a", cluster.nodes["a"].status), node("old", None)])
     assert (finding.status, finding.message.partition(",")[0]) == (Status.ERROR, "old: no WireGuard keys")
-
-
-@pytest.mark.parametrize(
-    "message",
-    ["", "key generation 1, public keys a and b", f"key generation -1, public keys {'A' * 43}= and {'A' * 43}="],
-)
-def test_malformed_keys_count_as_no_keys(message):
-    assert published_keys(node("a", message)) is None
 
 
 def test_keys_are_kept_unless_the_file_is_damaged_or_another_nodes(tmp_path):

@@ -19,6 +19,5 @@ def test_a_firewall_that_cannot_be_edited_is_named_and_its_error_stays_in_the_ca
     suspect = Suspect("ufw", "iptables-nft -S", denies_by_default=True, error="no lock; try again")
     for check in set(Check) - {Check.TUNNEL, Check.MTU}:
         problem = diagnose(Failure(check), Site(HostNetwork("node-1", "192.0.2.1"), Underlay("eth0", 1500), [suspect]))
-        cause, _, fix = problem.message.partition("; ")
-        assert "cannot add its rule to ufw (no lock, try again)" in cause
-        assert "allow " in fix
+        assert "cannot add its rule to ufw (no lock; try again)" in problem.cause
+        assert "allow " in problem.fix

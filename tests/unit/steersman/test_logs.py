@@ -33,9 +33,8 @@ async def follow_after(*errors):
     return [line async for line in client.logs("web", follow=True)]
 
 
-@pytest.mark.parametrize("without", ["message", "cause"])  # servers up to 0.3 send no cause
-async def test_the_cause_or_the_message_alone_identifies_a_starting_container(without):
-    starting = [agent_error(reason, without=without) for reason in ("ContainerCreating", "PodInitializing")]
+async def test_the_cause_alone_identifies_a_starting_container():
+    starting = [agent_error(reason, without="message") for reason in ("ContainerCreating", "PodInitializing")]
     assert await follow_after(*starting) == ["started"]
     with pytest.raises(ApiError):
-        await follow_after(agent_error("ImagePullBackOff", without=without))
+        await follow_after(agent_error("ImagePullBackOff", without="message"))

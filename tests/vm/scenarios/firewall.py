@@ -1,16 +1,11 @@
-"""On Debian 13, `nft flush ruleset` spares the agent's tables, and they do not prevent a restart, a rollback or an uninstall."""
+"""On Debian 13, `nft flush ruleset` spares the agent's tables, and they do not prevent a restart or an uninstall."""
 
 from __future__ import annotations
 
-import subprocess
-
-from tests.provisioning.upgrades import released
-from tests.vm.guest import USER, Guest, wait_for
+from tests.vm.guest import Guest, wait_for
 from tests.vm.scenarios.installed import MACHINE, install
 
 __all__ = ("MACHINE", "STEPS")
-
-WITHOUT_OWNERSHIP = "0.5.0"  # the last such release
 
 
 def flush(guest: Guest) -> None:
@@ -30,34 +25,13 @@ def restart(guest: Guest) -> None:
         _wait_until_owned(guest)
 
 
-def rollback(guest: Guest) -> None:
-    """The older release can rebuild the tables, even if the agent before it was killed."""
-    checkout, archive = released(WITHOUT_OWNERSHIP), guest.directory / "released.tar.gz"
-    subprocess.run([checkout / "scripts/build-release", "--python", "3.13", "--output", archive], check=True)
-    guest.put(archive, f"/home/{USER}")
-    _root(guest, "mkdir -p /run/systemd/system/steersman-node.service.d")
-    _root(guest, r"printf '[Service]\nKillSignal=SIGKILL\n' >/run/systemd/system/steersman-node.service.d/kill.conf")
-    _root(guest, "systemctl daemon-reload")
-    guest.run(f"sudo steer cluster upgrade --timeout 20m {archive.name}")
-    wait_for(lambda: "flags" not in _table(guest), "the table has lost its flags")
-    _root(guest, "nft add chain ip steersman foreign")
-    wait_for(lambda: "foreign" not in _table(guest), "the older agent has rebuilt the table")
-    assert "ingress-policies" in _table(guest)
-
-
-def forward(guest: Guest) -> None:
-    """The newer release takes the tables back."""
-    guest.run("sudo steersman/.venv/bin/steer cluster upgrade --timeout 20m")
-    _wait_until_owned(guest)
-
-
 def uninstall(guest: Guest) -> None:
     """No table is left."""
     guest.run("sudo steersman/.venv/bin/steer cluster uninstall --yes --delete-volumes")
     assert "steersman" not in _root(guest, "nft list tables")
 
 
-STEPS = (install, flush, restart, rollback, forward, uninstall)
+STEPS = (install, flush, restart, uninstall)
 
 
 def _wait_until_owned(guest: Guest) -> None:

@@ -16,7 +16,6 @@ from google.protobuf.message import Message
 from steersman import config as configuration
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
-from steersman.errors import ApiError
 from steersman.texts import read_text
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.commands.admin.backupretention import retention_of, retention_options
@@ -32,12 +31,11 @@ from steersman_cli.framework.progress import on_interrupt
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
 from steersman_common.backups.results import schedule_problem
-from steersman_common.backups.retention import PERIOD_FLAGS, Retention
+from steersman_common.backups.retention import Retention
 
 CALL_TIMEOUT_S: Final = 180.0  # long enough for the leader, and then the other members, to open the repository
 POLL_S: Final = 0.5
 MAX_NUMBER: Final = 2**32 - 1
-OLD_REFUSAL: Final = "--keep must be at least 1"  # how version 0.7.0 answers a request with a retention
 FILE: Final = click.Path(path_type=Path, exists=True, dir_okay=False)
 
 _wait_option = click.option("--wait/--no-wait", default=True, show_default=True, help="Wait for the backup to finish.")
@@ -154,7 +152,7 @@ def set_(
     session.timeout = max(session.timeout, CALL_TIMEOUT_S)
     click.echo("checking the repository from every member", err=True)
     request = pb.SetBackupScheduleRequest(schedule=settings, credentials=credentials)
-    started = session.run(lambda client: _set(client, request))
+    started = session.run(lambda client: _call(client, "SetBackupSchedule", request))
     print_warnings(started.warnings)
     click.echo("the schedule is set, and its first backup is starting", err=True)
     _follow(session, started, output, wait=wait)
@@ -222,18 +220,6 @@ async def _call(client: AsyncClient, method: str, request: Message | None = None
         "Cluster", method, request or pb.BackupScheduleRequest(), timeout=CALL_TIMEOUT_S
     )
     return status
-
-
-async def _set(client: AsyncClient, request: pb.SetBackupScheduleRequest) -> pb.BackupScheduleStatus:
-    try:
-        return await _call(client, "SetBackupSchedule", request)
-    except ApiError as error:
-        if error.message != OLD_REFUSAL:
-            raise
-        raise click.ClickException(
-            f"the schedule was not set, because the leader's version lacks {PERIOD_FLAGS}: upgrade all members, or use "
-            "only --keep"
-        ) from None
 
 
 @on_interrupt("The backup continues in the cluster. `steer backup schedule status` shows its result.")

@@ -9,12 +9,11 @@ import click
 
 from steersman.client import AsyncClient
 from steersman.document import Document
-from steersman.types import Namespace, Node
+from steersman.types import Namespace
 from steersman.types.ingress import Ingress
 from steersman_cli.framework.confirmation import ask, confirm, yes_option
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_rows
 from steersman_cli.framework.session import Session
-from steersman_common.cluster import versions
 from steersman_common.components import effects, ingressclass, switches
 from steersman_common.components.effects import State
 from steersman_common.components.switches import DISABLED, ENABLED, INGRESS
@@ -95,13 +94,6 @@ def _choices(enable: Sequence[str], disable: Sequence[str]) -> dict[str, str]:
     return {switches.CHOICES[name]: ENABLED if name in enabled else DISABLED for name in (*enabled, *disabled)}
 
 
-async def _read_upgraded(client: AsyncClient) -> State:
-    oldest = min(versions.running((await client.cluster_status()).version, await client.list(Node))).version
-    if oldest < versions.parse(switches.SINCE):
-        raise click.ClickException(f"nothing was changed: first upgrade all members and agents to {switches.SINCE}")
-    return await effects.read_state(client)
-
-
 async def _apply(client: AsyncClient, choices: Mapping[str, str], handover: Handover) -> None:
     """The switch comes first, so that the proxies do not take back an Ingress that has lost its class."""
     await client.patch(Namespace, effects.SYSTEM, {"metadata": {"annotations": dict(choices)}})
@@ -153,7 +145,7 @@ def components(
     def say(text: str) -> None:
         print_line(text, err=output in DATA_FORMATS)
 
-    state = session.run(_read_upgraded if choices else effects.read_state)
+    state = session.run(effects.read_state)
     settings = {**state.settings, **choices}
     changes = effects.of_settings(state, settings)
     for line in changes:

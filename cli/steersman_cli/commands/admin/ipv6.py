@@ -1,7 +1,7 @@
 """`cluster enable-ipv6`: makes a running IPv4 cluster dual stack.
 
-Nothing is changed if a member is down or too old, or if a node is disconnected, has no IPv6 in its kernel, uses a proxy
-mode other than nftables, or has a pod MTU below 1280.
+Nothing is changed if a node is disconnected, has no IPv6 in its kernel, uses a proxy mode other than nftables, or has a
+pod MTU below 1280.
 """
 
 from __future__ import annotations

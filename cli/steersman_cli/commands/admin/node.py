@@ -130,8 +130,6 @@ def recover(
     claims = [_claim_key(claim, session.namespace) for claim in start_empty]
     named = _named_backups(backup, session.namespace)
     plan = _run(session, pb.RecoverNodeRequest(node=name, start_empty=claims, named_backups=named, dry_run=True))
-    if named and not plan.takes_named_backups:
-        raise click.ClickException("the control plane is too old for --backup: upgrade it")
     has_work = _has_work(plan)
     if output not in DATA_FORMATS or (has_work and not dry_run):
         for line in _plan_lines(plan):

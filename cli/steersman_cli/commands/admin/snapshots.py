@@ -308,13 +308,8 @@ async def _status_of_each_member(cluster: configuration.ClusterConfig) -> dict[s
 
 
 def most_recent(answers: Sequence[pb.ClusterStatus]) -> pb.ClusterStatus:
-    """The first of the members whose log would win an election.
-
-    Earlier releases do not report the term of their last entry. Then the applied revision, which is committed, is
-    compared instead.
-    """
-    has_terms = all(answer.last_log_term for answer in answers)
-    return max(answers, key=lambda a: (a.last_log_term if has_terms else a.revision, _last_log_index(a)))
+    """The first of the members whose log would win an election."""
+    return max(answers, key=lambda a: (a.last_log_term, _last_log_index(a)))
 
 
 def _last_log_index(answer: pb.ClusterStatus) -> int:

@@ -3,7 +3,7 @@
 The pod asks its node not to start the container until a client is attached (`node.pods.firstclient`). The output then
 comes straight from the process. It is never read from the log, which is rotated, and drops output on a full disk.
 
-Agents up to 0.7 start the container at once. Its output is then relayed as far as possible, and the command fails.
+If the container has not waited for the client, its output is relayed as far as possible, and the command fails.
 """
 
 from __future__ import annotations
@@ -103,7 +103,6 @@ async def _relay_late(client: AsyncClient, pod: Pod, *, stdin: bool, terminal: b
         logs = shell_command("steer logs -n {} {}", pod.namespace, pod.name)
         raise click.ClickException(
             f"the output of {pod.name} may be incomplete: its command started before this client was attached. "
-            f"Agents up to 0.7 do not wait for the client: upgrade node {pod.spec.node_name}. "
             f"The command did run, so check its effects before you repeat it. Unless the pod is removed, see `{logs}`"
         )
 

@@ -156,7 +156,7 @@ async def _fall_back(client: Reads, search: KeptLogsRequest, subject: Subject, o
     try:
         return await _show_deleted(client, await _for_service(client, search, subject), options)
     except ApiError as error:
-        if error.reason not in ("Forbidden", "NotFound", "MethodNotAllowed"):  # the last is from an older member
+        if error.reason not in ("Forbidden", "NotFound", "MethodNotAllowed"):  # the last is from a simulation
             print_line(f"Note: deleted pods were not searched: {error.message}", err=True)
         return False
 

@@ -63,7 +63,7 @@ def waterfall(timeline: Trace, now: dt.datetime, width: int = DEFAULT_WIDTH) -> 
     if not timeline.span.spans:
         yield f"{printable(timeline.span.name)} (revision {timeline.revision}): no containers had to be started"
         return
-    if timeline.summary:  # servers of version 0.2.0 send none
+    if timeline.summary:
         yield printable(timeline.summary)
     yield f"{printable(timeline.span.name)} (revision {timeline.revision}): {seconds(timeline.seconds)} {state}"
     rows = list(_rows(timeline.span.spans, 0))

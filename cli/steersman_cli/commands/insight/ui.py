@@ -111,10 +111,6 @@ def _check_dashboard(cluster: ClusterConfig, tls: ssl.SSLContext, headers: dict[
         ) from None
     finally:
         connection.close()
-    if answer.status == 404:
-        raise click.ClickException(
-            f"cluster {cluster.name} runs a version without the dashboard: upgrade its control plane"
-        )
     if answer.status != 200:
         try:
             body = json.loads(body)["message"]

@@ -202,7 +202,7 @@ async def _print_own_records(session: Session, api: AsyncClient, target: Target,
         listing = await api.problem_records(namespace, since=since, timeout=session.timeout)
     except ApiError as error:
         if error.reason in ("MethodNotAllowed", "BadRequest"):
-            return False  # the cluster is too old to have records, or the question itself will be refused
+            return False  # a simulation has no records, or the question itself will be refused
         raise
     own = [record for record in listing.records if (record.object.kind, record.object.name) == (target.info.kind, name)]
     if own:
@@ -266,7 +266,7 @@ def _fix(session: Session, answer: Answer, *, yes: bool) -> None:
     if answer.patch is not None:
         confirm_and_apply(session, answer.patch, yes=yes)
     elif not is_harmless(answer) or answer.managed_by:
-        reason = "this problem has no automatic fix" if answer.problem else "the cluster is too old to offer fixes"
+        reason = "this problem has no automatic fix"
         reason = f"{answer.managed_by} would revert the change, so make it there" if answer.managed_by else reason
         raise click.ClickException(f"nothing was changed: {printable(reason)}")
 

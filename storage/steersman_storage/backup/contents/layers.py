@@ -1,7 +1,7 @@
 """Defines the index and the layers of an incremental copy of a volume (ADR 023). Pure functions.
 
 A *layer* is a tar archive of what one backup has read of one volume. It is a restic snapshot of its own, which has the
-tags `steersman-layer` and `layer=ID`. It lacks the tags of a backup, so released versions neither list nor prune it.
+tags `steersman-layer` and `layer=ID`. It lacks the tags of a backup, so it is not listed as one.
 
 In the backup, `pvc-….tar` then holds the *index*, and its tag `layers` names the layers that it needs:
 

@@ -30,7 +30,7 @@ def describe(recovery: Recovery) -> Plan:
         attachments=[volume_of(attachment) for attachment in recovery.attachments(blocked)],
         workloads=_workloads(recovery),
         warnings=dict.fromkeys(recovery.warnings),
-        takes_named_backups=True,
+        takes_named_backups=True,  # Serves 0.9.0: its steer refuses --backup without it
         node_has_returned=recovery.is_running and all(plan.group.must_finish for plan in recovery.groups),
         node_is_running=recovery.is_running,
         last_contact=recovery.silent_since or "",

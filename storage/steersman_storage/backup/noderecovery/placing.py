@@ -133,20 +133,19 @@ class Placer:
         """Return the bytes that a group needs on each of a node's disks. Raises BackupError if they are not free."""
         needed = Counter[tuple[str, int]]()
         for claim in group.claims:
-            if claim.key not in sizes or (disk := await self._disk(node, str(path_of(claim.volume)))) is None:
+            if claim.key not in sizes:
                 continue
+            disk = await self._disk(node, str(path_of(claim.volume)))
             place = (node, disk.device)
             needed[place] += sizes[claim.key]
             if needed[place] > (free := max(0, disk.spare_bytes - self._promised[place])):
                 raise BackupError(f"{node} has room for {format_size(free)}, but needs {format_size(needed[place])}")
         return needed
 
-    async def _disk(self, node: str, path: str) -> Disk | None:
-        """Return the disk for a volume's path, or None if the agent is too old to say. Raises BackupError."""
+    async def _disk(self, node: str, path: str) -> Disk:
+        """Return the disk for a volume's path. Raises BackupError."""
         query = urlencode({"directory": str(PurePosixPath(path).parent)})
         status, body = await nodepages.read(self._client, node, "spare", query, CALL_TIMEOUT_S)
-        if status == 404:
-            return None
         if status != 200:
             raise BackupError(f"{node} cannot measure its free space ({body})")
         answer = json.loads(body)

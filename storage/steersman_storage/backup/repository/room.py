@@ -83,7 +83,7 @@ def guarded_without_cluster(restic: Restic) -> Restic:
 
 
 async def _floor_of_repository(client: AsyncClient, directory: Path) -> Floor | None:
-    """Ask the nodes that have trash too, because their advice names it, and older agents report no floor."""
+    """Ask the nodes that have trash too, because their advice names it."""
     if sys.platform != "linux":
         return None
     floors = await _floors_of_trash(client, nearest_existing(directory))
@@ -129,6 +129,6 @@ def _assumed_floors(directory: Path, trash: Sequence[Volume]) -> list[Floor]:
         for path in (Path(volume.path), Path(f"{volume.path}.img")):
             with suppress(OSError):
                 if path.stat().st_dev == directory.stat().st_dev:
-                    advice = f"Start or upgrade the agent of {volume.node}, which may need less"
+                    advice = f"Start the agent of {volume.node}, which may need less"
                     return [Floor(volume.node, assumed_space(directory), advice)]
     return []

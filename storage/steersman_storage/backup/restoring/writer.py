@@ -131,13 +131,6 @@ class ObjectWriter:
             current = await self._patch(current, _marked(objects.first_version(saved)))
         if not (created or RESTORE_MANAGER in _managers(current)):
             return False
-        if objects.is_finished_job(saved) and not objects.is_finished_job(current):
-            name = objects.display_name(saved)
-            self._warn(
-                f"{name} is suspended instead of finished: upgrade the cluster, delete the Job and restore again"
-            )
-        elif with_status and objects.has_operator_status(saved) and _lacks_status(current):
-            await self._add_status(saved, current, is_new=created)
         if objects.core_kind(saved) == "CustomResourceDefinition":
             await self._wait_until_served(saved["metadata"]["name"])
         return True
@@ -148,26 +141,6 @@ class ObjectWriter:
             (kind.api_version, kind.kind) == (saved["apiVersion"], saved["kind"]) and "status" in kind.subresources
             for kind in await self._client.kinds()
         )
-
-    async def _add_status(self, saved: Document, current: Document, *, is_new: bool) -> None:
-        """Write the status of an object that an older version has created without it. The operator can be faster."""
-        name, metadata = objects.display_name(saved), current["metadata"]
-        patch = {"status": objects.status_at(saved, metadata["generation"])}
-        if not is_new and _managers(current, "status"):  # that status may be hours newer than the saved one
-            self._warn(f"{name} keeps the status that its operator wrote after an interrupted attempt: check its data")
-        elif await self._drops_status(saved):
-            try:
-                await self._patch(
-                    current, patch | {"metadata": {"resourceVersion": metadata["resourceVersion"]}}, "status"
-                )
-            except ApiError as error:
-                if error.reason != "Conflict":
-                    raise
-                await self._patch(current, patch, "status")
-                self._warn(
-                    f"{name} was changed before it got its status back, probably by its operator: check its data"
-                )
-        await self._patch(current, {"metadata": {"annotations": {objects.KEEP_STATUS: None}}})
 
     async def _create_new(self, document: Document) -> Document:
         created: Document
@@ -273,13 +246,9 @@ def _has_no_values(value: object) -> bool:
     return not value
 
 
-def _managers(current: Document, subresource: str = "") -> list[str]:
+def _managers(current: Document) -> list[str]:
     entries = current["metadata"].get("managedFields", ())
-    return [entry.get("manager", "") for entry in entries if entry.get("subresource", "") == subresource]
-
-
-def _lacks_status(current: Document) -> bool:
-    return objects.is_status_pending(current) or not current.get("status")
+    return [entry.get("manager", "") for entry in entries if not entry.get("subresource")]
 
 
 def _is_original(current: Document, saved: Document) -> bool:

@@ -34,7 +34,6 @@ class Mode(enum.Enum):
 
     INCREMENTAL = enum.auto()  # the changed files, as layers
     FULL = enum.auto()  # all files, as layers
-    PLAIN = enum.auto()  # all files, in the only format that 0.7 can read
 
 
 class _Copying(NamedTuple):
@@ -115,8 +114,6 @@ class VolumeSaver:
     async def _layers_to_build_on(self, group: Group) -> dict[str, list[Layer]]:
         """By volume: the layers of earlier backups, and those of the steps that this stores."""
         offered: dict[str, list[Layer]] = {volume.name: [] for volume in group.volumes}
-        if self.mode is Mode.PLAIN:
-            return offered
         if self.mode is Mode.INCREMENTAL:
             for name in offered:
                 offered[name] = await asyncio.to_thread(self.parents.layers_for, f"{name}.tar")
@@ -174,7 +171,7 @@ class VolumeSaver:
             [volume.document for volume in volumes],
             max_freeze_s=self.max_freeze_s,
             wants_lineage=True,
-            known=None if self.mode is Mode.PLAIN else incremental.stamps_of(offered),
+            known=incremental.stamps_of(offered),
             may_stop_writes=may_stop_writes,
         ) as export:
             if export.live_reason and refuses_live:

@@ -1,13 +1,8 @@
 """A service gets no more access than Docker would give it."""
 
-from unittest.mock import AsyncMock
-
 import pytest
 
-from steersman.types import Node
 from steersman.types.networking import NetworkPolicy
-from steersman.version import VERSION
-from steersman_cli.compose import _cluster
 from steersman_cli.compose._claims import PROJECT
 from steersman_common.network.networkpolicies import read
 from tests.unit.cli.compose.conftest import container_of, converted, one, options_of, pod_of, template_of
@@ -110,14 +105,6 @@ def test_a_private_file_is_copied_to_a_secret(tmp_path):
     made = converted({"web": {"volumes": [mount]}}, local=False)
     (volume,) = template_of(made, "web")["spec"]["volumes"]
     assert volume["secret"]["secretName"] == one("Secret", made)["metadata"]["name"]
-
-
-@pytest.mark.parametrize(("version", "keys"), [("0.5.0", ["network_mode", "pids_limit"]), (VERSION, [])])
-async def test_keys_that_an_older_agent_would_ignore_are_unsafe(version, keys):
-    client = AsyncMock()
-    client.list.return_value = [Node.from_dict({"status": {"nodeInfo": {"kubeletVersion": f"v1+steersman.{version}"}}})]
-    made = converted({"client": {"network_mode": "service:vpn", "pids_limit": 5}, "vpn": {}})
-    assert [finding.path[-1] for finding in await _cluster.ignored_by_agents(client, made) if finding.unsafe] == keys
 
 
 def test_adding_all_capabilities_outweighs_dropping_all() -> None:

@@ -94,17 +94,6 @@ async def inspect(state, events=()):
         client.delete.assert_awaited_once()
 
 
-async def test_an_older_agent_reports_the_volumes_in_an_event():
-    event = {"message": "The image keeps data in /a, /b. Unlike with Docker, this data is lost"}
-    assert await inspect({"terminated": {"exitCode": 128, "reason": "StartError"}}, [event]) == ["/a", "/b"]
-
-
-async def test_lost_events_do_not_pass_for_an_image_without_volumes(monkeypatch):
-    monkeypatch.setattr(_inspection, "EVENT_POLLS", 1)
-    with pytest.raises(_inspection.InspectionError, match="did not report"):
-        await inspect({"terminated": {"exitCode": 128, "reason": "StartError"}})
-
-
 async def test_an_image_that_cannot_be_pulled_is_an_error():
     with pytest.raises(_inspection.PullError, match="denied"):
         await inspect({"waiting": {"reason": "ErrImagePull", "message": "denied"}})

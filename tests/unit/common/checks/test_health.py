@@ -5,6 +5,8 @@ from net.diagnosis import Problem
 from steersman.types import Node
 from steersman.v1.cluster_pb2 import Member, MembersResponse
 from steersman_common.checks.health import judge_members, judge_nodes
+from steersman_common.nodes.conditionfields import PodNetworkProblem
+from tests.support.conditions import with_fields
 
 
 def node(name, message="why", **conditions):
@@ -29,7 +31,8 @@ def test_silent_nodes_share_a_fix_that_also_serves_a_dead_machine():
 
 def test_the_agents_diagnosis_of_the_pod_network_becomes_the_fix():
     problem = Problem("Forwarding", "pods cannot reach each other", "allow forwarding; then wait")
-    (finding,) = judge_nodes([node("a", problem.message, Ready="True", PodNetworkProblem="True")])
+    broken = node("a", problem.message, Ready="True", PodNetworkProblem="True").to_dict()
+    (finding,) = judge_nodes([Node.from_dict(with_fields(broken, PodNetworkProblem(problem.cause, problem.fix)))])
     assert (finding.message, finding.fix) == (f"a: PodNetworkProblem ({problem.cause})", problem.fix)
 
 

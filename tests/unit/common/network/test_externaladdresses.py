@@ -9,6 +9,7 @@ from control.sessions.documents import NodeDocument
 from steersman.types import Node
 from steersman.types.core import NodeAddress
 from steersman_common.network.externaladdresses import ExternalPorts, public_addresses
+from tests.support.conditions import with_fields
 
 
 @pytest.mark.parametrize(
@@ -30,9 +31,8 @@ def test_a_node_is_public_by_its_external_or_its_first_address(internal, externa
 def test_other_nodes_receive_a_nodes_ports_when_they_change():
     def document(ports: str) -> NodeDocument:
         condition = {"type": ExternalPorts.TYPE, "status": "True", "message": ports}
-        return NodeDocument.decode(
-            msgspec.json.encode({"metadata": {"name": "a"}, "status": {"conditions": [condition]}})
-        )
+        node = {"metadata": {"name": "a"}, "status": {"conditions": [condition]}}
+        return NodeDocument.decode(msgspec.json.encode(with_fields(node, ExternalPorts(tuple(ports.split(", "))))))
 
     received = Node.from_dict(msgspec.json.decode(document("80/TCP, 53/UDP").for_nodes))
     assert ExternalPorts.of(received) == ExternalPorts(("80/TCP", "53/UDP"))

@@ -2,7 +2,6 @@
 
 import json
 
-import msgspec
 import pytest
 
 from steersman.types import Node
@@ -34,12 +33,6 @@ def test_temporary_files_keep_the_floor_of_an_agent_that_erases_trash_at_the_thr
     disk = disk_id(tmp_path)
     old = node("old", json.dumps({"DiskPressure": {"floors": [{"disk": disk, "size": 5, "inodes": 1}]}}))
     assert floor_of(tmp_path, [old, reporting("new", disk, 9, Space(2, 0))], lower=True) == Floor("old", Space(5, 1))
-
-
-def test_released_clients_can_read_a_report_with_a_lower_floor():
-    released = msgspec.defstruct("DiskFloor", [("disk", str), ("size", int), ("inodes", int)])
-    report = msgspec.json.encode(DiskFloor("disk", 9, 1, Space(2, 0)))
-    assert msgspec.json.decode(report, type=released) == released("disk", 9, 1)
 
 
 @pytest.mark.parametrize("annotation", ["", "{}", "[]", '{"DiskPressure": {"floors": [1]}}'])

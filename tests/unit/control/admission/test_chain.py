@@ -17,7 +17,6 @@ from control.admission import (
     Request,
     View,
     admit,
-    agentversions,
     applicable_steps,
     foreignsettings,
     holdannotations,
@@ -49,7 +48,6 @@ def test_a_request_is_put_only_before_steps_that_have_something_to_decide() -> N
     assert applicable_steps(VALIDATING, UPDATE, secrets, "system:node:a") == (noderestriction.admit,)
     assert applicable_steps(VALIDATING, CREATE, deployments, "alice") == (
         podsecurity.admit,
-        agentversions.validate,
         sysctls.validate,
         holdannotations.validate,
         replicatedclaims.validate_pod,

@@ -257,18 +257,6 @@ SELINUX = {"securityContext": {"seLinuxOptions": {"level": "s0"}}}
 
 
 @pytest.mark.parametrize(
-    ("spec", "feature"),
-    [(SELINUX, "seLinuxOptions"), ({"initContainers": [RESTART_ALL], "nodeName": "old"}, "RestartAllContainers")],
-)
-def test_a_field_that_an_agent_would_ignore_is_found_anywhere_in_a_pod(spec, feature):
-    old = document("Node", "old", status={"nodeInfo": {"kubeletVersion": "v1.37.0+steersman.0.2.0"}})
-    assert verdict(pod(**spec), cluster(document("Node", "new"), old)).refusal == (
-        f"{feature} needs agents of version 0.3.0 or newer, and node old would ignore it: upgrade all nodes first, or "
-        "remove the field"
-    )
-
-
-@pytest.mark.parametrize(
     ("names", "advice"),
     [
         ("net.b kernel.msgmax", "a node rejects the pod unless its agent runs with --allowed-unsafe-sysctls=kernel.msgmax,net.b"),

@@ -13,7 +13,7 @@ from control.ingress.controller import IngressController
 from steersman.types.proxy import ProxyHost, ProxyPorts, Route
 from tests.support.patience import until
 from tests.unit.control.ingress.asking import rule
-from tests.unit.control.sessions.plane import Plane
+from tests.unit.control.sessions.plane import Plane, unpacked
 
 NODE = "node-1"
 NODE_ADDRESS = "192.0.2.1"
@@ -52,7 +52,7 @@ class Agent:
 
     def _receive(self) -> None:
         while (message := self._feed.take()) is not None:
-            for event in message.changes.events:
+            for event in unpacked(message).changes.events:
                 key = f"{event.object.kind}/{event.object.namespace}/{event.object.name}"
                 self._changed_keys.append(key)
                 self._objects[key] = event.object.json  # empty after a deletion

@@ -129,10 +129,7 @@ def test_an_edit_between_two_writes_of_a_change_is_kept() -> None:
     assert undoing(world, revision)[0].document["data"] == {"colour": "red", "size": "small"}
 
 
-@pytest.mark.parametrize(
-    ("pulled", "fields"), [("Reworded", {"pulled-image": "nginx"}), ('Successfully pulled image "nginx" in 6s', {})]
-)
-def test_a_trace_has_each_step_from_the_change_to_the_first_readiness(pulled: str, fields: dict[str, str]) -> None:
+def test_a_trace_has_each_step_from_the_change_to_the_first_readiness() -> None:
     world = Scene()
     spec = {"replicas": 1, "selector": {}, "template": {}}
     applied = world.put({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec})
@@ -148,11 +145,11 @@ def test_a_trace_has_each_step_from_the_change_to_the_first_readiness(pulled: st
     bound = world.put(pod("web-1-a"), "scheduler", created)
     for seconds, reason, message in (
         (1, "Pulling", 'Pulling image "nginx"'),
-        (6, "Pulled", pulled),
+        (6, "Pulled", "Any wording"),
         (1, "Started", "Started container c"),
     ):
         world.later(seconds)
-        world.event("Pod", "web-1-a", reason, message, container="c", warning=False, **fields)
+        world.event("Pod", "web-1-a", reason, message, container="c", warning=False, **{"pulled-image": "nginx"})
     world.later(1)
     world.put(pod("web-1-a", ready=True), "node:node-1", bound)
     world.later(300)

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import datetime as dt
-from unittest.mock import AsyncMock, MagicMock, Mock
 
 import grpc.aio
 import pytest
 
-from control.member.backupjobs import scheduler, settings, timing
+from control.member.backupjobs import settings, timing
 from steersman.clock import parse_time, rfc3339
-from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.results import schedule_problem
 
@@ -102,15 +100,3 @@ def test_pruning_is_a_problem_only_if_it_keeps_failing():
 
 
 UNAVAILABLE = grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, grpc.aio.Metadata(), grpc.aio.Metadata())
-
-
-@pytest.mark.parametrize(
-    ("answer", "refusal"), [(pb.BackupJobResult(), "its version lacks --keep-daily"), (UNAVAILABLE, "did not respond")]
-)
-async def test_periods_are_refused_unless_every_member_supports_them(monkeypatch, answer, refusal):
-    monkeypatch.setattr(scheduler, "ClusterStub", lambda _: Mock(CheckBackupRepository=AsyncMock(side_effect=[answer])))
-    context = Mock(store=Mock(peek=lambda _key: None))
-    leader = scheduler.BackupScheduler(Mock(), context, Mock(), Mock(), MagicMock())
-    await leader._check_member("control-2", pb.BackupJob(status={"schedule": VALID}))
-    with pytest.raises(ApiError, match=f"control-2 .*{refusal}"):
-        await leader._check_member("control-2", pb.BackupJob(status={"schedule": VALID | {"retention": {"daily": 7}}}))

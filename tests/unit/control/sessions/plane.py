@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import zlib
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from typing import Any
@@ -32,6 +33,7 @@ from steersman.clock import Clock, ManualClock, SeededEntropy
 from steersman.types import Pod
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
+from steersman.version import VERSION
 from tests.support.patience import PATIENCE_S
 
 
@@ -109,11 +111,20 @@ async def running_plane() -> AsyncIterator[Plane]:
     await asyncio.gather(*plane.tasks, return_exceptions=True)
 
 
+def unpacked(message: node_pb2.GatewayMessage) -> node_pb2.GatewayMessage:
+    """Turn compressed changes into plain ones, as an agent does."""
+    if not message.HasField("packed_changes"):
+        return message
+    return node_pb2.GatewayMessage(changes=node_pb2.Changes.FromString(zlib.decompress(message.packed_changes)))
+
+
 def drain(feed: Feed) -> list[tuple[str, str, str]]:
     """Everything that the feed has to say: (ADDED …, kind, name)."""
     events = []
     while (message := feed.take()) is not None:
-        events += [(pb.WatchEvent.Kind.Name(e.kind), e.object.kind, e.object.name) for e in message.changes.events]
+        events += [
+            (pb.WatchEvent.Kind.Name(e.kind), e.object.kind, e.object.name) for e in unpacked(message).changes.events
+        ]
         if not feed.pending.is_set():
             break
     return events
@@ -149,12 +160,12 @@ def sessions(plane: Plane, leader: Coordinator | None = None) -> Sessions:
 class Agent:
     """The agent's side of a session. `events` has the changes in all messages that `receive` has read."""
 
-    def __init__(self, plane: Plane, member: Sessions, name: str, *, takes_longer_lease: bool = True) -> None:
+    def __init__(self, plane: Plane, member: Sessions, name: str, *, version: str = VERSION) -> None:
         self._incoming: asyncio.Queue[node_pb2.GatewayMessage] = asyncio.Queue()
         self._outgoing: asyncio.Queue[node_pb2.AgentMessage] = asyncio.Queue()
         self.events: list[pb.WatchEvent] = []
         self.read, self.write = self._outgoing.get, self._incoming.put
-        hello = node_pb2.Hello(node_name=name, node_json=b'{"metadata": {}}', takes_longer_lease=takes_longer_lease)
+        hello = node_pb2.Hello(node_name=name, node_json=b'{"metadata": {}}', agent_version=version)
         self.session = asyncio.create_task(member.serve(name, hello, self))
         plane.tasks.append(self.session)
 
@@ -164,7 +175,7 @@ class Agent:
     async def receive(self, kind: str):
         async with asyncio.timeout(PATIENCE_S):
             while True:
-                message = await self._incoming.get()
+                message = unpacked(await self._incoming.get())
                 self.events += message.changes.events
                 if message.HasField(kind):
                     return getattr(message, kind)

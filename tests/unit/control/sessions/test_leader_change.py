@@ -16,10 +16,9 @@ from control.sessions.feed import Feeds
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.published import document
 from control.sessions.relay import proxies
-from control.sessions.relay.client import RelayClient, locate
+from control.sessions.relay.client import RelayClient
 from control.sessions.relay.server import Relays
 from control.sessions.sessions import Session, Sessions
-from control.sessions.streams import Frame
 from control.transport.rpc import ReferralError
 from steersman.errors import ApiError
 from steersman.types import ObjectMeta, Pod
@@ -153,7 +152,7 @@ def with_followers(plane: Plane, leader, heartbeats: Heartbeats, *names: str) ->
 
 def let_rounds_pass(leader) -> None:
     for _ in range(1 + coordinator_module.QUIET_ROUNDS):
-        leader.hand_over(())
+        leader.hand_over()
 
 
 async def test_the_leader_hands_its_sessions_over_a_few_at_a_time(plane: Plane, monkeypatch) -> None:
@@ -168,19 +167,17 @@ async def test_the_leader_hands_its_sessions_over_a_few_at_a_time(plane: Plane, 
 
     assert (await first.heartbeat()).reconnect_seconds == pytest.approx(coordinator_module.AT_ONCE_S)
     await second.heartbeat()
-    leader.hand_over(())
+    leader.hand_over()
 
     with pytest.raises(ReferralError, match=r"control-[23]:7443"):
         await first.session
     await second.heartbeat()
-    leader.hand_over(())
+    leader.hand_over()
     with pytest.raises(ReferralError):
         await second.session
 
 
-@pytest.mark.parametrize(
-    "reason", ["it has a stream", "nodes are joining", "a member is down", "it cannot reach its follower"]
-)
+@pytest.mark.parametrize("reason", ["nodes are joining", "a member is down", "it cannot reach its follower"])
 async def test_a_session_stays_with_the_leader_if(reason: str, plane: Plane, monkeypatch) -> None:
     monkeypatch.setattr(coordinator_module, "REFERRAL_SHARE", 0)
     heartbeats = Heartbeats(plane.clock)
@@ -195,7 +192,7 @@ async def test_a_session_stays_with_the_leader_if(reason: str, plane: Plane, mon
         let_rounds_pass(leader)
 
     await agent.heartbeat()
-    leader.hand_over({"node-1"} if reason == "it has a stream" else ())
+    leader.hand_over()
 
     assert leader.endpoint("node-1") is not None
     assert (await agent.heartbeat()).reconnect_seconds != pytest.approx(coordinator_module.AT_ONCE_S)
@@ -229,15 +226,3 @@ async def test_a_session_outlives_a_broken_relay_to_the_same_leader(plane: Plane
 
     assert (await agent.receive("heartbeat_ack")).sequence == 2
     assert not agent.session.done()
-
-
-async def test_a_leader_without_a_relay_serves_every_stream_itself() -> None:
-    """Version 0.2.0 has no such service."""
-    server = grpc.aio.server()
-    port = server.add_insecure_port("127.0.0.1:0")
-    await server.start()
-    try:
-        async with grpc.aio.insecure_channel(f"127.0.0.1:{port}") as channel:
-            assert await locate(channel, Frame()) == ""
-    finally:
-        await server.stop(None)

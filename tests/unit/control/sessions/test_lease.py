@@ -36,19 +36,15 @@ def test_the_lease_for_a_cluster_size(nodes: int, minimum_s: float, lease_s: flo
     assert lease_for(nodes, minimum_s) == lease_s
 
 
-async def test_running_sessions_get_a_longer_lease_unless_their_agent_is_too_old(plane: Plane) -> None:
+async def test_running_sessions_get_a_longer_lease(plane: Plane) -> None:
     leader = await new_leader(plane)
-    agent, old_agent = (
-        Agent(plane, sessions(plane, leader), "a"),
-        Agent(plane, sessions(plane, leader), "b", takes_longer_lease=False),
-    )
-    assert (await agent.receive("welcome")).lease_seconds == (await old_agent.receive("welcome")).lease_seconds == 8
-    await plane.caught_up()
+    agent = Agent(plane, sessions(plane, leader), "a")
+    assert (await agent.receive("welcome")).lease_seconds == 8
+    await plane.create("Node", "b")
 
     await leader.adapt_lease()
 
     assert (await agent.heartbeat()).lease_seconds == plane.lease.assumed_s == 16
-    assert (await old_agent.heartbeat()).lease_seconds == 8
 
 
 async def test_a_new_leader_assumes_the_long_lease_until_every_node_has_confirmed_a_shorter_one(plane: Plane) -> None:

@@ -103,4 +103,4 @@ async def test_a_stream_that_is_not_open_yet_fails_when_the_session_of_its_node_
     asyncio.get_running_loop().call_soon(session.close)
     with pytest.raises(ApiError, match='node "node-1" is not connected'):
         await bridges.connect(Target("node-1", Frame()))
-    assert not bridges.nodes
+    assert not bridges._bridges

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import zlib
-
 from control.sessions.documents import NamespaceDocument, ServiceDocument
 from control.sessions.shared import SharedState
-from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
+from tests.unit.control.sessions.plane import unpacked
 
 RANKS = {"Namespace": 0, "Service": 1}
 
@@ -24,7 +22,7 @@ def note(state: SharedState, *services: ServiceDocument) -> None:
 
 def events_after(state: SharedState, position: int) -> list[tuple[str, str, int]]:
     """What a session at that position sends its node."""
-    events = [event for part in state.after(position) for event in part.plain.changes.events]
+    events = [event for part in state.after(position) for event in unpacked(part.packed).changes.events]
     return [(pb.WatchEvent.Kind.Name(e.kind), e.object.name, e.object.revision) for e in events]
 
 
@@ -61,8 +59,7 @@ def test_sessions_at_one_place_are_sent_the_same_bytes() -> None:
     assert len(parts) > 1, "heartbeats get through between them"
     assert [part.packed for part in state.after(0)] == [part.packed for part in parts]
     assert all(one.packed is other.packed for one, other in zip(parts, state.after(0), strict=True))
-    unpacked = [node_pb2.Changes.FromString(zlib.decompress(part.packed.packed_changes)) for part in parts]
-    assert unpacked == [part.plain.changes for part in parts]
+    assert sum(len(unpacked(part.packed).changes.events) for part in parts) == 3_000
 
 
 def test_deletions_are_forgotten_when_every_session_has_heard_of_them() -> None:

@@ -24,18 +24,21 @@ from tests.unit.control.sessions.plane import running_plane
 KEYS = PublicKeys(4, ("A" * 43 + "=", "B" * 42 + "A="))
 
 
-def reported(node: NodeDocument, *messages: str) -> NodeDocument:
-    conditions = [{"type": CONDITION, "status": "True", "message": message} for message in messages]
-    request = node_status_request("a", node, msgspec.json.encode({"conditions": conditions}), ManualClock().now())
+def reported(node: NodeDocument, fields: PodTrafficEncrypted | None = None) -> NodeDocument:
+    status = {"conditions": []}
+    if fields is not None:
+        conditions = [{"type": CONDITION, "status": "True", "message": repr(fields)}]
+        status = {"conditions": conditions, "conditionFields": annotation({fields: repr(fields)})}
+    request = node_status_request("a", node, msgspec.json.encode(status), ManualClock().now())
     return NodeDocument.decode(request.object.json)
 
 
 def test_other_nodes_are_sent_new_keys_but_not_the_rest_of_the_message() -> None:
     plain = NodeDocument.decode(b'{"metadata": {"name": "a"}}')
-    encrypting = reported(plain, str(KEYS))
+    encrypting = reported(plain, PodTrafficEncrypted(*KEYS))
     assert published_keys(Node.decode(encrypting.for_nodes)) == KEYS
-    assert reported(encrypting, str(KEYS._replace(generation=5))).digest != encrypting.digest
-    assert reported(encrypting, f"{KEYS}; the rotation is blocked").digest == encrypting.digest
+    assert reported(encrypting, PodTrafficEncrypted(5, KEYS.keys)).digest != encrypting.digest
+    assert reported(encrypting, PodTrafficEncrypted(*KEYS, "the rotation is blocked")).digest == encrypting.digest
     assert reported(encrypting).digest == plain.digest
 
 
@@ -51,7 +54,7 @@ def test_other_nodes_are_sent_only_a_fault_that_affects_all_pods(partial: bool) 
 
 
 @pytest.mark.parametrize("by", ["first hello", "later hello", "report"])
-async def test_conditions_are_read_from_their_fields_while_those_are_current(by: str) -> None:
+async def test_conditions_are_read_from_their_fields(by: str) -> None:
     facts = HostFacts(4, 8 << 30, 100 << 30, "m", "s", "b", "6.1", "Debian", "amd64")
     agent = NodeStatus("a", "10.0.0.1", facts, "containerd://1", PressureSettings(), Registration())
     healthy, _ = agent.document((), [], problem="", now="2026-01-01T00:00:00Z")
@@ -79,10 +82,6 @@ async def test_conditions_are_read_from_their_fields_while_those_are_current(by:
         assert published_keys(node) == KEYS
         assert PodNetworkProblem.of(node) == PodNetworkProblem("one; two", "fix it")
         assert PortsInUse.of(node) == PortsInUse(("80/TCP",))
-
-        from_old_member = {"conditions": [{"type": CONDITION, "status": "True", "message": str(other_keys)}]}
-        await plane.client.patch(Node, "a", {"status": from_old_member}, subresource="status", format="merge")
-        assert published_keys(await plane.client.get(Node, "a")) == other_keys
 
         await plane.report("a", node_status_json=msgspec.json.encode(healthy))
         annotations = (await plane.client.get(Node, "a")).metadata.annotations

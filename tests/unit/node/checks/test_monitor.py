@@ -4,7 +4,6 @@ import json
 from pathlib import Path
 
 import msgspec
-import pytest
 
 from node.checks.monitor import HostMonitor
 from steersman.clock import ManualClock
@@ -16,16 +15,12 @@ from steersman_common.kubelet.events import EventRecorder
 PROBLEM = warning("cgroups", "no memory controller: limits fail", "sudo reboot")
 
 
-@pytest.mark.parametrize("is_old_agent", [False, True])
-def test_a_problem_is_shown_until_a_round_or_a_restarted_agent_no_longer_finds_it(caplog, is_old_agent):
+def test_a_problem_is_shown_until_a_round_or_a_restarted_agent_no_longer_finds_it(caplog):
     clock, events = ManualClock(), {}
 
     def store(raw):
         event = json.loads(raw)
-        if is_old_agent:
-            event["metadata"].pop("annotations", None)
-        else:
-            event["message"] = "any wording"
+        event["message"] = "any wording"
         events[event["metadata"]["name"]] = event
 
     def agent(name):

@@ -26,11 +26,10 @@ LOST = {"connected": False, "lease_expired": True}
         (Readiness("a", session_problem="m: revoked", **LOST), ["error", "skipped"], "control plane (m: revoked)"),
         (Readiness("a", network=SMALL, **LOST), ["error", "error"], "large packets are lost. Fix: lower the MTU"),
         (Readiness("a", network=SMALL), ["ok", "error"], "a is Ready"),
-        (None, ["skipped"], "too old"),
     ],
 )
-async def test_doctor_asks_the_agent(state: Readiness | None, statuses: list[str], text: str) -> None:
-    sources = PageSources("a", str, list, dict, {}, readiness=(lambda: state) if state else None)
+async def test_doctor_asks_the_agent(state: Readiness, statuses: list[str], text: str) -> None:
+    sources = PageSources("a", str, list, dict, {}, readiness=lambda: state)
     with socket.create_server(("127.0.0.1", 0)) as listener:
         listener.setblocking(False)
         port = Port("0.0.0.0", listener.getsockname()[1], "")

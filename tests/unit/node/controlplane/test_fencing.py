@@ -53,11 +53,6 @@ def test_a_pod_without_the_annotation_has_no_deadline() -> None:
     assert deadline(ordinary_pod(), TERMS) == NEVER
 
 
-def test_every_pod_has_a_deadline_under_an_older_leader() -> None:
-    terms = Terms(acknowledged=LAST_HEARTBEAT, lease_s=LEASE_S, everyone=True)
-    assert deadline(ordinary_pod(), terms) == LEASE_END
-
-
 def test_a_node_that_never_had_a_session_sets_no_deadline() -> None:
     assert deadline(fenced_pod(), Terms(acknowledged=-math.inf, lease_s=0)) == NEVER
 

@@ -74,18 +74,9 @@ async def test_nobody_waits_for_a_network_that_cannot_follow(tmp_path: Path) -> 
     running.cancel()
 
 
-def test_a_leader_of_an_earlier_release_changes_no_protection() -> None:
-    earlier = node_pb2.Welcome(pod_cidr="10.244.1.0/24")
-    assert network_record(earlier, None).protection.allowed_sources == ("0.0.0.0/0",)
-    protection = node_pb2.PodNetworkProtection(encrypt=True, key_rotation_seconds=60)
-    record = network_record(node_pb2.Welcome(pod_cidr="10.244.1.0/24", protection=protection), FACTS)
-    assert record.protection == Protection((), encrypt=True, key_rotation_s=60)
-    assert network_record(earlier, record) == record
-
-
-def test_added_pod_ranges_follow_the_leader_unless_it_is_of_an_earlier_release() -> None:
+def test_added_pod_ranges_follow_the_leader() -> None:
     record = network_record(node_pb2.Welcome(cluster_cidrs=["10.244.0.0/16", "10.245.0.0/16"]), None)
-    assert record.added_cidrs == network_record(node_pb2.Welcome(), record).added_cidrs == ("10.245.0.0/16",)
+    assert record.added_cidrs == ("10.245.0.0/16",)
     assert network_record(node_pb2.Welcome(cluster_cidrs=["10.244.0.0/16"]), record).added_cidrs == ()
 
 

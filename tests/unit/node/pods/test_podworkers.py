@@ -11,6 +11,7 @@ from node.controlplane.fencing import Terms
 from node.pods.group import ContainerGroup
 from node.pods.podworkers import PodWorkers
 from node.runtime.interface import RUNTIME_UNAVAILABLE, RuntimeFailure
+from steersman_common.annotations import FENCING
 from tests.unit.node.conftest import settle
 
 
@@ -65,9 +66,11 @@ async def test_a_pod_is_fenced_while_its_failed_worker_waits_to_be_replaced(
         raise OSError("unexpected")
 
     monkeypatch.setattr(ContainerGroup, "run", fail)
-    await assign(node, workers, pod())
+    fenced = pod()
+    fenced["metadata"]["annotations"] = {FENCING: "lease"}
+    await assign(node, workers, fenced)
     await node.time.advance(1)
     assert (await uids(node), len(node.messages("FailedSync"))) == (["uid-web"], 1)
-    workers.fence(Terms(node.time.clock.monotonic() - 10_000, 40, everyone=True))
+    workers.fence(Terms(node.time.clock.monotonic() - 10_000, 40))
     await node.time.advance(0)
     assert await uids(node) == []

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 from typing import Literal
-from unittest.mock import Mock
 
 import msgspec
 
-from node.volumes.csi.records import Records, Target, VolumeRecord
-from node.volumes.csi.teardown import Teardown
+from node.volumes.csi.records import Records, Target
 
 Step = Literal["", "begun", "done"]
 
@@ -40,14 +38,3 @@ def test_the_volume_of_a_released_agent_stays_ready_for_its_pod(tmp_path: Path) 
     records = Records(tmp_path, "boot")
     assert records.of("disks", "7").targets == {"pod": Target("/target", "done", ready=True)}
     assert records.in_use() == ["kubernetes.io/csi/disks^7"]
-
-
-def test_a_released_agent_finds_a_volume_that_waits_to_be_unstaged(tmp_path: Path) -> None:
-    """It keeps the volume in use, stages it again for the next pod, and unstages it after that pod."""
-    records = Records(tmp_path / "csi", "boot")
-    targets = {"pod": Target(str(tmp_path / "pods" / "pod" / "mount"))}
-    records.save(VolumeRecord("disks", "7", "boot", attached=True, staging="/staging", staged="done", targets=targets))
-    Teardown(tmp_path, Mock(), records, Mock()).unpublish("pod")
-    (file,) = (tmp_path / "csi").iterdir()
-    expected = ReleasedRecord("disks", "7", "boot", attached=True, staging="/staging", staged="begun")
-    assert msgspec.json.decode(file.read_bytes(), type=ReleasedRecord) == expected

@@ -176,8 +176,8 @@ def test_the_disk_of_a_missing_volume_in_another_node_is_an_orphan():
     assert statuses(listed) == ["Missing", "Orphaned"]
 
 
-def refusal_with_host_path_volume(hand_made: list[str] | None) -> str:
-    """`hand_made` are the hostPath volumes whose data n1 has found. None means that it has not looked."""
+def refusal_with_host_path_volume(hand_made: list[str]) -> str:
+    """`hand_made` are the hostPath volumes whose data n1 has found."""
     volume = stored("a")
     volume["spec"]["hostPath"] = volume["spec"].pop("local")
     del volume["spec"]["nodeAffinity"]
@@ -185,9 +185,8 @@ def refusal_with_host_path_volume(hand_made: list[str] | None) -> str:
     return removal.refusal("n1", listing, "--flag")
 
 
-@pytest.mark.parametrize("hand_made", [["a"], None], ids=["found", "not searched"])
-def test_a_node_that_may_have_the_data_of_a_host_path_volume_is_not_removed(hand_made):
-    assert "copy /v/a from n1" in refusal_with_host_path_volume(hand_made)
+def test_a_node_that_may_have_the_data_of_a_host_path_volume_is_not_removed():
+    assert "copy /v/a from n1" in refusal_with_host_path_volume(["a"])
 
 
 def test_a_host_path_volume_does_not_keep_a_node_without_its_data():

@@ -75,9 +75,8 @@ def converted(
     else:
         conversion = invocation.converted(project, (), image_volumes=volumes)
     _report(invocation, project, conversion, [name for name in services if name != one_off], unchanged)
-    if invocation.is_recent:
-        staying = {name: service for name, service in existing.items() if name not in forced}
-        conversion = _pinning.with_digests(conversion, _pinning.built_images(project), staying)
+    staying = {name: service for name, service in existing.items() if name not in forced}
+    conversion = _pinning.with_digests(conversion, _pinning.built_images(project), staying)
     stored = invocation.run(lambda client: _stored_files(client, invocation.namespace))
     conversion, warnings = _pinning.with_files(conversion, stored, existing, released=services, restarted=restarted)
     print_warnings(warnings)

@@ -29,11 +29,8 @@ from steersman_cli.compose.project import Project, ProjectError
 from steersman_cli.compose.running import ProjectRunner
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import R, Session
-from steersman_common.cluster import versions
 from steersman_common.pods import sysctls
-from steersman_common.pods.compose import PINNED_SINCE
 from steersman_common.volumes.local import SELECTED_NODE, node_of
-from steersman_storage.images.cluster_registry import ClusterRegistry
 
 
 def say(text: str) -> None:
@@ -117,12 +114,6 @@ class Invocation:
         return self.publish or self.run(lambda client: _publication.is_confirmed(self.remover(client)))
 
     @cached_property
-    def is_recent(self) -> bool:
-        """Whether the cluster keeps the digests that workloads name, and says when it has no ACME CA."""
-        with ClusterRegistry.of(self.cluster) as registry:
-            return registry.member_version() >= versions.parse(PINNED_SINCE)
-
-    @cached_property
     def _allowed_sysctls(self) -> set[str]:
         names = {name for service in self.project.services.values() for name in service.get("sysctls") or ()}
         if unsafe := names - sysctls.SAFE:
@@ -152,8 +143,7 @@ class Invocation:
             image_volumes=image_volumes,
             publish=self._may_publish,
         )
-        outdated = self.run(lambda client: _cluster.ignored_by_agents(client, conversion)) if services else []
-        found = findings.concerning(project, (*conversion.findings, *outdated), services)
+        found = findings.concerning(project, conversion.findings, services)
         found = [finding for finding in found if watching or finding.path[2:3] != ("develop",)]
         findings.enforce(project, found, allowed=self.allow_unsupported)
         return conversion

@@ -26,7 +26,6 @@ from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
 from steersman_cli.framework.interrupt import sigterm_as_ctrl_c
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.units import DURATION
-from steersman_common.pods.compose import PINNED_SINCE
 from steersman_common.process.cancellation import cancel_and_wait
 
 EVENT_POLLS: Final = 15  # a node may drop events, so `up` waits only a few seconds for them
@@ -206,11 +205,8 @@ async def _start(
     remover = invocation.remover(client)
     if urls := await _publication.urls(remover):
         started = invocation.named if options.no_deps else invocation.project.with_dependencies(invocation.named)
-        waits = options.wait and invocation.is_recent
-        if options.wait and not waits:
-            print_warnings([f"not waiting for certificates, because that needs version {PINNED_SINCE} on the members"])
         services = started or invocation.project.services
-        await _publication.check(client, remover, services, say, certificate_s=timeout_s if waits else None)
+        await _publication.check(client, remover, services, say, certificate_s=timeout_s if options.wait else None)
         for service, url in urls:
             print_line(f"{service}: {url}")
 

@@ -16,7 +16,6 @@ from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.v1.objects_pb2 import WatchEvent
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import FIELD_MANAGER
 from steersman_cli.packages.helm import Release
@@ -73,9 +72,7 @@ async def _created_at(client: AsyncClient, kind: str, name: str, namespace: str 
         if error.reason not in ("NotFound", "Forbidden", "MethodNotAllowed"):
             raise
         return 0
-    # Members before 0.7.0 know it only until their history is compacted.
-    added = (entry.revision for entry in entries if entry.kind == WatchEvent.ADDED)
-    return (entries[0].create_revision if entries else 0) or next(added, 0)
+    return entries[0].create_revision if entries else 0
 
 
 async def _deployed_at(client: AsyncClient, revision: Release) -> int:

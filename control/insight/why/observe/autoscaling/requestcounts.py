@@ -14,9 +14,8 @@ from control.insight.why.fixes import Fix
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.meta import Condition
 
-STEPS: Final = (Step.NOT_SERVED, Step.NO_COUNTS, Step.NO_COUNTS_YET)
-OBSTACLES: Final = (Step.OPEN_REQUESTS, Step.NO_COUNTS, Step.NO_COUNTS_YET)  # reasons of the condition ScalingLimited
-UPGRADE: Final = "run `steer cluster upgrade` to finish the upgrade"
+STEPS: Final = (Step.NOT_SERVED, Step.NO_COUNTS_YET)
+OBSTACLES: Final = (Step.OPEN_REQUESTS, Step.NO_COUNTS_YET)  # reasons of the condition ScalingLimited
 CHECK_NODE: Final = "if this lasts, check that node's events and its agent's log"
 
 
@@ -26,8 +25,6 @@ def explain(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, 
         fix = Fix("correct the name of the Ingress or route, or check its events", label("hpa", autoscaler.name))
         return wrong(state, quoted("metric-route-not-served", failed.message), fix)
     cause = quoted("request-counts-missing", failed.message)
-    if failed.reason == Step.NO_COUNTS:
-        return wrong(state, cause, UPGRADE)
     is_waiting = of_autoscaler(autoscaler, cluster_of(view)).state is State.WAITING
     return (waiting if is_waiting else wrong)(state, cause, CHECK_NODE)
 
@@ -36,5 +33,4 @@ def explain_last_pod(limited: Condition, state: str) -> Explanation:
     """Explain one of `OBSTACLES`."""
     if limited.reason == Step.OPEN_REQUESTS:
         return Explanation(grade=Grade.FINE, state=state, cause=quoted("requests-open", limited.message))
-    remedy = UPGRADE if limited.reason == Step.NO_COUNTS else CHECK_NODE
-    return note(state, quoted("request-counts-missing", limited.message), remedy)
+    return note(state, quoted("request-counts-missing", limited.message), CHECK_NODE)

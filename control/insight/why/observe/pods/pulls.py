@@ -28,7 +28,7 @@ LOG_IN: Final = "add a docker-registry Secret to imagePullSecrets (in a lab, `do
 
 
 def explain(view: View, pod: Pod, container: Container, workload: str, events: Sequence[Event], message: str) -> Reason:
-    """Explain a failed pull. Without the node's cause, which version 0.4 does not give, quote its message."""
+    """Explain a failed pull. Without the node's cause, quote its message."""
     image = container.image
     namespace = pod.namespace
     names = (event.metadata.annotations.get(EVENT_CAUSE) for event in reversed(events))

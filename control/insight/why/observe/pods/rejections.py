@@ -37,7 +37,7 @@ def delayed(view: View, pod: Pod, workload: str) -> Explanation | None:
     event = delayed_rejection(pod, cluster_of(view))
     if event is None:
         return None
-    message = event.metadata.annotations.get(EVENT_CAUSE, event.message)  # older agents do not give the cause
+    message = event.metadata.annotations.get(EVENT_CAUSE, event.message)
     return _explain(pod, message, workload).behind("cannot start", finding_of(event))
 
 

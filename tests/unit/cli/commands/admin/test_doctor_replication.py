@@ -46,7 +46,7 @@ async def test_a_node_without_btrfs_is_reported_only_if_a_claim_needs_it(
 
 @pytest.mark.parametrize(
     ("answer", "reason"),
-    [((404, ""), "too old"), ((200, ""), "after its agent had started"), ((0, "it is off"), "it is off")],
+    [((200, ""), "after its agent had started"), ((0, "it is off"), "it is off")],
 )
 async def test_each_answer_of_a_node_has_its_reason(monkeypatch, answer, reason):
     monkeypatch.setattr(replication.nodepages, "read", AsyncMock(return_value=answer))

@@ -24,8 +24,8 @@ async def relay(status: dict, refusal: ApiError) -> None:
     await fromstart.relay(client, pod, stdin=True, terminal=False, quiet=True)
 
 
-async def test_with_an_older_agent_the_log_is_printed_and_the_command_fails(capsys):
-    with pytest.raises(click.ClickException, match=r"may be incomplete.*upgrade node node-1"):
+async def test_if_the_container_has_not_waited_the_log_is_printed_and_the_command_fails(capsys):
+    with pytest.raises(click.ClickException, match=r"may be incomplete"):
         await relay({"phase": "Succeeded", "containerStatuses": [EXITED]}, ApiError("InternalError", "exited"))
     assert tuple(capsys.readouterr()) == ("Stdout", "Stderr")
 

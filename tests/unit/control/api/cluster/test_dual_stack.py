@@ -16,7 +16,7 @@ from tests.unit.control.api.conftest import node, with_network
 
 
 async def enable(api: Any, obstacles: dict[str, str] | None = None, **ranges: str) -> None:
-    handlers = PodRangeHandlers(api.context, parse_pool("fd00:1::/64"), tuple, tuple, lambda: obstacles or {})
+    handlers = PodRangeHandlers(api.context, parse_pool("fd00:1::/64"), tuple, lambda: obstacles or {})
     await handlers.enable_ipv6(Ipv6Ranges(**ranges), api.admin)
 
 

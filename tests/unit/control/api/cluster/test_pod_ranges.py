@@ -14,20 +14,13 @@ ADDED = PodRangeRequest(cidr="10.9.0.0/23")
 
 
 @pytest.fixture
-def outdated() -> list[str]:
-    return []
-
-
-@pytest.fixture
-async def ranges(api, outdated) -> PodRangeHandlers:
+async def ranges(api) -> PodRangeHandlers:
     """A cluster whose only range is full."""
     client = with_network(api, cluster_cidr="10.8.0.0/23")
     await client.create(node("a") | {"status": {"addresses": [{"type": "InternalIP", "address": "192.168.1.5"}]}})
     await client.create(node("b"))
     pool = parse_pool("192.168.2.10-192.168.2.20")
-    return PodRangeHandlers(
-        api.context, pool, lambda: ("192.168.3.1:7443", "control.example:7443", ""), lambda: outdated
-    )
+    return PodRangeHandlers(api.context, pool, lambda: ("192.168.3.1:7443", "control.example:7443", ""))
 
 
 async def test_new_nodes_use_an_added_range_which_then_cannot_be_removed(api, ranges):
@@ -76,9 +69,3 @@ async def test_pod_ranges_and_service_cidrs_never_overlap(api, ranges):
     await api.client.create(service_cidr("b", "10.97.0.0/24"))
     with pytest.raises(ApiError, match="overlaps the Service range"):
         await ranges.add(PodRangeRequest(cidr="10.97.0.0/16"), api.admin)
-
-
-async def test_no_range_is_added_while_an_agent_would_ignore_it(api, ranges, outdated):
-    outdated.append("b")
-    with pytest.raises(ApiError, match=r"only one pod range: b\. Upgrade"):
-        await ranges.add(ADDED, api.admin)

@@ -15,7 +15,6 @@ from steersman.answers import Detail
 from steersman.clock import rfc3339
 from steersman.errors import ApiError, unavailable
 from steersman.v1 import objects_pb2 as pb
-from steersman_common.nodes.inspections import TOO_OLD
 from steersman_common.pods.keptlogs import MAX_LISTED, KeptPods, Owner
 from tests.unit.control.api.conftest import WEB, ApiUnderTest
 from tests.unit.control.api.reads.keepingnodes import KeepingNodes
@@ -89,13 +88,10 @@ async def test_reads_and_refusals_are_audited_as_reads_of_logs(
     ]
 
 
-async def test_a_silent_node_is_named_and_an_old_one_is_only_noted(api: ApiUnderTest, nodes: KeepingNodes) -> None:
+async def test_a_silent_node_is_named(api: ApiUnderTest, nodes: KeepingNodes) -> None:
     nodes.faults["node-2"] = unavailable("not connected")
     kept = await find(api)
     assert (len(kept.pods), kept.unanswered) == (1, {"node-2": "not connected"})
-    nodes.faults["node-2"] = TOO_OLD
-    kept = await find(api)
-    assert (kept.unanswered, kept.notes) == ({}, ("node node-2 keeps no logs, because its agent is too old",))
 
 
 async def test_many_successes_do_not_hide_a_failure(api: ApiUnderTest, nodes: KeepingNodes) -> None:

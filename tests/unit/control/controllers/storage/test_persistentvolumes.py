@@ -435,7 +435,7 @@ def reported(size: str = "1Gi", annotations: Any = None, **spec: Any) -> Persist
 
 @pytest.mark.parametrize(
     ("version", "annotations", "step"),
-    [("0.7.0", {}, RecordEvent), ("0.7.0", {local.LAYOUT: local.DIRECTORY}, Patch), ("0.6.0", {}, Patch)],
+    [("1.0.0", {}, RecordEvent), ("1.0.0", {local.LAYOUT: local.DIRECTORY}, Patch), ("simulated", {}, Patch)],
 )
 def test_a_shared_claim_is_bound_when_its_node_has_confirmed_the_directory(
     now: Any, version: str, annotations: Any, step: type
@@ -443,15 +443,6 @@ def test_a_shared_claim_is_bound_when_its_node_has_confirmed_the_directory(
     new = reported(annotations=annotations, hostPath={"path": "/shared/v"})
     (intent,) = reconcile(View(claim(), volumes=(new,), node=node_with_agent(version)), now).intents
     assert isinstance(intent, step)
-
-
-def test_an_old_agent_is_not_asked_to_clone_into_shared_storage(now: Any) -> None:
-    original = volume("pvc-1", meta=MADE, local={"path": "/volumes/pvc-1"})
-    wanted = claim(dataSource=SOURCE, storageClassName="shared")
-    view = View(wanted, storage_class=SHARED, node=node_with_agent("0.6.0"), original=original)
-    (event,) = reconcile(view, now).intents
-    assert isinstance(event, RecordEvent)
-    assert "too old" in event.message
 
 
 @pytest.mark.parametrize("user", ["web-0", None])

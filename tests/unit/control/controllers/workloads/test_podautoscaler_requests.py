@@ -207,22 +207,6 @@ async def test_outdated_or_unreadable_counts_are_unknown(idle):
     assert await idle.round() == (1, "NoRequestCountsYet")
 
 
-async def test_old_agent_lets_the_counts_only_add_pods(cluster):
-    cluster.report("b", OLD_AGENT)
-    assert await cluster.round(replicas=3) == (3, "AgentTooOld")
-    cluster.report("a", counts(20))
-    assert await cluster.round(replicas=3) == (4, "")
-
-
-async def test_old_agents_with_prometheus_keep_only_the_last_pod(cluster):
-    for node in "ab":
-        cluster.report(node, OLD_AGENT)
-    cluster.connect_prometheus(0)
-    assert await cluster.round(replicas=3) == (1, "AgentTooOld")
-    assert await cluster.round(replicas=0) == (0, "")
-    assert not cluster.asked
-
-
 async def test_silent_node_is_not_idle_for_an_hour(idle):
     idle.add_node("b", ready="Unknown")
     assert await idle.round() == (1, "NodeSilent")

@@ -334,7 +334,7 @@ def test_a_status_has_no_more_addresses_than_its_schema_allows():
     [
         ("{name: none, port: 80}", [("", 1)]),
         ("{name: web, port: 80, weight: 0}", [("", 1)]),
-        ("{name: none, port: 80, weight: 4}, {name: web, port: 80}", [("default/web", 1), ("", 4)]),
+        ("{name: none, port: 80, weight: 4}, {name: web, port: 80}", [("", 4), ("default/web", 1)]),
     ],
 )
 def test_the_connections_of_an_invalid_backend_are_accepted_and_closed(backends, expected):

@@ -188,7 +188,7 @@ def test_external_authentication_has_a_sign_in_page_and_forwards_headers():
         auth_signin="https://$host/start",
         auth_response_headers="X-User, X-Groups",
     )
-    assert route.external_auth.signin == "https://$host/start"
+    assert route.external_auth.signin == "https://${host}/start"
     assert route.external_auth.forward == ("X-User", "X-Groups")
 
 

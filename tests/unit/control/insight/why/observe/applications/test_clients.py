@@ -154,7 +154,15 @@ def test_the_clusters_dns_server_is_named_only_for_a_failed_bind_and_is_never_to
 def test_a_node_reports_a_missing_kernel_feature_until_its_checks_pass() -> None:
     world = Scene()
     world.put(node())
-    world.event("Node", "node-1", HOST_CHECK_FAILED, "kernel: NFS cannot work: nfs is not installed. Fix: install it")
+    world.event(
+        "Node",
+        "node-1",
+        HOST_CHECK_FAILED,
+        "",
+        check="kernel",
+        cause="NFS cannot work: nfs is not installed",
+        fix="install it",
+    )
     assert (
         "because on node node-1, NFS cannot work: nfs is not installed; install it"
         in world.why("Node", "node-1").answer

@@ -134,7 +134,6 @@ def without_metric(step):
         (Step.NO_MATCH, "the metric's selector", "steer edit hpa/web -n default"),
         (Step.EMPTY_QUERY, "or vector(0)", "steer edit hpa/web -n default"),
         (Step.NOT_SERVED, "name of the Ingress", "steer edit hpa/web -n default"),
-        (Step.NO_COUNTS, "finish the upgrade", ""),
     ],
 )
 def test_each_failed_step_has_its_own_remedy(step, fix, command):
@@ -198,7 +197,7 @@ def test_autoscaler_at_zero_may_wait_a_while_for_request_counts(age_s, state):
 
 
 @pytest.mark.parametrize(
-    ("step", "code"), [(Step.OPEN_REQUESTS, "requests-open"), (Step.NO_COUNTS, "request-counts-missing")]
+    ("step", "code"), [(Step.OPEN_REQUESTS, "requests-open"), (Step.NO_COUNTS_YET, "request-counts-missing")]
 )
 def test_autoscaler_that_keeps_the_last_pod_says_why(step, code):
     answer = ask(autoscaled(FROM_CPU, ("ScalingLimited", "True", step.value, "words"), replicas=1, minReplicas=0))

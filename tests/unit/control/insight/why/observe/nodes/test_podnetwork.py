@@ -11,6 +11,7 @@ from steersman_common.checks.health import HOST_CHECK_FAILED, judge_nodes
 from steersman_common.nodes import conditionfields
 from steersman_common.nodes.conditionfields import FailedPath, PodNetworkProblem
 from steersman_common.nodes.inspections import Connect, MeasurePaths, PathFault
+from tests.support.conditions import with_fields
 from tests.unit.control.insight.why.situations import LOST, OK, OWNER, WEB, client_and_service, deployed, service
 from tests.unit.control.insight.why.world import Scene, node, pod, texts
 
@@ -25,7 +26,7 @@ PROBLEM = {
 def world_with_a_broken_node(*, ready: bool = True) -> Scene:
     world, broken = Scene(), node(ready=ready)
     broken["status"]["conditions"].append(PROBLEM)
-    world.put(broken)
+    world.put(with_fields(broken, PodNetworkProblem(*PROBLEM["message"].split("; "))))
     world.put(node("node-2"))
     world.put(pod("web-1-a", ready=True, labels=WEB, owner={**OWNER, "name": "web-1", "uid": deployed(world)}))
     world.put(service(WEB))
@@ -107,7 +108,7 @@ def test_a_silent_node_is_explained_by_the_large_packets_that_do_not_reach_it() 
 def test_a_missing_kernel_feature_is_read_from_the_agents_event() -> None:
     world = Scene()
     world.put(node())
-    world.event("Node", "node-1", HOST_CHECK_FAILED, "kernel: no SCTP. Fix: load it")
+    world.event("Node", "node-1", HOST_CHECK_FAILED, "", check="kernel", cause="no SCTP", fix="load it")
     assert "no SCTP" in world.why("Node", "node-1").answer
 
 
