@@ -35,6 +35,7 @@ DOCUMENT_TESTS: Final = (
     "tests/unit/test_differential_nodes.py",
     "tests/unit/test_differential_scheduling.py",
     "tests/unit/test_feature_gates.py",
+    "tests/unit/test_one_cluster.py",
     "tests/unit/test_promises.py",
     "tests/unit/test_reference.py",
     "tests/unit/test_surface.py",

@@ -94,7 +94,7 @@ wait_timeout_option = click.option(
 @click.option(
     "--publish",
     is_flag=True,
-    help="Confirm that `x-ports` makes this project public. Needed once, if version 0.8.0 or earlier started it.",
+    help="Confirm that `x-ports` makes this project public. Needed once, if `up` warns that it is unpublished.",
 )
 @allow_unsupported_option
 @click.pass_obj
