@@ -93,7 +93,7 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     "control/member/": ("integration/api/member", "integration/cluster", "e2e/cluster/test_confinement.py"),
     "control/member/backupjobs/": ("integration/backup/test_schedule.py",),
     "control/raft/": ("sim/raft", "sim/store", "integration/raft", "integration/faults"),
-    "control/ranges/": ("integration/cluster/test_enable_ipv6.py", "integration/net/test_podranges.py"),
+    "control/ranges/": ("integration/net/test_podranges.py",),
     "control/registry/": ("integration/conformance", "integration/fuzz/test_documents.py"),
     "control/registry/custom/": ("integration/customresources",),
     "control/registry/kinds/": ("peers/kubectl",),

@@ -5,7 +5,7 @@ import sys
 import pytest
 
 import steersman
-from installer.upgradecheck.report import judge
+from installer.upgradecheck.policyimports import policy_imports
 from tests.support.manual import ROOT
 from tests.unit.installer.clusters import affected, old_cluster
 
@@ -78,6 +78,7 @@ def test_a_computed_import_gets_a_warning():
 
 
 def test_a_policy_that_cannot_be_parsed_is_not_checked():
-    ((reason, checks),) = judge(cluster_with("def")).not_checked.items()
-    assert reason.startswith("cannot parse pythonpolicy/zones")
-    assert checks == ["policy-imports"]
+    cluster = cluster_with("def")
+    assert list(policy_imports(cluster)) == []
+    (gap,) = cluster.gaps
+    assert gap.startswith("cannot parse pythonpolicy/zones")
