@@ -21,10 +21,11 @@ from steersman.types import ObjectMeta
 from steersman.types.proxy import Backend, PathMatch, ProxyHost, RequestMatch, Route
 
 STAND_IN: Final = " (stand-in)"  # the key suffix of a part that replaces a rejected part
-# Envoy does not resolve a dot segment beside an encoded slash, but a backend may: /open/..%2Fadmin is /admin there.
+# Envoy does not resolve a dot segment beside an encoded slash or with a parameter, but a backend may: /open/..%2Fadmin
+# and /open/..;/admin are /admin there.
 HIDDEN_DOT_SEGMENT: Final = Route(
     name="hidden-dot-segment",
-    match=RequestMatch(path=PathMatch(value=r"(?i).*(%2f\.\.?(/.*)?|(/|%2f)\.\.?%2f.*)", kind="regex")),
+    match=RequestMatch(path=PathMatch(value=r"(?i).*(%2f\.\.?(/.*)?|(/|%2f)\.\.?(%2f|;).*)", kind="regex")),
     status=400,
 )
 

@@ -3,6 +3,7 @@
 nginx matches a path after it has merged repeated slashes and decoded %2F, but forwards the path as it was sent. Envoy
 would forward the changed path, which breaks applications that have URLs in their paths. So each slash of the route's path
 becomes a regular expression instead. Otherwise //admin would avoid the authentication of /admin.
+Java's servers also drop a segment's parameters, so the restricted path /admin/users matches /admin;a/users too.
 """
 
 from __future__ import annotations
@@ -13,10 +14,12 @@ from typing import Final
 from google.protobuf.wrappers_pb2 import BoolValue
 
 from node.envoy.api import matcher_pb2, route_pb2
-from steersman.types.proxy import PathMatch, RequestMatch, TextMatch
+from steersman.types.proxy import PathMatch, Route, TextMatch
 from steersman_common.text.regexes import tokens
 
 SLASHES: Final = "(?:(?:/|%2[fF])+)"
+PARAMETERS: Final = "(?:;[^/]*)?"
+SEGMENT_END: Final = f"(?:(?:{PARAMETERS}{SLASHES})+)"
 UNRESERVED: Final = re.compile(r"[-/._~A-Za-z0-9]")
 # A token for one character that a client may encode. A bare comma can be part of a repetition.
 ENCODABLE: Final = re.compile(r"""[ "&':;=@]|[^\x00-\x7f]|\\[ !$&'()*+,:;=@\[\]{|}]""")
@@ -24,10 +27,10 @@ ENCODABLE: Final = re.compile(r"""[ "&':;=@]|[^\x00-\x7f]|\\[ !$&'()*+,:;=@\[\]{
 ENDINGS: Final = {"exact": "", "prefix": "(?:/.*)?", "string": ".*"}
 
 
-def request_match(match: RequestMatch, *, merge_slashes: bool = False) -> route_pb2.RouteMatch:
-    path = match.path
+def request_match(route: Route) -> route_pb2.RouteMatch:
+    match, path = route.match, route.match.path
     route_match = route_pb2.RouteMatch(
-        headers=[_header(header, merge_slashes=merge_slashes) for header in match.headers],
+        headers=[_header(header, route) for header in match.headers],
         query_parameters=[
             route_pb2.QueryParameterMatcher(name=parameter.name, string_match=_text(parameter))
             for parameter in match.query
@@ -37,8 +40,10 @@ def request_match(match: RequestMatch, *, merge_slashes: bool = False) -> route_
         route_match.headers.add(name=":method", string_match=matcher_pb2.StringMatcher(exact=match.method))
     if path.kind == "prefix" and path.value == "/":
         route_match.prefix = "/"
-    elif merge_slashes or path.kind in ("regex", "string"):
-        route_match.safe_regex.regex = with_merged_slashes(_regex(path)) if merge_slashes else _regex(path)
+    elif route.restricts_access:
+        route_match.safe_regex.regex = _with_parameters(_regex(path))
+    elif route.merge_slashes or path.kind in ("regex", "string"):
+        route_match.safe_regex.regex = with_merged_slashes(_regex(path)) if route.merge_slashes else _regex(path)
     else:
         if path.ignore_case:
             route_match.case_sensitive.CopyFrom(BoolValue(value=False))
@@ -52,6 +57,12 @@ def request_match(match: RequestMatch, *, merge_slashes: bool = False) -> route_
 def with_merged_slashes(pattern: str) -> str:
     """Return a regular expression that also matches repeated slashes, and its characters in percent-encoding."""
     return "".join(map(_any_spelling, tokens(pattern)))
+
+
+def _with_parameters(pattern: str) -> str:
+    """Like `with_merged_slashes`, but each segment may also have parameters."""
+    spellings = {"/": SEGMENT_END, r"\/": SEGMENT_END, "$": f"{PARAMETERS}$"}
+    return f"(?:{''.join(spellings.get(token) or _any_spelling(token) for token in tokens(pattern))}){PARAMETERS}"
 
 
 def _any_spelling(token: str) -> str:
@@ -78,11 +89,13 @@ def _literal(path: str) -> str:
     )
 
 
-def _header(match: TextMatch, *, merge_slashes: bool) -> route_pb2.HeaderMatcher:
+def _header(match: TextMatch, route: Route) -> route_pb2.HeaderMatcher:
     matcher = route_pb2.HeaderMatcher(name=match.name, invert_match=match.inverted)
     if match.kind == "present":
         matcher.present_match = True
-    elif merge_slashes and match.name == ":path":
+    elif route.restricts_access and match.name == ":path" and not match.inverted:
+        matcher.string_match.safe_regex.regex = _with_parameters(match.value)
+    elif route.merge_slashes and match.name == ":path":
         matcher.string_match.safe_regex.regex = with_merged_slashes(match.value)
     else:
         matcher.string_match.CopyFrom(_text(match))

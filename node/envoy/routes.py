@@ -148,7 +148,7 @@ def _with_header_match(route: Route, header: TextMatch) -> Route:
 
 
 def _route(route: Route) -> route_pb2.Route:
-    match = request_match(route.match, merge_slashes=route.merge_slashes)
+    match = request_match(route)
     envoy_route = route_pb2.Route(name=route.name, match=match, typed_per_filter_config=_filters(route))
     change_headers(envoy_route, route.request_headers, route.response_headers)
     if route.redirect is not None:

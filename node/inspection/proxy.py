@@ -146,7 +146,7 @@ def first_match(host: ProxyHost, url: Url) -> Route | None:
 
 def _matches(route: Route, url: Url) -> bool:
     """Return whether a route matches a URL. This evaluates the same matcher that Envoy receives, so the two agree."""
-    match = request_match(route.match, merge_slashes=route.merge_slashes)
+    match = request_match(route)
     headers = {":authority": url.authority, ":method": "GET", ":path": url.target, ":scheme": url.scheme}
     for header in match.headers:
         value = headers.get(header.name)

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 TRAEFIK, METALLB, SERVICELB, COREDNS = "Traefik", "MetalLB", "ServiceLB", "CoreDNS"
 LOCAL_PATH, FLANNEL, HELM_CONTROLLER, K3S = "local-path-provisioner", "Flannel", "helm-controller", "k3s"
-F5_NGINX: Final = "F5's NGINX Ingress Controller"
+OTHER_CONTROLLERS: Final = "another Ingress controller"
 
 WORKS: Final = "works"
 DIFFERENT: Final = "different"  # the setting works, but a detail changes

@@ -13,13 +13,13 @@ from steersman_common.foreign.findings import (
     CLOSED,
     COREDNS,
     DIFFERENT,
-    F5_NGINX,
     FLANNEL,
     HELM_CONTROLLER,
     IGNORED,
     K3S,
     LOCAL_PATH,
     METALLB,
+    OTHER_CONTROLLERS,
     SERVICELB,
     TRAEFIK,
     WORKS,
@@ -32,6 +32,7 @@ ROUTER: Final = r"traefik\.ingress\.kubernetes\.io/router\."
 BACKEND: Final = r"traefik\.ingress\.kubernetes\.io/service\."
 VERSION_1: Final = r"(traefik\.)?ingress\.kubernetes\.io/"
 METAL: Final = r"metallb\.(io|universe\.tf)/"
+OTHERS: Final = r"(nginx\.org/|haproxy\.(org|com)/|haproxy-ingress\.github\.io/)?"
 KLIPPER: Final = r"svccontroller\.k3s\.cattle\.io/"
 
 SEE_DOCS: Final = "remove it, or see docs/reference/k3s.md for the supported settings"
@@ -95,7 +96,14 @@ KEYS: Final = {
         Key(SERVICE, BACKEND + "(?i:nativelb|nodeportlb)", IGNORED, "the proxies always connect to the pods"),
         Key(ANYWHERE, rf"{VERSION_1}.*|([^/]*\.)?traefik\.(io|containo\.us)/.*|traefik\.[^/]*", IGNORED, SEE_DOCS),
     ),
-    F5_NGINX: (  # it has the class nginx too
+    OTHER_CONTROLLERS: (  # their Ingresses are served if they have no class, or F5's class nginx
+        Key(
+            INGRESS,
+            f"{OTHERS}((allow|white|deny|black)-?list(-source-range)?|auth-(type|url))",
+            CLOSED,
+            USE_NGINX,
+            ".+",
+        ),
         Key(INGRESS, r"nginx\.(org|com)/(basic-auth-.*|jwt-.*|policies|.*-snippets)", CLOSED, USE_NGINX, values=".+"),
     ),
     METALLB: (

@@ -10,8 +10,9 @@ All of it is pure.
 Edge cases that differ from ingress-nginx, besides those in docs/reference/ingress-nginx.md:
 
 - `QUERY` without `Content-Type` gets 400. Error pages are plain text or empty, not HTML.
-- A dot segment beside an encoded slash, such as `/a/..%2Fb`, is not resolved for matching. It gets 400 if the host has
-  several rules and one restricts access.
+- A dot segment beside an encoded slash, such as `/a/..%2Fb`, or with a parameter, such as `/a/..;/b`, is
+  not resolved for matching. It gets 400 if the host has several rules and one restricts access.
+- A restricted path also matches with parameters in its segments, as in `/admin;a/users`.
 - The backend gets a host without its trailing dot.
 - On a host with regular expressions, an `Exact` path is tried first for its exact request, not by its length.
 - The result of `rewrite-target` is not decoded: it keeps `%2F` and repeated slashes within a group.

@@ -67,6 +67,12 @@ class Form:
     def is_canary(self) -> bool:
         return self.annotations.get(f"{PREFIX}canary") == "true"
 
+    @property
+    def has_passthrough(self) -> bool:
+        return "true" in (
+            annotations.get(f"{PREFIX}ssl-passthrough") for annotations in (self.annotations, self.neighbour)
+        )
+
     def __str__(self) -> str:
         plain = vars(Form())
         return str({name: value for name, value in vars(self).items() if value != plain[name]})
@@ -90,6 +96,7 @@ FOREIGN = {
     "ingress.kubernetes.io/frontend-entry-points": ("http,https", "internal"),
     "ingress.kubernetes.io/rewrite-target": ("/",),
     "nginx.org/basic-auth-secret": ("users",),
+    "haproxy.org/whitelist": (FRIEND,),
 }
 # A working value for the annotations that do not take "true".
 SAMPLES = {
@@ -154,7 +161,8 @@ def unusable_restrictions() -> Iterator[Restriction]:
         *(example for row, example in foreign_rows() if row.effect == CLOSED),
         {f"{TRAEFIK_PREFIX}router.entrypoints": "internal"},
         {"ingress.kubernetes.io/allowlist-source-range": FRIEND},
-        {"nginx.org/basic-auth-secret": "users"},
+        {"nginx.org/server-snippets": "deny all;"},
+        {"whitelist-source-range": FRIEND},
         of_nginx(allowlist_source_range="office"),
         of_nginx(allowlist_source_range=","),
         of_nginx(whitelist_source_ranges=FRIEND),

@@ -47,8 +47,9 @@ Case = tuple[Form, Restriction]
 
 
 async def application(request: web.Request) -> web.Response:
-    """Read the path as leniently as any server does."""
-    path = posixpath.normpath(re.sub("/+", "/", unquote(request.raw_path.partition("?")[0])))
+    """Read the path as leniently as any server does. Tomcat and Jetty drop the parameters of a segment."""
+    path = re.sub(";[^/]*", "", request.raw_path.partition("?")[0])
+    path = posixpath.normpath(re.sub("/+", "/", unquote(path)))
     return web.Response(text=PROTECTED if path.startswith("/admin") else OPEN)
 
 
@@ -62,6 +63,8 @@ def spellings(page: str) -> Iterator[str]:
     yield page.replace("/admin/", "/%61dmin%2F")
     yield f"/open/..{page}"
     yield f"/open/..%2F{page[1:]}"
+    yield f"/open/..;{page}"
+    yield page.replace("/admin/", "/;a/admin;b/") + ";c"
     yield f"{page}?/open"
 
 
@@ -149,7 +152,7 @@ class Judge:
             response = await self.get(name, ports[-1], form.page, FRIEND, CREDENTIALS)
             if PROTECTED not in response:
                 faults.append(f"the friend gets {response[:30]!r}")
-        has_open_neighbour = form.service == "web" and not form.is_canary
+        has_open_neighbour = not (form.is_canary or form.has_passthrough)
         if (
             form.is_bounded
             and has_open_neighbour

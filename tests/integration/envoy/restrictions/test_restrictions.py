@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import AsyncIterator
+from dataclasses import replace
 from itertools import product
 from pathlib import Path
 
@@ -20,6 +21,7 @@ from tests.integration.envoy.restrictions.judge import Case, Judge, add_gateway,
 
 RESTRICTIONS = list(cases.ingress_restrictions())
 PATHS = [*cases.path_forms(), *cases.combined_forms()]
+PASSTHROUGHS = [form for form in cases.combined_forms() if form.service == "secure"]
 
 
 @pytest.fixture
@@ -49,7 +51,7 @@ async def test_an_unusable_restriction_closes_its_route(judge: Judge) -> None:
     lookbehind = Form(
         annotations=cases.of_nginx(use_regex="true"), path="/admin(?<!x)", path_type="ImplementationSpecific"
     )
-    await check(judge, list(product([Form(), lookbehind, *cases.combined_forms()], cases.unusable_restrictions())))
+    await check(judge, list(product([Form(), lookbehind, *PASSTHROUGHS], cases.unusable_restrictions())))
 
 
 @pytest.mark.slow
@@ -82,5 +84,4 @@ async def test_a_restricted_path_that_another_namespace_contests_is_not_served_b
 async def test_a_middleware_on_the_service_closes_every_form_of_route(judge: Judge) -> None:
     metadata = {"annotations": {"traefik.ingress.kubernetes.io/service.middlewares": "login"}}
     await judge.teams.client.patch("services", "secure", {"metadata": metadata}, NAMESPACE)
-    forms = [form for form in cases.combined_forms() if form.service == "secure"]
-    await check(judge, [(Form(**vars(form) | {"must_work": False}), cases.UNRESTRICTED) for form in forms])
+    await check(judge, [(replace(form, must_work=False), cases.UNRESTRICTED) for form in PASSTHROUGHS])
