@@ -1,4 +1,4 @@
-"""Serves the REST API over IPv6 too, while the cluster has the default `api-over-ipv6`.
+"""Serves the REST API over IPv6 too, while the cluster has the setting `api-over-ipv6`.
 
 Older clusters must adopt it, because a host behind an IPv4 NAT or firewall often has a public IPv6 address.
 The setting is read from this member's copy of the store, so it also applies without a quorum.

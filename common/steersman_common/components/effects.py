@@ -1,4 +1,4 @@
-"""Forecasts what other annotations of kube-system would do: after a command, an adopted default or a rollback.
+"""Forecasts what other annotations of kube-system would do, before a command sets them.
 
 `service/ingress` in the forecast is the Service of the built-in proxies, so it stands for the address of every Ingress
 that they serve.

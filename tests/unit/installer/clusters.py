@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 from installer.upgradecheck.hosts import HostFacts
 from installer.upgradecheck.state import Cluster
 from installer.upgradecheck.table import CHECKS, KINDS
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
+from tests.support.clusters import bootstrapped
 
 UNIT = "control_unit=ExecStart=/bin/steer-control run\n"
 
@@ -25,3 +28,12 @@ def affected(name, cluster):
     found = sorted(check.find(cluster))
     assert not cluster.gaps
     return found
+
+
+async def cluster_of(version, monkeypatch):
+    async def status(_client):
+        return SimpleNamespace(version=version, members=[])
+
+    client = await bootstrapped()
+    monkeypatch.setattr(type(client), "cluster_status", status)
+    return client

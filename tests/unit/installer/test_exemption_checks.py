@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import datetime as dt
 import json
 import subprocess
 from unittest.mock import Mock
@@ -16,8 +17,7 @@ from steersman.document import annotations_of
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
 from steersman_common.settings import DEFAULTS, RETIRED_SWITCHES
 from tests.support.clusters import bootstrapped
-from tests.unit.installer.clusters import affected, old_cluster
-from tests.unit.installer.test_upgradecheck import NOW, cluster_of
+from tests.unit.installer.clusters import affected, cluster_of, old_cluster
 
 EXTERNAL, SOURCES = "steersman.io/external-addresses", "steersman.io/check-source-addresses"
 ADOPTED = dict.fromkeys(RETIRED_SWITCHES, "true") | {EXTERNAL: "false"}
@@ -49,7 +49,7 @@ def test_a_switch_that_is_false_is_removed_before_it_is_adopted():
 
 async def test_an_ignored_check_writes_the_annotations_when_the_upgrade_starts(monkeypatch):
     async def upgrade(**options):
-        report = await examine(client, NOW, facts={}, **options)
+        report = await examine(client, dt.datetime(2026, 1, 1, tzinfo=dt.UTC), facts={}, **options)
         annotations = annotations_of(await client.get("namespaces", "kube-system"))
         return report.stops_upgrade, annotations[SOURCES], annotations.get(EXTERNAL)
 

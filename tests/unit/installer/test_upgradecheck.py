@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import datetime as dt
-from types import SimpleNamespace
 
 import pytest
 
@@ -13,8 +12,7 @@ from installer.upgradecheck.state import Affected
 from installer.upgradecheck.table import Check
 from steersman.version import VERSION
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
-from tests.support.clusters import bootstrapped
-from tests.unit.installer.clusters import old_cluster
+from tests.unit.installer.clusters import cluster_of, old_cluster
 
 NOW = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
 
@@ -38,15 +36,6 @@ def only(monkeypatch):
         monkeypatch.setattr("installer.upgradecheck.report.CHECKS", checks)
 
     return use
-
-
-async def cluster_of(version, monkeypatch):
-    async def status(_client):
-        return SimpleNamespace(version=version, members=[])
-
-    client = await bootstrapped()
-    monkeypatch.setattr(type(client), "cluster_status", status)
-    return client
 
 
 def test_incomplete_checks_are_named(only):
