@@ -118,8 +118,8 @@ CHECKS: Final[tuple[Check, ...]] = (
     Check(
         routes.ingresses_behind_traefik,
         "These Ingresses bypass the middlewares on Traefik's entry points, and would return 503",
-        "hand them to Traefik with `steer cluster components --disable traefik`, or keep serving them without the "
-        "middlewares with `steer cluster components --enable traefik`",
+        "hand them to Traefik with `steer cluster components --disable traefik --hand-over`, or keep serving them "
+        "without the middlewares with `steer cluster components --enable traefik`",
         serves="0.9.0",
     ),
     Check(

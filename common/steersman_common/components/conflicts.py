@@ -37,8 +37,8 @@ class Conflict(NamedTuple):
 
 BEHIND_TRAEFIK: Final = Conflict(
     "Traefik has middlewares on an entry point, which the built-in proxies would bypass, so requests are rejected",
-    f"to hand the Ingress over, run `{DISABLE_INGRESS}`. To serve it without them, set ingressClassName: {CLASS} in "
-    f"its manifest, or run `{ENABLE_INGRESS}`",
+    f"to give it to Traefik, run `{DISABLE_INGRESS} --hand-over`. To serve it without them, set ingressClassName: "
+    f"{CLASS} in its manifest, or run `{ENABLE_INGRESS}`",
 )
 
 

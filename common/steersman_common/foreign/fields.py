@@ -107,6 +107,9 @@ def _ingress(ingress: Manifest) -> Iterator[Finding]:
 
 def _service(service: Manifest) -> Iterator[Finding]:
     yield from _requested_address(service)
+    if key := values.metallb_key(mapping(service, "metadata.annotations"), "address-pool"):
+        problem = f"annotation {key} names a pool, so the Service gets the cluster's only pool, or else stays pending"
+        yield Finding(METALLB, IGNORED, key, problem, "to keep it private, set loadBalancerSourceRanges instead")
     yield from _mentions(select(service, "spec.externalName"))
     if "metallb" in (name := text(service, "spec.loadBalancerClass")):
         problem = f"loadBalancerClass {name} needs MetalLB, which is not installed"

@@ -46,10 +46,6 @@ USE_POOL: Final = (
 )
 USE_DNS: Final = "DNS is built in, and reads only the ConfigMap kube-system/coredns-custom (docs/guides/dns.md)"
 USE_PROXIES: Final = "the built-in proxies have the Service ingress.kube-system"
-USE_SOURCE_RANGES: Final = (
-    "the Service gets an address of the cluster's only pool, and stays pending if there is none. To keep it private, "
-    "set loadBalancerSourceRanges"
-)
 USE_NETWORK: Final = "the pod network is built in (docs/operating/network.md)"
 USE_CLASS: Final = "use a StorageClass with the provisioner steersman.io/local (docs/operating/storage.md)"
 USE_SETTINGS: Final = (
@@ -109,7 +105,7 @@ KEYS: Final = {
     METALLB: (
         Key(SERVICE, METAL + "(loadBalancerIPs|allow-shared-ip)", WORKS),
         Key(SERVICE, METAL + "ip-allocated-from-pool", None),
-        Key(SERVICE, METAL + "address-pool", IGNORED, USE_SOURCE_RANGES),
+        Key(SERVICE, METAL + "address-pool", None),  # `fields` explains it
         Key(ANYWHERE, METAL + ".*", IGNORED, SEE_DOCS),
     ),
     SERVICELB: (

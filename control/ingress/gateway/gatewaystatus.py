@@ -13,6 +13,7 @@ from control.ingress.gateway.references import Problem, References, resolved
 from control.ingress.gateway.sharing import refusal
 from control.ingress.gateway.views import Condition, Gateway
 from control.ingress.takenports import TakenPort
+from steersman_common.network import nodebalancer
 
 ROUTES_SHARED: Final = "RoutesShared"  # the reason of a condition and of an event
 MAX_ADDRESSES: Final = 16  # in a Gateway's status
@@ -128,6 +129,13 @@ def _own_addresses(
             f"Service {name} does not have the address {requested[0]}. It must be a free address of the load balancer"
         )
         return assigned, Problem("AddressNotUsable", message)
+    on_nodes = nodebalancer.condition_of(service) if service is not None else None
+    if on_nodes is not None and on_nodes.reason == nodebalancer.OTHER_ADDRESS:
+        message = (
+            "the cluster has no address pool. Give it one with --load-balancer-addresses, install a load balancer, or "
+            f"annotate this Gateway with {SHARED_ADDRESS}=true"
+        )
+        return (), Problem("AddressNotAssigned", message)
     if not assigned:
         message = (
             f"Service {name} has no address yet. If the load balancer has none left, add addresses to its pool, or "

@@ -142,10 +142,11 @@ def test_application_that_was_open_before_traefik_closes_for_good(site: Site, ha
     assert site.is_open("nginx")
 
 
-def test_ingress_with_the_default_class_stays_served_until_it_is_handed_over(site: Site) -> None:
+def test_ingress_with_the_default_class_is_closed_until_it_is_handed_over(site: Site) -> None:
     site.lab.apply(addons.ingress("early"))
-    site.install(has_class=True)
     assert site.is_open("early")
+    site.install(has_class=True)
+    eventually(lambda: not site.is_open("early"), "the proxies close the Ingress")
     assert "ingress/early" in site.lab.run("doctor", "--only", "cluster").stdout
     site.lab.steer("cluster", "components", "--disable", "traefik", "--hand-over", "--yes")
     site.wait_until_protected("early")

@@ -72,7 +72,7 @@ def examine(view: View, obj: Ingress) -> Iterator[Explanation]:
             faults += foreignsettings.closed_backend(target)
             faults += connections.blocks_proxies(view, target, port_name)
     faults += _basic_auth(view, obj) if is_builtin else ()
-    faults += _closures(view, obj) if is_builtin else ()
+    faults += closures(view, obj) if is_builtin else ()
     yield from faults
     yield from _beside_traefik(view, obj) if is_builtin else ()
     of_secrets = ingresses.tls_faults(obj, cluster_of(view))
@@ -105,7 +105,7 @@ def examine(view: View, obj: Ingress) -> Iterator[Explanation]:
     yield requests.summary(tried, f"is served at {listed(map(str, addresses))}", findings)
 
 
-def _closures(view: View, ingress: Ingress) -> Iterator[Explanation]:
+def closures(view: View, ingress: Ingress) -> Iterator[Explanation]:
     """Explain requests that are rejected because a restriction cannot be enforced."""
     for problem in ingresses.closures(ingress):
         fix = Fix("correct or remove that path or annotation", label("Ingress", ingress.name))

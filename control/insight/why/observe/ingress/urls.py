@@ -117,10 +117,16 @@ def _backend_faults(
         return
     backends = [backend for backend in route.backends if backend.weight]
     if route.status or not backends or not all(backend.service or backend.address for backend in backends):
-        reasons = [fault for fault in gateways.route_faults(view, owner) if fault.grade is Grade.WRONG]
+        is_ingress = owner["kind"] == "Ingress"
+        faults = (
+            ingresses.closures(view, Ingress.from_dict(owner)) if is_ingress else gateways.route_faults(view, owner)
+        )
+        reasons = [fault for fault in faults if fault.grade is Grade.WRONG]
         state = f"returns {route.status or 500}"
         yield from (_as_url_fault(owner, reason, state) for reason in reasons)
-        if not reasons:
+        if not reasons and is_ingress and (refusal := ingresses.refusal(view, owner)):
+            yield _as_url_fault(owner, refusal, state)  # for a global restriction, or another namespace's path
+        elif not reasons:
             cause = Cause("no-usable-backend", "the rule of {route} has no usable backend", route=_title(owner))
             fix = Fix("point the rule at a Service that exists", label(owner["kind"], owner["metadata"]["name"]))
             yield symptom("", cause, fix).behind(state, *warnings(view, PartialObject.from_dict(owner)))

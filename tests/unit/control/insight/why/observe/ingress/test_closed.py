@@ -1,11 +1,14 @@
 """`why` names the restriction for which an Ingress rejects requests."""
 
 import pytest
+from msgspec.structs import replace
 
 from control.ingress.nginx.values import PREFIX
 from steersman_common.components import switches
 from steersman_common.components.switches import Detection
-from tests.unit.control.insight.why.situations import site
+from steersman_common.nodes.inspections import FindRoute
+from tests.unit.control.insight.why.observe.ingress.asking import ask
+from tests.unit.control.insight.why.situations import ROUTING, site
 
 
 def test_why_names_a_restriction_that_cannot_be_enforced():
@@ -28,3 +31,10 @@ def test_why_names_the_middlewares_of_traefik(is_administrator):
     answer = world.why("Ingress", "shop")
     assert answer.code == "add-on-conflict"
     assert "middlewares on an entry point" in answer.cause
+
+
+def test_why_names_that_restriction_for_a_url_too():
+    world = site()
+    world.change("Ingress", "shop", metadata={"annotations": {f"{PREFIX}auth-secret": "users"}})
+    world.agents.replies[FindRoute] = replace(ROUTING, route=ROUTING.route.closed())
+    assert "auth-type: basic" in ask(world).cause
