@@ -108,6 +108,7 @@ def configure_member(host: Host, request: Request) -> None:
     flags += _inventory_flags(request.control_flags)
     if not host.dry_run:
         preflight.check_member_flags(flags)
+        upgradeorder.check(host, host.layout.releases / request.release)
     others = [server for server in request.servers if server != member.grpc_address(flags)]
     node_flags = Flags.from_lines(request.node_flags)
     settings = Settings.of(request.cluster, flags, node_flags, request.tls_sans)

@@ -15,7 +15,8 @@ from http import HTTPStatus
 from http.client import HTTPException, HTTPSConnection
 from pathlib import Path
 
-from installer import agent, release
+from installer import agent, member, release, units
+from installer.flags import Flags
 from installer.host import Host, InstallError
 from installer.packing import Release
 from installer.units import MEMBER
@@ -46,18 +47,23 @@ def require_supported(installed: Mapping[str, str], target: str) -> None:
 
 
 def check(host: Host, directory: Path) -> None:
-    """Raise InstallError if this node is too old for the release in `directory`, or would become newer than a member.
+    """Raise InstallError if a host is too old for the release in `directory`, or this node would be ahead of a member.
 
     A member that does not answer causes only a warning, because the upgrade may be what repairs the connection.
     """
     current = release.in_use(host)
-    identity = agent.identity(host)
-    if current is None or identity is None or host.layout.unit(MEMBER).exists():
+    if current is None:
         return
     installed = Release.read(current).version
     target = Release.read(directory).version
-    require_supported({"this node": installed}, target)
     if versions.Build.parse(target) <= versions.Build.parse(installed):
+        return
+    require_supported({"this host": installed}, target)
+    if flags := units.installed_flags(host.layout, MEMBER):
+        require_supported(_peer_versions(host, flags), target)
+        return
+    identity = agent.identity(host)
+    if identity is None:
         return
     older = []
     for address, version in _member_versions(host, identity).items():
@@ -68,6 +74,21 @@ def check(host: Host, directory: Path) -> None:
             f"this node was not upgraded to version {target}, because {', and '.join(older)}: upgrade the control "
             "hosts first"
         )
+
+
+def _peer_versions(host: Host, flags: Flags) -> dict[str, str]:
+    """Return the version of each member that answers this one. The upgrade's checks see only a member's and the agents'."""
+    by_name = {}
+    try:
+        with member.connect(host, [member.grpc_address(flags)]) as client:
+            peers = client.members().members
+        for peer in peers:
+            if peer.reachable:
+                with member.connect(host, [peer.grpc_address]) as client:
+                    by_name[f"the member {peer.name}"] = client.cluster_status().version
+    except ApiError as error:
+        host.warn(f"cannot check the versions of the other members: {error}")
+    return by_name
 
 
 def _member_versions(host: Host, identity: Identity) -> dict[str, str]:

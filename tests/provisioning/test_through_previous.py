@@ -37,8 +37,8 @@ def test_a_node_that_returns_is_refused_until_it_goes_through_the_previous_relea
     def installed(host) -> str:
         return site.on(host, "head -n 1 /opt/steersman/current/VERSION").strip()
 
-    for playbook in ("site.yml", "upgrade.yml"):
-        played = site.play(playbook, ignore_checks="all")
+    for arguments in (["upgrade.yml"], ["site.yml", "--check"], ["site.yml", "--limit=nodes"]):
+        played = site.play(*arguments, ignore_checks="all")
         assert THROUGH in played.one_line
         assert not any(played.changed.values())
     assert THROUGH in site.on(control, "! /opt/new/bin/steer cluster upgrade --ignore-check=all 2>&1")

@@ -15,6 +15,7 @@ from node.controlplane.credentials import Identity, IdentityFile, new_key
 from steersman import Client
 from steersman.version import VERSION
 from steersman_common.annotations import AGENT_RESTARTED_AT
+from steersman_common.cluster.versions import PREVIOUS_RELEASE
 from tests.support.patience import wait_until
 
 NAME = "worker"
@@ -37,7 +38,7 @@ def host(control, tmp_path: Path, monkeypatch) -> Host:
     host = Host(Layout(*(tmp_path / name for name in ("opt", "etc", "data", "units", "run"))))
     for directory in (host.layout.agent_data, host.layout.units, host.layout.run):
         directory.mkdir(parents=True)
-    host.layout.current.symlink_to(unpacked(host, "0.1.0"))
+    host.layout.current.symlink_to(unpacked(host, PREVIOUS_RELEASE))
     members = tuple(member.grpc for member in control.members)
     key, request = new_key(NAME)
     certificate = control.authority.sign_node(request, NAME)

@@ -18,7 +18,7 @@ from node.volumes.transfer import export, streams, volumecopy
 from steersman.types import Pod
 from steersman_common.volumes.listing import Volume
 from steersman_common.volumes.room import Space
-from steersman_storage.backup.contents import catalog
+from steersman_storage.backup.contents import catalog, layers
 from steersman_storage.backup.contents.selection import Group
 from steersman_storage.backup.repository.restic import Restic
 from steersman_storage.backup.saving import incremental, volumesaving
@@ -95,7 +95,10 @@ class Application:
 
     def saved_numbers(self, name: str) -> list[int]:
         part = self.manifest.volume(name).part
-        with tarfile.open(fileobj=io.BytesIO(self.restic.run("dump", part.snapshot, f"/{name}.tar"))) as archive:
+        (layer,) = layers.decode(self.restic.run("dump", part.snapshot, f"/{name}.tar"))
+        snapshot = next(each for each in self.restic.snapshots(layers.TAG) if layers.id_of(each) == layer.id)
+        stored = self.restic.run("dump", snapshot["id"], f"/{layers.file_of(layer.id)}")
+        with tarfile.open(fileobj=io.BytesIO(stored)) as archive:
             content = archive.extractfile("./db").read()
         assert len(content) == FILE_BYTES
         return [int.from_bytes(content[:8]), int.from_bytes(content[-8:])]

@@ -5,16 +5,19 @@ from __future__ import annotations
 import io
 import json
 import subprocess
+from contextlib import nullcontext
 from unittest.mock import AsyncMock, Mock
 
 import click
 import pytest
 
-from installer import upgrade
+from installer import upgrade, upgradeorder
 from installer.commands.upgradecheck import Checks
+from installer.flags import Flags
 from installer.host import Host, InstallError, Layout
 from installer.upgradecheck import report, state, table
 from steersman.errors import unavailable
+from steersman.v1 import cluster_pb2
 from steersman.version import VERSION
 from steersman_cli.machine import sshcommand
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
@@ -25,8 +28,8 @@ BACK_THROUGH = f"go back to {PREVIOUS_RELEASE} first"
 
 def unreachable(*ignored: str) -> Checks:
     client = AsyncMock()
-    client.__aenter__.return_value.cluster_status.side_effect = unavailable("connection refused")
-    client.__aenter__.return_value.list.side_effect = unavailable("connection refused")
+    for method in ("cluster_status", "get", "list"):
+        getattr(client.__aenter__.return_value, method).side_effect = unavailable("connection refused")
     return Checks(lambda: client, ignored, [])
 
 
@@ -60,6 +63,27 @@ def test_an_interrupted_upgrade_to_the_previous_release_must_be_finished_first(t
     host.layout.upgrade_journal.write_text(json.dumps(journal))
     with pytest.raises(InstallError, match=THROUGH):
         upgrade.require_supported(host, VERSION)
+
+
+def test_a_member_is_not_upgraded_beside_an_older_one_that_runs_no_agent(tmp_path, monkeypatch):
+    def connect(_host, addresses):
+        client = Mock()
+        peers = [cluster_pb2.Member(name=name, grpc_address=name, reachable=True) for name in running]
+        client.members.return_value = cluster_pb2.MembersResponse(members=peers)
+        client.cluster_status.return_value.version = running.get(addresses[0])
+        return nullcontext(client)
+
+    host = host_with(tmp_path, running=PREVIOUS_RELEASE, new=VERSION)
+    monkeypatch.setattr(
+        upgradeorder.units, "installed_flags", lambda *_: Flags.parse(["--name=a", "--address=10.0.0.1"])
+    )
+    monkeypatch.setattr(upgradeorder.member, "grpc_address", lambda _flags: "a")
+    monkeypatch.setattr(upgradeorder.member, "connect", connect)
+    running = {"a": PREVIOUS_RELEASE, "b": PREVIOUS_RELEASE}
+    upgradeorder.check(host, host.layout.releases / "new")
+    running["b"] = "0.8.0"
+    with pytest.raises(InstallError, match=f"the member b runs version 0.8.0. {THROUGH}"):
+        upgradeorder.check(host, host.layout.releases / "new")
 
 
 def test_over_ssh_no_host_is_rolled_back_past_the_previous_release(monkeypatch):
