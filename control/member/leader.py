@@ -129,7 +129,7 @@ class LeaderTasks(ApiTasks):
     async def _search_for_copies(self, feeds: Feeds) -> None:
         if self.sessions.simulate_stream is not None:
             return  # simulated nodes have no disks
-        search = volumecopies.CopySearch(self.client, feeds, self.sessions.connect)
+        search = volumecopies.CopySearch(self.client, self.store, feeds, self.sessions.connect)
         await supervise("the search for copies of volumes", search.run)
 
     async def _run_controllers(self) -> None:

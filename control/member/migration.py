@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
@@ -22,6 +22,7 @@ from control.api.context import ApiContext
 from control.controllers.nodes.tainteviction import DEFAULT_TOLERATION, has_default_toleration
 from control.images.quota import stored_bytes
 from control.images.service import ImageRegistry
+from control.member.storeedits import Edit, edited
 from control.registry.kinds.ipaddresses import range_status
 from control.store.interface import Cause, Committed, KeyValue, Put, Txn
 from control.views.kinds import Pod
@@ -38,8 +39,6 @@ log = logging.getLogger("control.migration")
 DONE: Final = "/cluster/migrated"
 CAUSE: Final = Cause(0, "system:migration")
 PAGE_SIZE: Final = 200  # objects that are read and written at once
-
-Edit = Callable[[Document], bool]  # changes an object in place, and returns whether it did
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,7 +122,7 @@ class Migration:
                 self.context.registry.find(api_version="v1", kind="Namespace").key("", "kube-system")
             )
             if may_balance and stored is not None:
-                puts += _edited(stored, _balance_on_nodes)
+                puts += edited(stored, _balance_on_nodes)
             (result,) = await store.commit([Txn(tuple(puts), CAUSE)])
             if isinstance(result, Committed):
                 return
@@ -132,7 +131,7 @@ class Migration:
         """Edit the objects of a kind. One that changes meanwhile is edited again in its new state."""
         async for page in self._pages(kind):
             remaining = page
-            while puts := [put for kv in remaining for put in _edited(kv, edit)]:
+            while puts := [put for kv in remaining for put in edited(kv, edit)]:
                 results = await self.context.store.commit([Txn((put,), CAUSE) for put in puts])
                 remaining = tuple(each.current for each in results if not isinstance(each, Committed) and each.current)
 
@@ -143,19 +142,6 @@ class Migration:
             yield page
             after = page[-1].key
             await asyncio.sleep(0)  # the store answers from memory, and heartbeats must not wait for a large cluster
-
-
-def _edited(stored: KeyValue, edit: Edit) -> list[Put]:
-    """Return the write that an edit needs, if any."""
-    document = registry.decode_stored(stored.value)
-    if not edit(document):
-        return []
-    try:
-        value, splice = registry.encode(document)
-    except ApiError as error:
-        log.warning("cannot migrate %s: %s", stored.key, error)
-        return []
-    return [Put(stored.key, value, splice, expect=stored.mod_revision)]
 
 
 def _annotate(document: Document, annotations: Mapping[str, str]) -> bool:

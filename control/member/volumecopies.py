@@ -19,6 +19,8 @@ from typing import Final
 
 import msgspec
 
+from control.member.storeedits import edited
+from control.registry import REGISTRY
 from control.sessions.documents import NodeDocument
 from control.sessions.feed import Feeds
 from control.store import rebase
@@ -52,9 +54,9 @@ log = logging.getLogger(__name__)
 CLAIMS: Final = "persistentvolumeclaims"
 VOLUMES: Final = "persistentvolumes"
 SEARCHING: Final = "the cluster's state was restored, and the nodes are being searched for newer copies of the data"
+CAUSE: Final = Cause(0, "system:volume-copies")
 LOST: Final = "it is not Ready"
 
-HOLD_TIMEOUT_S: Final = 10.0  # a webhook on claims cannot answer before the nodes have connected
 NODES_WAIT_S: Final = 60.0  # how long claims are held for a node that neither answers nor counts as lost
 NODE_TIMEOUT_S: Final = 15.0
 MAX_CONCURRENT: Final = 16  # nodes that are asked at once
@@ -75,17 +77,9 @@ async def hold_claims(client: AsyncClient, store: Store) -> None:
     on_nodes.add("")  # a pending claim
     claims = [claim for claim in (await client.list(CLAIMS)).items if claim["spec"].get("volumeName", "") in on_nodes]
     claims = [claim for claim in claims if not awaits_acceptance(claim)]
-    try:
-        for start in range(0, len(claims), MAX_CONCURRENT):
-            batch = claims[start : start + MAX_CONCURRENT]
-            async with asyncio.timeout(HOLD_TIMEOUT_S):
-                await asyncio.gather(*(_annotate(client, CLAIMS, claim, HELD, SEARCHING) for claim in batch))
-        for volume in volumes:
-            if not _is_on_node(volume):  # a shared volume may have been overwritten since, which no agent would report
-                async with asyncio.timeout(HOLD_TIMEOUT_S):
-                    await _annotate(client, VOLUMES, volume, LINEAGE, "")
-    except TimeoutError:
-        log.warning("claims cannot be held, so pods may use them before the nodes are searched for newer copies")
+    await asyncio.gather(*(_annotate(store, CLAIMS, claim, HELD, SEARCHING) for claim in claims))
+    # A shared volume may have been overwritten since, which no agent would report.
+    await asyncio.gather(*(_annotate(store, VOLUMES, item, LINEAGE, "") for item in volumes if not _is_on_node(item)))
     value = msgspec.json.encode(msgspec.structs.replace(origin, is_new=False))
     await store.commit([Txn((Put(rebase.ORIGIN, value),), Cause(0, rebase.ACTOR))])
 
@@ -94,16 +88,30 @@ def _is_on_node(volume: Document) -> bool:
     return is_provisioned(volume) and "local" in volume["spec"]
 
 
-async def _annotate(client: AsyncClient, resource: str, document: Document, key: str, text: str) -> None:
-    """Set an annotation, or remove it if `text` is empty. If the object has changed, the next search decides again."""
+async def _annotate(store: Store, resource: str, document: Document, key: str, text: str) -> None:
+    """Set an annotation, or remove it if `text` is empty. If the object has changed, the next search decides again.
+
+    This bypasses admission: a policy may fail, and a webhook's own pod may be waiting for a held claim.
+    """
+
+    def edit(current: Document) -> bool:
+        annotations = current["metadata"].pop("annotations", {}) | {key: text}
+        if not text:
+            del annotations[key]
+        if annotations:
+            current["metadata"]["annotations"] = annotations
+        return True
+
+    if annotations_of(document).get(key, "") == text:
+        return
     metadata = document["metadata"]
-    if annotations_of(document).get(key, "") != text:
-        patch = {"metadata": {"resourceVersion": metadata["resourceVersion"], "annotations": {key: text or None}}}
-        try:
-            await client.patch(resource, metadata["name"], patch, metadata.get("namespace", ""))
-        except ApiError as error:
-            level = logging.DEBUG if error.reason in ("Conflict", "NotFound") else logging.WARNING
-            log.log(level, "cannot change %s of %s/%s: %s", key, resource, metadata["name"], error)
+    stored = await store.get(REGISTRY.find(name=resource).key(metadata.get("namespace", ""), metadata["name"]))
+    if (
+        stored is not None
+        and stored.mod_revision == int(metadata["resourceVersion"])
+        and (puts := edited(stored, edit))
+    ):
+        await store.commit([Txn(tuple(puts), CAUSE)])
 
 
 def narrowed(listing: Listing) -> Listing:
@@ -146,8 +154,9 @@ def hold_of(listing: Listing, claim: Document) -> str:
 class CopySearch:
     """Searches the nodes at the start of a term, whenever a node becomes Ready, and at intervals."""
 
-    def __init__(self, client: AsyncClient, feeds: Feeds, open_stream: OpenStream) -> None:
+    def __init__(self, client: AsyncClient, store: Store, feeds: Feeds, open_stream: OpenStream) -> None:
         self._client = client
+        self._store = store
         self._feeds = feeds
         self._open_stream = open_stream
         self._node_is_back = asyncio.Event()
@@ -184,7 +193,7 @@ class CopySearch:
             if volume.phase == "Bound" and _is_on_node(volume.document):
                 text = other_copy(listing, volume)
                 has_findings |= bool(text)
-                await _annotate(self._client, VOLUMES, volume.document, local.OTHER_COPY, text)
+                await _annotate(self._store, VOLUMES, volume.document, local.OTHER_COPY, text)
                 await asyncio.sleep(0)
         if is_early:
             return WAITING_S if is_held else FINDINGS_S
@@ -197,7 +206,7 @@ class CopySearch:
             if annotations_of(claim).get(HELD) == SEARCHING:
                 if (text := hold_of(listing, claim)) != SEARCHING:
                     pause_s = WAITING_S  # the write may meet a conflict
-                await _annotate(self._client, CLAIMS, claim, HELD, text)
+                await _annotate(self._store, CLAIMS, claim, HELD, text)
                 await asyncio.sleep(0)
         return pause_s
 

@@ -1,12 +1,20 @@
 """What the leader says about a second copy of a claim's data, and when it keeps pods from the claim."""
 
+from unittest.mock import AsyncMock
+
+import msgspec
 import pytest
 
-from control.member.volumecopies import LOST, hold_of, narrowed, other_copy
+from control.member.volumecopies import CLAIMS, LOST, SEARCHING, hold_claims, hold_of, narrowed, other_copy
+from control.store import rebase
+from control.store.interface import Cause, Put, Txn
+from steersman.errors import ApiError
 from steersman_common.volumes import failover, local
+from steersman_common.volumes.data import HELD
 from steersman_common.volumes.lineage import PREDECESSORS
 from steersman_common.volumes.listing import Disks, join
 from steersman_common.wellknown import HOSTNAME
+from tests.support.clusters import new_cluster
 
 NODES = [{"metadata": {"name": name}} for name in ("n1", "n2")]
 CLAIM = {"metadata": {"uid": "1"}, "spec": {"volumeName": "pvc-1"}}
@@ -111,3 +119,19 @@ def test_a_silent_node_is_not_taken_to_have_an_outdated_copy():
 def test_a_volume_without_an_orphan_is_not_compared_with_the_others():
     listing, _ = listing_of(copy("a", uid="own"), Disks([]))
     assert listing.volumes == []
+
+
+async def test_restored_claims_are_held_although_admission_refuses_every_change(monkeypatch):
+    store, client = new_cluster()
+    await client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}})
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    metadata = {"name": "data", "namespace": "shop", "annotations": {"team": "a"}}
+    await client.create({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec})
+    origin = msgspec.json.encode(rebase.Origin("old", 1, "snapshot", is_new=True))
+    await store.commit([Txn((Put(rebase.ORIGIN, origin),), Cause(0, rebase.ACTOR))])
+    monkeypatch.setattr(type(client), "patch", AsyncMock(side_effect=ApiError("Forbidden", "the policy failed")))
+
+    await hold_claims(client, store)
+
+    held = await client.get(CLAIMS, "data", "shop")
+    assert held["metadata"]["annotations"] == {"team": "a", HELD: SEARCHING}
