@@ -169,15 +169,16 @@ class Reservations:
         margins = NEW_VOLUME_MARGINS if is_new else 1
         free = shutil.disk_usage(image).free
         lacking = needed + max(floor, margins * levels.margin.size) - free
-        # Margins protect writers, so they give way only if that lets this volume start.
-        would_fit = 0 < lacking <= margin.dispensable_on(image.stat().st_dev)
-        self._room.want(image, max(0, free + lacking - levels.floor.size) if would_fit else 0)
-        if lacking <= 0:
+        trash = self._room.trash_on(image.parent) if lacking > 0 else ()
+        is_short = trash or (is_new and needed + floor > free)
+        # Margins protect writers, so they give way only if this volume waits, and could then start.
+        awaits_margins = is_short and lacking <= margin.dispensable_on(image.stat().st_dev)
+        self._room.want(image, max(0, free + lacking - levels.floor.size) if awaits_margins else 0)
+        if not is_short:
             return ""
-        trash = self._room.trash_on(image.parent)
         sizes = self._measure(image.stat().st_dev, trash)
         demand = f"the volume must reserve {mebibytes(needed)} MiB"
-        if would_fit and (trash or (is_new and needed + floor > free)):
+        if awaits_margins:
             return f"{demand}, and waits for replicated volumes to give back space that they do not use"
         if trash and needed + floor <= free + sum(sizes.values()):  # nobody should erase trash in vain
             return f"{demand}, {IN_THE_WAY}. {_advice(volume, trash, sizes, lacking)}"

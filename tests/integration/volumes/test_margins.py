@@ -19,6 +19,7 @@ from node.volumes.diskimages import btrfs, btrfschunks, diskimage
 from node.volumes.failover import snapshots
 from node.volumes.failover.protocol import Question
 from node.volumes.margins import holes, margin
+from node.volumes.records import provisioned
 from node.volumes.records.lineage import Stage
 from node.volumes.space import trashfiles
 from node.volumes.space.reservations import Reservations
@@ -171,6 +172,23 @@ def test_margins_give_way_to_a_reservation_only_if_it_then_fits(
         reserved()
         assert free(node.parent) >= node.floor
     assert claim.write(5) is None
+
+
+def test_a_reservation_that_does_not_wait_leaves_the_margins_alone(disk: Disk, monkeypatch) -> None:
+    monkeypatch.setattr("node.volumes.margins.margin._margins", {})
+    node = Node(ext4_disk(disk, 1600), threshold=200 * MIB)
+    node.claim()
+    document = node.assign(2, "200Mi").volume.to_dict()
+    del node.volumes[document["metadata"]["name"]], document["metadata"]["annotations"][failover.REPLICATED]
+    document["metadata"]["annotations"][local.SIZE] = "reserved"
+    volume, obstacle = PersistentVolume.from_dict(document), Reservations(node.room).obstacle
+    preparation.prepare(volume, node.notes, node.room.keep_free, obstacle)
+    layout = provisioned.layout_of(volume)
+    (layout.path / "data").touch()
+    image = layout.data
+    os.truncate(image, image.stat().st_size + free(node.parent) - 10 * MIB)  # as an expansion does
+    assert obstacle(volume) == ""
+    assert node.room.wanted(node.parent) == 0
 
 
 def test_a_shrunk_volume_keeps_its_capacity_and_its_snapshots_and_can_be_expanded(disk: Disk) -> None:
