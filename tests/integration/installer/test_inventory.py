@@ -122,6 +122,8 @@ def test_every_playbook_first_names_unknown_variables_and_invalid_values(tmp_pat
         "steersman_disable=coredns": "use a list of traefik and servicelb",
         "steersman_tls_sans=api.example.com": "steersman_tls_sans is 'api.example.com': use a list",
         "steersman_rest_port=64430000": "use a port number",
+        "steersman_disabled=traefik": "did you mean steersman_disable?",
+        "steersman_node_flags=--max-pods=50": "did you mean node_flags?",
     }
     done = first_play(tmp_path, playbook, "\n".join(mistakes))
     output = " ".join(done.stdout.replace("''", "'").split())
@@ -172,3 +174,17 @@ def test_only_the_host_at_virtualboxs_nat_address_is_told_to_use_another(tmp_pat
     output = " ".join(done.stdout.split())
     assert "other hosts cannot reach 10.0.2.15" in output, done.stdout + done.stderr
     assert "other hosts cannot reach 192.168.56.11" not in output
+
+
+@pytest.mark.slow
+def test_a_value_may_use_a_variable_that_only_the_control_hosts_have(tmp_path: Path) -> None:
+    variables = 'steersman_client_address={{ public }}\nsteersman_tls_sans=["{{ public }}"]\n'
+    done = first_play(tmp_path, "restore.yml", variables + "[control:vars]\npublic=api.example.com")
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.slow
+def test_a_value_that_is_undefined_on_a_control_host_is_named(tmp_path: Path) -> None:
+    done = first_play(tmp_path, "site.yml", 'steersman_tls_sans=["{{ public }}"]')
+    assert done.returncode == 2
+    assert "steersman_tls_sans cannot be evaluated" in " ".join(done.stdout.split())

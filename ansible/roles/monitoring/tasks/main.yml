@@ -32,7 +32,7 @@
   delegate_to: localhost
   become: false
   run_once: true
-  when: monitoring_held.rc != 0 or monitoring_new_certificate
+  when: monitoring_held.rc != 0 or monitoring_new_certificate | bool
 
 - name: Allow Prometheus to scrape agents and pods
   ansible.builtin.command: "{{ steersman_steer }} apply -f {{ steersman_monitoring | quote }}/prometheus/access.yaml"
@@ -147,7 +147,7 @@
 
 - name: Add Grafana's package repository
   ansible.builtin.include_tasks: grafana-repository.yml
-  when: monitoring_grafana.rc != 0 and monitoring_grafana_repository | length > 0 and not ansible_check_mode
+  when: monitoring_grafana.rc != 0 and monitoring_grafana_repository is truthy and not ansible_check_mode
 
 - name: Set up Grafana
   ansible.builtin.include_tasks: grafana.yml

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from ansible.errors import AnsibleUndefinedVariable
 from ansible.plugins.lookup import LookupBase
 
 ROLE = Path(__file__).parents[1]
@@ -99,19 +100,36 @@ def passes(test: Test, value: object) -> bool:
         return False
 
 
+def advice(name: str) -> str:
+    if name in ("steersman_control_flags", "steersman_node_flags"):
+        return f"did you mean {name.removeprefix('steersman_')}?"
+    similar = difflib.get_close_matches(name, SETTINGS, n=1, cutoff=0.85)
+    return f"did you mean {similar[0]}?" if similar else "remove it, or give it another prefix"
+
+
 class LookupModule(LookupBase):
     def run(self, _terms: Sequence[str], variables: Mapping[str, Any], **_options: object) -> list[str]:
         return list(self._mistakes(variables))
 
     def _mistakes(self, variables: Mapping[str, Any]) -> Iterator[str]:
-        files = (self._loader.load_from_file(str(ROLE / part / "main.yml")) for part in ("defaults", "vars"))
-        known = {name for file in files for name in file}.union(WITHOUT_DEFAULT)
+        defaults, derived = (
+            self._loader.load_from_file(str(ROLE / part / "main.yml")) for part in ("defaults", "vars")
+        )
+        known = {*defaults, *WITHOUT_DEFAULT}
+        # The role's own variables hide those of the inventory, which only `hostvars` still shows.
+        own = variables["hostvars"][variables["inventory_hostname"]]
         for name in sorted(variables):
             if name in SETTINGS:
-                test, expected = SETTINGS[name]
-                if not passes(test, value := self._templar.template(variables[name])):
-                    yield f"{name} is {value!r}: use {expected}"
-            elif name.lower().startswith("steersman_") and name not in known:
-                similar = difflib.get_close_matches(name.lower(), SETTINGS, n=1, cutoff=0.85)
-                advice = f"did you mean {similar[0]}?" if similar else "remove it, or give it another prefix"
-                yield f"{name} is not a variable of Steersman: {advice}"
+                yield from self._invalid(name, variables)
+            elif name.lower().startswith("steersman_") and name not in known and (name not in derived or name in own):
+                yield f"{name} is not a variable of Steersman: {advice(name.lower())}"
+
+    def _invalid(self, name: str, variables: Mapping[str, Any]) -> Iterator[str]:
+        test, expected = SETTINGS[name]
+        try:
+            if not passes(test, value := self._templar.template(variables[name])):
+                yield f"{name} is {value!r}: use {expected}"
+        except AnsibleUndefinedVariable as error:
+            # A value for all hosts may use a variable that the workstation lacks, or a node that never reads it.
+            if "control" in variables["group_names"]:
+                yield f"{name} cannot be evaluated: {error}"
