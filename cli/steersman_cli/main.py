@@ -13,6 +13,7 @@ from typing import Any
 
 import click
 
+from steersman._contexts import kubectl_files
 from steersman.config import ConfigError
 from steersman.errors import ApiError
 from steersman_cli.framework.arguments import FOREIGN_SYNTAX, reorder_arguments
@@ -252,7 +253,11 @@ def steer(
     """
     if not request_timeout:
         raise click.UsageError("--request-timeout must be a positive duration such as 5, 30s or 2m")
-    if ctx.info_name == "kubectl" and not config:
+    if ctx.info_name == "kubectl" and not config and ctx.invoked_subcommand == "config":
+        if cluster or login or any(overrides.values()):
+            raise click.UsageError("this link to steer changes only a context's namespace: edit the kubeconfig instead")
+        config = kubeconfig or Path(kubectl_files())
+    elif ctx.info_name == "kubectl" and not config:
         from steersman_cli.commands.access.overrides import as_kubectl  # noqa: PLC0415 - seldom needed
 
         config, cluster = as_kubectl(kubeconfig, context, cluster=cluster, user=login), context

@@ -30,7 +30,7 @@ class _FromCluster(ShellComplete):
         if line.needs_cluster(incomplete):
             from steersman_cli.suggestions.cluster import from_cluster  # noqa: PLC0415 - it loads gRPC
 
-            return [CompletionItem(prefix + name) for name in from_cluster(line, incomplete)]
+            return [CompletionItem(prefix + name) for name in from_cluster(line, incomplete, self.prog_name)]
         if line.open_option in ("--config", "--kubeconfig"):
             return [CompletionItem(incomplete, type="file")]
         if line.open_option in GLOBAL:

@@ -20,9 +20,9 @@ TIMEOUT_S: Final = 3.0  # after this time, the shell gets no suggestions instead
 MAX_NAMES: Final = 5000
 
 
-def _session(options: dict[str, str]) -> Session:
+def _session(options: dict[str, str], program: str) -> Session:
     file = options.get("--kubeconfig") or options.get("--config")
-    if "--context" in options and not file:
+    if not file and ("--context" in options or program == "kubectl"):
         file = str(default_kubeconfig())
     return Session(
         cluster=options.get("--context") or options.get("--cluster", ""),
@@ -72,7 +72,7 @@ async def _suggest(session: Session, client: Reads, line: Line, typed: str) -> l
     return [name for name in await _names(session, client, arguments[0]) if name not in arguments[1:]]
 
 
-def from_cluster(line: Line, typed: str) -> list[str]:
+def from_cluster(line: Line, typed: str, program: str) -> list[str]:
     """Return the cluster's names that start with `typed`, or none if the cluster does not answer."""
 
     async def work(client: Reads) -> list[str]:
@@ -80,6 +80,6 @@ def from_cluster(line: Line, typed: str) -> list[str]:
             return await _suggest(session, client, line, typed)
 
     with suppress(ApiError, click.ClickException, configuration.ConfigError, OSError, ValueError):
-        session = _session(line.options)
+        session = _session(line.options, program)
         return [name for name in session.read(work) if name.startswith(typed)]
     return []

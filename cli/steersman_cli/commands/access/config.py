@@ -42,6 +42,8 @@ def view(session: Session) -> None:
     Examples:
       steer config view
     """
+    if program() == "kubectl":
+        raise click.ClickException(f"this link to steer does not print a kubeconfig: read {_path(session)} instead")
     click.echo(yaml_text(configuration.read(_path(session))), nl=False)
 
 
@@ -54,7 +56,8 @@ def current_context(session: Session) -> None:
     Examples:
       steer config current-context
     """
-    click.echo(configuration.load(_path(session)).name)
+    path = _path(session)
+    click.echo(kubectlcontexts.current(path) if program() == "kubectl" else configuration.load(path).name)
 
 
 @config.command()
@@ -68,17 +71,27 @@ def get_contexts(session: Session, output: str | None, no_headers: bool) -> None
     Examples:
       steer config get-contexts
     """
-    document = configuration.read(_path(session))
+    path = _path(session)
+    if program() == "kubectl":
+        header, *rows = kubectlcontexts.table(path)
+        names = [row[1] for row in rows]
+    else:
+        names = sorted(configuration.read(path)["clusters"])
+        header, *rows = _table(path, [] if output else names)
     if output:
-        for name in sorted(document["clusters"]):
+        for name in names:
             click.echo(name)
-        return
-    rows = [] if no_headers else [["CURRENT", "NAME", "MEMBERS", "NAMESPACE"]]
-    for name in sorted(document["clusters"]):
-        cluster = configuration.load(_path(session), name)
-        mark = "*" if name == document.get("current") else ""
-        rows.append([mark, name, ",".join(cluster.members), cluster.namespace])
-    print_rows(rows)
+    else:
+        print_rows(rows if no_headers else [header, *rows])
+
+
+def _table(path: Path, names: list[str]) -> list[list[str]]:
+    current = configuration.read(path).get("current")
+    rows = [["CURRENT", "NAME", "MEMBERS", "NAMESPACE"]]
+    for name in names:
+        cluster = configuration.load(path, name)
+        rows.append(["*" if name == current else "", name, ",".join(cluster.members), cluster.namespace])
+    return rows
 
 
 @config.command()

@@ -39,7 +39,8 @@ def kubeconfig(session: Session, merge: bool, path: Path | None, server: str, ou
     """
     if server and not server.startswith("https://"):
         raise click.UsageError(f"--server {server!r} must be a URL such as https://HOST:6443")
-    cluster = configuration.load(session.config or configuration.default_path(), session.cluster)
+    # --merge makes KUBECONFIG select this cluster, so it works whatever that selects now.
+    cluster = configuration.load(session.config or (configuration.default_path() if merge else None), session.cluster)
     document = kube.document(cluster, server)
     if session.namespace:
         document["contexts"][0]["context"]["namespace"] = session.namespace

@@ -37,7 +37,7 @@ esac
 unset PYTHONDONTWRITEBYTECODE PYTHONASYNCIODEBUG PYTHONDEVMODE PYTHONTRACEMALLOC PYTHONWARNINGS
 exec {python} {entry} {program} $PPID "$@"
 """
-# The first real kubectl on the PATH, which may also hold scripts like this one. Without one, steer.
+# The first real kubectl on the PATH, which may also hold scripts like this one. Without one, steer under that name.
 KUBECTL: Final = """
 set -f
 IFS=:
@@ -47,7 +47,7 @@ for directory in $PATH; do
         exec "$candidate" "$@"
     fi
 done
-exec {python} -P -m steersman_cli "$@"
+exec {python} -P -c 'import sys; from steersman_cli.__main__ import main; sys.argv[0] = "kubectl"; main()' "$@"
 """
 
 

@@ -71,5 +71,7 @@ def test_kubectl_runs_the_installed_one(tmp_path, path):
     assert run("kubectl", "a b", env=os.environ | {"PATH": path}).stdout == "real a b\n"
 
 
-def test_kubectl_falls_back_to_steer(path):
-    assert "Usage: steer" in run("kubectl", "--help", env=os.environ | {"PATH": path}).stdout
+def test_kubectl_falls_back_to_steer_with_kubectls_rules(tmp_path, path):
+    (kubeconfig := tmp_path / "kubeconfig").write_text("kind: Config\ncurrent-context: envtest")
+    environment = os.environ | {"PATH": path, "KUBECONFIG": str(kubeconfig)}
+    assert run("kubectl", "config", "current-context", env=environment).stdout == "envtest\n"

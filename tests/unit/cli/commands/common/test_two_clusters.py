@@ -10,6 +10,7 @@ import yaml
 from control.ca.certificates import CertificateAuthority
 from steersman import config, kubeconfig
 from steersman.clock import SystemClock
+from steersman_cli.framework.session import Session
 from steersman_cli.main import run
 
 
@@ -55,6 +56,8 @@ def server_of(capsys, line, program="steer"):
     [
         "delete pod web",
         "get pods",
+        "kubeconfig",
+        "kubeconfig --file admin.kubeconfig",
         "--token t get pods",
         "doctor --only cluster",
         "cluster upgrade --rollback --ssh x{name}",
@@ -131,3 +134,40 @@ def test_under_the_name_kubectl_only_the_kubeconfig_counts(capsys, monkeypatch):
     assert server_of(capsys, "", "kubectl") == "https://staging.test:1"
     assert kubeconfig.read(Path("second"))["contexts"][0]["context"]["namespace"] == "shop"
     assert config.load().namespace == "default"
+
+
+def test_kubectl_lists_contexts_that_steer_could_not_use(capsys):
+    select(cluster("test")("admin"), **{"client-certificate-data": "", "client-key-data": ""})
+    assert run(["config", "current-context"], "kubectl") == 0
+    assert run(["config", "get-contexts", "-o", "name"], "kubectl") == 0
+    assert run(["config", "get-contexts", "--no-headers"], "kubectl") == 0
+    assert capsys.readouterr().out.split() == ["test", "test", "*", "test", "test", "test-test-admin"]
+
+
+@pytest.mark.parametrize("flag", ["--user=alice", "--cluster=staging", "--token=t"])
+def test_kubectl_reports_no_change_of_a_context_that_it_does_not_make(flag):
+    select(cluster("test")("admin"))
+    assert run(["config", "set-context", "test", "--namespace=shop", flag], "kubectl") == 1
+
+
+def test_kubectl_in_a_pod_has_no_context_to_change(monkeypatch, production):
+    monkeypatch.setattr(config, "_of_service_account", lambda: production("pod"))
+    assert run(["config", "set-context", "--current", "--namespace=shop"], "kubectl") == 1
+
+
+def test_kubectl_completes_from_the_kubeconfig(monkeypatch):
+    select(cluster("test")("admin"))
+    asked = []
+    monkeypatch.setattr(
+        Session, "read", lambda self, _: asked.append(config.load(self.config, self.cluster).name) or []
+    )
+    monkeypatch.setenv("STEERSMAN_CONFIG", str(config.default_path()))
+    for name, value in {
+        "_KUBECTL_COMPLETE": "bash_complete",
+        "COMP_WORDS": "kubectl delete pod w",
+        "COMP_CWORD": "3",
+    }.items():
+        monkeypatch.setenv(name, value)
+    with pytest.raises(SystemExit):
+        run([], "kubectl")
+    assert asked == ["test"]
