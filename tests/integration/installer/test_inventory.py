@@ -188,3 +188,23 @@ def test_a_value_that_is_undefined_on_a_control_host_is_named(tmp_path: Path) ->
     done = first_play(tmp_path, "site.yml", 'steersman_tls_sans=["{{ public }}"]')
     assert done.returncode == 2
     assert "steersman_tls_sans cannot be evaluated" in " ".join(done.stdout.split())
+
+
+@pytest.mark.slow
+def test_a_blank_repository_and_the_text_false_ask_the_monitoring_role_for_nothing(tmp_path: Path) -> None:
+    names = ("Add Grafana's package repository", "Create or replace Prometheus' client certificate")
+    role = yaml.safe_load((ANSIBLE / "roles/monitoring/tasks/main.yml").read_text())
+    tasks = [{"fail": {"msg": task["name"]}, "when": task["when"]} for task in role if task["name"] in names]
+    assert len(tasks) == len(names)
+    variables = {"monitoring_grafana_repository": None, "monitoring_grafana": {"rc": 1}, "monitoring_held": {"rc": 0}}
+    play = {"hosts": "localhost", "gather_facts": False, "vars": variables, "tasks": tasks}
+    (tmp_path / "play.yml").write_text(yaml.safe_dump([play]))
+    done = subprocess.run(
+        ["ansible-playbook", tmp_path / "play.yml", "-e", "monitoring_new_certificate=false"],
+        env={**os.environ, "HOME": str(tmp_path), "LC_ALL": "C.UTF-8"},
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == 0, done.stdout + done.stderr

@@ -67,7 +67,6 @@ class _Run:
             **self.values,
             "KUBECONFIG": str(kubeconfig),
             "HOME": str(folder),
-            "STEERSMAN_CONFIG": str(self._steer_config(lab, folder)),
             "PATH": f"{binaries}:{os.environ['PATH']}",
             "NO_COLOR": "1",
             "TERM": "dumb",
@@ -75,16 +74,6 @@ class _Run:
         lab.client.create(
             {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}, timeout=PATIENCE_S
         )
-
-    def _steer_config(self, lab: Lab, folder: Path) -> Path:
-        """`steer`'s configuration with the scenario's namespace."""
-        config = yaml.safe_load(lab.config.read_text())
-        for cluster in config["clusters"].values():
-            cluster["namespace"] = self.values["NS"]
-            cluster |= {key: str(lab.config.parent / cluster[key]) for key in ("ca", "certificate", "key")}
-        path = folder / "steersman.yaml"
-        path.write_text(yaml.safe_dump(config))
-        return path
 
     def write(self, name: str, text: str) -> None:
         path = self._work / name
