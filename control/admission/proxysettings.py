@@ -1,7 +1,7 @@
 """Checks the settings for the proxies: a Namespace's annotations, and the ConfigMap for all Ingresses.
 
-A malformed item would silently match nothing, so it gets a warning. A ConfigMap that would make all Ingresses reject
-their requests is refused.
+A malformed item would silently match nothing, so it gets a warning. Adding a malformed reservation is refused, and so is
+a ConfigMap that would make all Ingresses reject their requests.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from control.ingress.nginx import globalsettings
 from control.ingress.nginx.annotations import settings_of
 from control.ingress.nginx.values import SETTINGS_KEY
 from control.ingress.ownership import DOMAIN, RESERVED_HOSTS
+from steersman.document import annotations_of
 from steersman.errors import ApiError
 from steersman.types.ingress import Ingress
 from steersman_common.network.destinations import ALLOWED_CIDRS
@@ -29,10 +30,12 @@ def validate(request: Request, _view: View) -> ApiError | None:
         return None
     annotations = request.subject["metadata"].get("annotations") or {}
     for host in listed(annotations.get(RESERVED_HOSTS, "")):
-        if not DOMAIN.fullmatch(host):
-            request.warnings.append(
-                f"annotation {RESERVED_HOSTS}: {host!r} is ignored: write a host like shop.example or *.shop.example"
-            )
+        if DOMAIN.fullmatch(host):
+            continue
+        problem = f"annotation {RESERVED_HOSTS}: {host!r} is ignored: write a host like shop.example or *.shop.example"
+        if request.old is not None and host not in listed(annotations_of(request.old).get(RESERVED_HOSTS, "")):
+            return request.forbidden(problem)
+        request.warnings.append(problem)  # a restore must be able to create the namespace
     for key, example in ((ALLOWED_CIDRS, "127.0.0.1/32"), (ALLOWED_SOURCES, "10.8.0.0/24")):
         for cidr in listed(annotations.get(key, "")):
             try:

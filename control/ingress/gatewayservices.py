@@ -46,7 +46,7 @@ def desired_objects(
         **infrastructure.labels,
         GATEWAY_NAME: gateway.name[:MAX_LABEL_VALUE].rstrip("-."),
         addresses.MANAGED_BY: addresses.MANAGER,
-        mesh.LABEL: "disabled",
+        mesh.LABEL: mesh.DISABLED,
     }
     service, *slices = proxyservice.documents(metadata, ports, nodes)
     service["metadata"] = {**metadata, "labels": labels, "annotations": infrastructure.annotations}

@@ -19,7 +19,7 @@ from steersman.types.core import ServicePort
 from steersman_common.wellknown import H2C_PROTOCOL
 
 LABEL: Final = "steersman.io/mesh"
-ENABLED, STRICT = "enabled", "strict"
+ENABLED, STRICT, DISABLED = "enabled", "strict", "disabled"
 MODES: Final = {mode: mode for mode in (ENABLED, STRICT)}
 READY: Final = "MeshReady"  # the Node condition that means that the node's proxy serves the mesh
 API: Final = "default/kubernetes"  # never in the mesh: pods must reach it even if the proxies fail

@@ -47,6 +47,7 @@ def _prepare_namespace(document: Document) -> None:
 
 
 def _validate_namespace(document: Document, errors: ErrorList) -> None:
+    services.validate_mesh_label(document, errors)
     with errors.stricter():
         for name in document.get("spec", {}).get("finalizers", ()):
             errors.format("spec.finalizers", name, formats.qualified_name(name) or metadata.unqualified_finalizer(name))

@@ -22,6 +22,7 @@ from control.registry.metadata import validate_labels
 from control.registry.resources import Column
 from control.registry.tables import NONE, created, selector_text
 from steersman.document import Document
+from steersman_common.network import mesh
 from steersman_common.wellknown import SOURCE_RANGES, TOPOLOGY_HINTS, TOPOLOGY_MODE
 
 TYPES = ("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")
@@ -168,6 +169,7 @@ def validate(document: Mapping[str, Any], errors: ErrorList) -> None:
         problem = formats.ip_address(external_ip) or formats.endpoint_ip(external_ip)
         errors.format(at("spec.externalIPs", index), external_ip, problem)
     _validate_ports(spec, errors)
+    validate_mesh_label(document, errors)
     _validate_balancer(spec, annotations, errors)
     if "internalTrafficPolicy" in spec:
         errors.one_of("spec.internalTrafficPolicy", spec["internalTrafficPolicy"], POLICIES)
@@ -178,6 +180,19 @@ def validate(document: Mapping[str, Any], errors: ErrorList) -> None:
         errors.one_of("spec.externalTrafficPolicy", policy, POLICIES)
     elif policy:
         errors.invalid("spec.externalTrafficPolicy", policy, "may only be set for externally-accessible services")
+
+
+def validate_mesh_label(document: Mapping[str, Any], errors: ErrorList) -> None:
+    """Refuse a label of a Service or Namespace that would leave pods open, although it may be meant to close them."""
+    mode = (document.get("metadata", {}).get("labels") or {}).get(mesh.LABEL)
+    path, spec = keyed("metadata.labels", mesh.LABEL), document.get("spec", {})
+    with errors.stricter():
+        if mode:
+            errors.one_of(path, mode, (mesh.DISABLED, mesh.ENABLED, mesh.STRICT))
+        if mode == mesh.STRICT and spec.get("clusterIP") == "None":
+            errors.invalid(
+                path, mode, "a headless Service cannot be in the mesh: protect its pods with a NetworkPolicy"
+            )
 
 
 def _validate_balancer(spec: Mapping[str, Any], annotations: Mapping[str, str], errors: ErrorList) -> None:
