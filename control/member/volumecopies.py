@@ -24,7 +24,7 @@ from control.registry import REGISTRY
 from control.sessions.documents import NodeDocument
 from control.sessions.feed import Feeds
 from control.store import rebase
-from control.store.interface import Cause, Put, Store, Txn
+from control.store.interface import Cause, Conflicted, Put, Store, Txn
 from control.transport.duplex import OpenStream
 from control.transport.questions import ListVolumes, ask_agent
 from steersman.client import AsyncClient
@@ -77,9 +77,10 @@ async def hold_claims(client: AsyncClient, store: Store) -> None:
     on_nodes.add("")  # a pending claim
     claims = [claim for claim in (await client.list(CLAIMS)).items if claim["spec"].get("volumeName", "") in on_nodes]
     claims = [claim for claim in claims if not awaits_acceptance(claim)]
-    await asyncio.gather(*(_annotate(store, CLAIMS, claim, HELD, SEARCHING) for claim in claims))
+    await asyncio.gather(*(_annotate(store, CLAIMS, claim, HELD, SEARCHING, always=True) for claim in claims))
     # A shared volume may have been overwritten since, which no agent would report.
-    await asyncio.gather(*(_annotate(store, VOLUMES, item, LINEAGE, "") for item in volumes if not _is_on_node(item)))
+    shared = [volume for volume in volumes if not _is_on_node(volume)]
+    await asyncio.gather(*(_annotate(store, VOLUMES, volume, LINEAGE, "", always=True) for volume in shared))
     value = msgspec.json.encode(msgspec.structs.replace(origin, is_new=False))
     await store.commit([Txn((Put(rebase.ORIGIN, value),), Cause(0, rebase.ACTOR))])
 
@@ -88,8 +89,10 @@ def _is_on_node(volume: Document) -> bool:
     return is_provisioned(volume) and "local" in volume["spec"]
 
 
-async def _annotate(store: Store, resource: str, document: Document, key: str, text: str) -> None:
-    """Set an annotation, or remove it if `text` is empty. If the object has changed, the next search decides again.
+async def _annotate(
+    store: Store, resource: str, document: Document, key: str, text: str, *, always: bool = False
+) -> None:
+    """Set an annotation, or remove it if `text` is empty. Unless `always`, leave a changed object to the next search.
 
     This bypasses admission: a policy may fail, and a webhook's own pod may be waiting for a held claim.
     """
@@ -106,12 +109,11 @@ async def _annotate(store: Store, resource: str, document: Document, key: str, t
         return
     metadata = document["metadata"]
     stored = await store.get(REGISTRY.find(name=resource).key(metadata.get("namespace", ""), metadata["name"]))
-    if (
-        stored is not None
-        and stored.mod_revision == int(metadata["resourceVersion"])
-        and (puts := edited(stored, edit))
-    ):
-        await store.commit([Txn(tuple(puts), CAUSE)])
+    while stored is not None and (always or stored.mod_revision == int(metadata["resourceVersion"])):
+        if not (puts := edited(stored, edit)):
+            return
+        (result,) = await store.commit([Txn(tuple(puts), CAUSE)])
+        stored = result.current if isinstance(result, Conflicted) else None
 
 
 def narrowed(listing: Listing) -> Listing:

@@ -121,7 +121,7 @@ def test_a_volume_without_an_orphan_is_not_compared_with_the_others():
     assert listing.volumes == []
 
 
-async def test_restored_claims_are_held_although_admission_refuses_every_change(monkeypatch):
+async def restored_with_a_claim():
     store, client = new_cluster()
     await client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}})
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
@@ -129,9 +129,32 @@ async def test_restored_claims_are_held_although_admission_refuses_every_change(
     await client.create({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec})
     origin = msgspec.json.encode(rebase.Origin("old", 1, "snapshot", is_new=True))
     await store.commit([Txn((Put(rebase.ORIGIN, origin),), Cause(0, rebase.ACTOR))])
+    return store, client
+
+
+async def test_restored_claims_are_held_although_admission_refuses_every_change(monkeypatch):
+    store, client = await restored_with_a_claim()
     monkeypatch.setattr(type(client), "patch", AsyncMock(side_effect=ApiError("Forbidden", "the policy failed")))
 
     await hold_claims(client, store)
 
     held = await client.get(CLAIMS, "data", "shop")
     assert held["metadata"]["annotations"] == {"team": "a", HELD: SEARCHING}
+
+
+async def test_a_restored_claim_is_held_although_a_client_changes_it_meanwhile(monkeypatch):
+    store, client = await restored_with_a_claim()
+    plain_list, changes = type(client).list, [{"metadata": {"labels": {"tier": "gold"}}}]
+
+    async def list_and_change(self, resource):
+        listed = await plain_list(self, resource)
+        if resource == CLAIMS and changes:
+            await client.patch(CLAIMS, "data", changes.pop(), "shop")
+        return listed
+
+    monkeypatch.setattr(type(client), "list", list_and_change)
+
+    await hold_claims(client, store)
+
+    held = (await client.get(CLAIMS, "data", "shop"))["metadata"]
+    assert (held["annotations"].get(HELD), held["labels"]) == (SEARCHING, {"tier": "gold"})
