@@ -18,7 +18,7 @@ HOSTS = (1, 1)
 PUBLIC = ("203.0.113.10", "203.0.113.11")
 REPOSITORY = "http://127.0.0.1:8099"
 GATEWAY_PORT = 9091
-HEARTBEAT = "http://127.0.0.1:9/"  # so that Alertmanager runs
+FROM_GRAFANA = "--start-at-task=Check whether a Grafana package is available"  # skips the cluster, which is installed
 
 
 @pytest.fixture(scope="module")
@@ -27,10 +27,7 @@ def installed(layout: Layout, tmp_path_factory: pytest.TempPathFactory) -> str:
     site, host = layout.site, layout.control
     layout.list_as_public_nodes(*PUBLIC)
     del site.inventory["all"]["children"]["nodes"]["hosts"][layout.hosts[1].name]
-    site.inventory["all"]["vars"] |= {
-        "monitoring_grafana_repository": REPOSITORY,
-        "monitoring_heartbeat_url": HEARTBEAT,
-    }
+    site.inventory["all"]["vars"]["monitoring_grafana_repository"] = REPOSITORY
     archive = give(site, host, "apt.tar.gz", grafana_package.repository(tmp_path_factory.mktemp("grafana")))
     layout.on(host, f"mkdir -p /srv/apt; tar xzf {archive} -C /srv/apt")
     layout.on(host, "systemd-run python3 -m http.server -b 127.0.0.1 -d /srv/apt 8099")
@@ -54,13 +51,13 @@ def test_only_the_manuals_ports_answer_and_none_takes_a_password_in_clear_text(l
 
 @pytest.mark.usefixtures("installed")
 def test_a_grafana_that_is_public_already_needs_a_choice(layout: Layout) -> None:
-    layout.site.must_play("site.yml", monitoring_grafana_address="0.0.0.0")
+    layout.site.must_play("site.yml", FROM_GRAFANA, monitoring_grafana_address="0.0.0.0")
     assert exposure.clear_text_logins(layout, PUBLIC[0], [3000]) == [f"{PUBLIC[0]}:3000"]
     refused = layout.site.play("site.yml")
     assert refused.code != 0
     assert "Set monitoring_grafana_address" in refused.one_line
     assert set(refused.changed.values()) == {0}
-    layout.site.must_play("site.yml", monitoring_grafana_address="127.0.0.1")
+    layout.site.must_play("site.yml", FROM_GRAFANA, monitoring_grafana_address="127.0.0.1")
     assert exposure.clear_text_logins(layout, PUBLIC[0], [3000]) == []
 
 
