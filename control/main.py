@@ -365,7 +365,7 @@ def _only_if_given(context: click.Context, option: click.Parameter, value: int) 
     is_flag=True,
     envvar="STEERSMAN_IN_LAB",
     hidden=True,
-    help="This member belongs to a lab, whose claims need no backup.",
+    help="This member belongs to a lab, whose claims need no backup, and whose Grafana gets an address.",
 )
 @click.option(
     "--admission-control-config-file",

@@ -7,6 +7,7 @@ Prometheus and Grafana are stand-ins. Every one of them, and every service that 
 from __future__ import annotations
 
 import json
+import time
 
 import pytest
 
@@ -45,7 +46,11 @@ steer create secret tls steersman-grafana-tls -n steersman-monitoring --cert tls
 def with_login(port: int) -> BuiltImage:
     """A server whose one page has a login, and passes the checks of `steer monitoring install`."""
     targets = [{"scrapePool": pool, "health": "up"} for pool in POOLS]
-    data = {"activeTargets": targets, "resultType": "vector", "result": []}
+    data = {
+        "activeTargets": targets,
+        "resultType": "vector",
+        "result": [{"metric": {}, "value": [time.time(), "1"], "values": []}],
+    }
     paths = ("/index.html", "/-/ready", "/api/v1/targets", "/api/v1/query", "/api/health", HEALTH_PATH)
     return stand_in(port, *paths, answer=json.dumps({"status": "success", "data": data, "page": LOGIN_PAGE}))
 
