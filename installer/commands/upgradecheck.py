@@ -16,7 +16,7 @@ import msgspec
 from installer import member, units, upgradeorder
 from installer.host import DEFAULT_TIMEOUT_S, Host, Layout
 from installer.upgradecheck import downgrade, hosts
-from installer.upgradecheck.report import ALL_CHECKS, VERSION_CHECK, Report, examine
+from installer.upgradecheck.report import ALL_CHECKS, VERSION_CHECK, Report, examine, forget_start
 from installer.upgradecheck.table import NAMES
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
@@ -118,12 +118,17 @@ class Checks:
         else:
             host.progress("the upgrade checks do not run on a node: they run on the control hosts")
 
-    def before_rollback(self, current: str, target: str, override: str = "--ignore-check") -> list[str]:
+    def before_rollback(
+        self, current: str, target: str, override: str = "--ignore-check", *, start: bool = True
+    ) -> list[str]:
         """Print and return what is lost between two versions. Raises ClickException if the rollback must not begin."""
 
         async def run() -> Report:
             async with self.connect() as client:
-                return await downgrade.examine(client, names, self.ignored)
+                report = await downgrade.examine(client, names, self.ignored)
+                if start and not report.errors:
+                    await forget_start(client, report)
+                return report
 
         names = downgrade.lost_features(current, target)
         try:
@@ -157,7 +162,7 @@ class Checks:
         upgradeorder.require_supported(installed, change.target)
         newest = max(installed.values(), key=versions.Build.parse)
         if versions.Build.parse(change.target) < versions.Build.parse(newest):
-            self.before_rollback(newest, change.target, PLAYBOOK_OVERRIDE)
+            self.before_rollback(newest, change.target, PLAYBOOK_OVERRIDE, start=start)
             return
         if change.target != VERSION:
             raise click.ClickException(

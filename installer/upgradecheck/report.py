@@ -163,3 +163,12 @@ async def examine(
         except ApiError as error:
             report.not_checked[f"cannot record the upgrade's start, so each host decides again: {error}"] = ["start"]
     return report
+
+
+async def forget_start(client: AsyncClient, report: Report) -> None:
+    """End the upgrade in progress before a rollback, so that the checks can stop the next one."""
+    try:
+        await client.patch("namespaces", "kube-system", {"metadata": {"annotations": {STARTED: None}}})
+    except ApiError as error:
+        reason = f"cannot remove {STARTED} from kube-system, so the checks may not stop the next upgrade: {error}"
+        report.not_checked[reason] = ["start"]

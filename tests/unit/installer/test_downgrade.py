@@ -13,11 +13,13 @@ import pytest
 from installer import upgrade
 from installer.commands.upgradecheck import Checks
 from installer.upgradecheck import downgrade
+from installer.upgradecheck.report import STARTED
 from steersman.errors import unavailable
 from steersman.types.storage import PersistentVolume
 from steersman.version import VERSION
 from steersman_cli.machine import sshcommand
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
+from steersman_common.settings import spelled_out
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import FROM_LIVE_COPY, HELD
 from tests.support.clusters import bootstrapped
@@ -33,6 +35,15 @@ def test_the_affected_objects_are_named(capsys):
 
 def test_a_rollback_that_loses_nothing_is_not_stopped():
     assert not checks().before_rollback(VERSION, PREVIOUS_RELEASE)
+
+
+def test_a_rollback_ends_the_upgrade_in_progress():
+    client = AsyncMock()
+    client.__aenter__.return_value = client
+    client.get.return_value = {"metadata": {"annotations": spelled_out({})}}
+    client.list.return_value = []
+    assert not Checks(lambda: client, [], []).before_rollback(VERSION, PREVIOUS_RELEASE)
+    client.patch.assert_awaited_once_with("namespaces", "kube-system", {"metadata": {"annotations": {STARTED: None}}})
 
 
 def test_a_rollback_continues_while_the_api_is_down():
