@@ -13,13 +13,9 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from net.kernel.guards import BRIDGE_TABLE
 from net.kernel.nft import Nftables
-from net.kernel.ruleset import table_name
-from steersman_common.network.ipfamilies import FAMILIES
 
 FLAGS: Final = "flags owner, persist;"
-TABLES: Final = (*map(table_name, FAMILIES), BRIDGE_TABLE)
 _TABLE_FLAGS: Final = re.compile(r"^\tflags .*\n", re.MULTILINE)  # those of sets and chains are indented further
 
 

@@ -36,7 +36,7 @@ async def found_second_cluster(plane: Any) -> Any:
 
 
 @pytest.mark.sample(2)
-@pytest.mark.parametrize("case", ["running", "restarted", "joined again", "revoked", "old agent", "old follower"])
+@pytest.mark.parametrize("case", ["running", "restarted", "joined again", "revoked", "unchecked"])
 async def test_pods_keep_running_until_the_nodes_own_cluster_is_back(
     plane: Any, host: Any, container: Any, case: str, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -49,9 +49,7 @@ async def test_pods_keep_running_until_the_nodes_own_cluster_is_back(
         case "revoked":
             await plane.client.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": host.name}})
             await plane.client.delete(Node, host.name)
-        case "old agent":
-            (host.data / "cluster-uid").unlink(missing_ok=True)
-        case "old follower":
+        case "unchecked":
             monkeypatch.setattr(plane.sessions.identity, "check", lambda *_: None)
     if case != "running":
         await host.start()
@@ -65,7 +63,7 @@ async def test_pods_keep_running_until_the_nodes_own_cluster_is_back(
     await until(has_reacted)
     assert await host.running() == [container]
     assert not host.agent.parts.control.revoked
-    if case != "old follower":
+    if case != "unchecked":
         assert not (await plane.client.list(Node)).items
 
         async def has_event() -> bool:

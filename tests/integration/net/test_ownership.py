@@ -11,8 +11,9 @@ import pytest
 
 from net.kernel import guards, ownership
 from net.kernel.nft import Nftables
+from net.kernel.ruleset import table_name
 from net.kernel.tables import TableSyncer, rebuild_commands
-from steersman_common.network.ipfamilies import IPV6
+from steersman_common.network.ipfamilies import FAMILIES, IPV6
 from tests.integration.net.conftest import inside
 from tests.integration.net.packets import answering
 from tests.integration.net.policies import PolicedPods
@@ -48,7 +49,8 @@ async def test_flush_ruleset_leaves_networkpolicies_in_force(netns, world):
         async with host.network._syncing:  # so that nothing is repaired
             nft(netns, "flush ruleset")
             assert not await cluster.reaches(client, web.address)
-    assert set(nft(netns, "list tables").splitlines()) == {f"table {name}" for name in ownership.TABLES}
+    tables = (*map(table_name, FAMILIES), guards.BRIDGE_TABLE)
+    assert set(nft(netns, "list tables").splitlines()) == {f"table {name}" for name in tables}
 
 
 @pytest.mark.parametrize("ip_family", ["dual"])

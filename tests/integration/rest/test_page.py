@@ -486,7 +486,7 @@ async def test_a_browsers_certificate_does_not_count_for_another_sites_page(rest
         (pods, "https://elsewhere.example", "Mozilla/5.0", True),
         (terminal, rest.base, "Mozilla/5.0", False),
         (terminal, "http://localhost", "Go-http-client/1.1", False),
-        (pods, "http://127.0.0.1:7480", "Mozilla/5.0", False),  # through an earlier release of `steer ui`
+        (pods, "http://127.0.0.1:7480", "Mozilla/5.0", True),
     ):
         assert ((await rest.get(path, Origin=origin, User_Agent=agent)).status == 403) == is_refused, (path, origin)
     page = await rest.get("/ui/")
