@@ -53,7 +53,7 @@ def host(control, tmp_path: Path, monkeypatch) -> Host:
 def test_steer_does_not_upgrade_a_node_before_the_members(host: Host) -> None:
     with pytest.raises(InstallError, match=f"has version {VERSION}: upgrade the control hosts first"):
         upgrade.switch(host, unpacked(host, "99.0.0"), 1)
-    assert host.layout.current.resolve().name == "v010"
+    assert host.layout.current.resolve().name == "v" + PREVIOUS_RELEASE.replace(".", "")
 
 
 def test_a_playbook_does_not_upgrade_a_node_before_the_members(host: Host) -> None:
@@ -61,7 +61,7 @@ def test_a_playbook_does_not_upgrade_a_node_before_the_members(host: Host) -> No
     request = steps.Request(step="", home="", etc="", data="", name=NAME, address="", servers=[], release=release)
     with pytest.raises(InstallError, match="upgrade the control hosts first"):
         steps.configure_agent(host, request)
-    assert host.layout.current.resolve().name == "v010"
+    assert host.layout.current.resolve().name == "v" + PREVIOUS_RELEASE.replace(".", "")
 
 
 def test_a_node_may_catch_up_with_the_members(host: Host) -> None:

@@ -223,6 +223,7 @@ class Machine:
         """Replace the functions through which the installer reaches the host and the cluster. A subclass may add more."""
         for target, replacement in {
             "commands.cluster.this_host": self._host,
+            "commands.cluster.os.execv": lambda _program, words: print(*words),  # this process continues in its place
             "host.subprocess": SimpleNamespace(run=self._program, DEVNULL=None),
             "release.PROGRAMS_DIRECTORY": self.root / "bin",
             "system.MODULES_FILE": self.root / "modules",

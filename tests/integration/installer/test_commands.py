@@ -202,7 +202,11 @@ def test_init_after_an_interrupted_join_founds_nothing(machine: Machine) -> None
 
 
 def with_a_lost_feature(command: Callable[[], int]) -> int:
-    with patch.object(Checks, "on_control_host", lambda self: checks(*self.ignored)), with_shrunk_volume():
+    with (
+        patch.object(Checks, "on_control_host", lambda self: checks(*self.ignored)),
+        patch.object(Checks, "before_host"),  # the older release has taken over by then
+        with_shrunk_volume(),
+    ):
         return command()
 
 
@@ -216,7 +220,8 @@ def test_the_checks_stop_a_return_to_an_older_release(machine: Machine, command:
     monkeypatch.setattr(Machine, "command", lambda *arguments: partial(with_a_lost_feature, plain(*arguments)))
     assert LOST in machine.steer(command, status=1).output
     assert releases(machine) == ("v2", "v1")
-    machine.steer(f"{command} --ignore-check shrunk-volumes")
+    output = machine.steer(f"{command} --ignore-check shrunk-volumes").output
+    assert "--ignore-check=" not in output, "the older release's steer would refuse the name"
     assert releases(machine)[0] == "v1"
 
 
