@@ -22,7 +22,7 @@ from steersman.types.proxy import PORTS, ProxyPorts
 from tests.integration.envoy.conftest import Node
 from tests.support.patience import PATIENCE_S
 from tests.unit.control.ingress.asking import rule
-from tests.unit.control.sessions.plane import Plane, running_plane
+from tests.unit.control.sessions.plane import Plane, running_plane, unpacked
 
 A, B = "team-a", "team-b"
 
@@ -147,7 +147,7 @@ async def feed(plane: Plane, node: Node) -> None:
     messages = plane.feeds.open("node-1")
     while True:
         while (message := messages.take()) is not None:
-            node.assignments.apply(message.changes)
+            node.assignments.apply(unpacked(message).changes)
         documents = node.assignments.objects[ProxyPorts.KIND]
         if (sent := documents.get(PORTS)) is not None:
             ports = tuple(replace(port, number=node.ports.get(port.number, port.number)) for port in sent.ports)
