@@ -1,23 +1,8 @@
 """Converts Docker Compose projects to Kubernetes objects, and runs them.
 
-    project.py      a project, read by Docker's own docker-compose: interpolation, .env, extends, include, profiles
-    _runner.py      runs docker-compose
-    convert.py      converts a project to objects, and reports unsupported keys
-    _keytable.py    every key of the specification: implemented, harmless to ignore, or refused
-    _templates.py   warnings about Swarm's templates
-    containers.py   a service's container
-    storage.py      volumes, configs and secrets
-    _imagevolumes.py  the VOLUME directories of images, which `_inspection.py` reads
-    scheduling.py   the Docker Swarm keys below `deploy`
-    networking.py   names and published ports
-    _isolation.py   networks that keep services and projects apart
-    _sharing.py     services in another service's network, IPC or PID namespace
-    _hosts.py       the host names in `x-ports`, and `_publication.py` their state in the cluster
-    _pinning.py     ties a release's pods to its own images, configs and secrets
-    _waiting.py     waits for the conditions of `depends_on`
-    _rollback.py    `failure_action: rollback`
-    _ownership.py   which objects `up` has made
-    running.py      `up`: which services start or are replaced, and when
+    loading/      reads a project with Docker's own docker-compose: interpolation, .env, extends, include, profiles
+    conversion/   converts it to objects, and reports unsupported keys
+    releases/     applies those objects to a cluster, and reads and removes what runs there
 
 A project is a namespace, so its services find each other by their names. The agent carries out the settings that
 Kubernetes has no field for: see `steersman_common.pods.containeroptions`.

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from steersman import config
-from steersman_cli.compose import project as projects
-from steersman_cli.compose.builds import digests
-from steersman_cli.compose.convert import convert
+from steersman_cli.compose.conversion.convert import convert
+from steersman_cli.compose.loading import project as projects
+from steersman_cli.compose.releases.builds import digests
 from tests.e2e.compose import comparison
 from tests.e2e.raised import Lab, eventually
 

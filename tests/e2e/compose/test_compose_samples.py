@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from steersman_cli.compose.convert import convert
-from steersman_cli.compose.project import load
+from steersman_cli.compose.conversion.convert import convert
+from steersman_cli.compose.loading.project import load
 from tests.e2e.raised import Lab
 
 SAMPLES = Path(__file__).parent / "samples"

@@ -176,7 +176,7 @@ def test_compose_deletes_only_into_the_trash(lab: Lab, namespace: str, tmp_path:
     compose(["db", "old"], "up", "--detach", "--wait")
     lab.in_pod(namespace, lab.pods(namespace)[0].name, "touch /db/rows")
     output = compose(["db"], "down", "--volumes")
-    follow(lab, output, "compose._removal: steer delete pvc {}")
+    follow(lab, output, "releases._removal: steer delete pvc {}")
     assert not lab.client.list("pvc", namespace).items
     assert files_from_trash(lab, namespace, output) == ["rows"]
 

@@ -14,7 +14,7 @@ import pytest
 
 from lab import images
 from steersman.config import ClusterConfig
-from steersman_cli.compose.builds import build_images
+from steersman_cli.compose.releases.builds import build_images
 from steersman_cli.images import buildah
 from steersman_cli.images.buildah import BuildError
 from steersman_cli.images.building import builders, foreign

@@ -10,11 +10,11 @@ from control.images.names import ImageNames, NamedImage
 from control.simulation.pods.host import Behavior
 from steersman.clock import rfc3339
 from steersman_cli.commands.workloads.rollout_history import Rollback
-from steersman_cli.compose import _pinning, _publication
-from steersman_cli.compose._removal import FILES, Remover
-from steersman_cli.compose.convert import convert
-from steersman_cli.compose.project import Project
-from steersman_cli.compose.running import ProjectRunner, UpOptions
+from steersman_cli.compose.conversion.convert import convert
+from steersman_cli.compose.loading.project import Project
+from steersman_cli.compose.releases import _pinning, _publication
+from steersman_cli.compose.releases._removal import FILES, Remover
+from steersman_cli.compose.releases.running import ProjectRunner, UpOptions
 from steersman_common.wellknown import RESTARTED_AT
 from steersman_storage.updates import update_object
 

@@ -7,12 +7,12 @@ import pytest
 
 from steersman import streams
 from steersman_cli.commands.insight.dashboardactions import Compose
-from steersman_cli.compose import _transfer
-from steersman_cli.compose._removal import Remover
-from steersman_cli.compose._waiting import StartError
-from steersman_cli.compose.convert import convert
-from steersman_cli.compose.project import Project
-from steersman_cli.compose.running import ProjectRunner, UpOptions
+from steersman_cli.compose.conversion.convert import convert
+from steersman_cli.compose.loading.project import Project
+from steersman_cli.compose.releases import _transfer
+from steersman_cli.compose.releases._removal import Remover
+from steersman_cli.compose.releases._waiting import StartError
+from steersman_cli.compose.releases.running import ProjectRunner, UpOptions
 from tests.sim.controllers.volumes import pod_with_volume, storage_class
 from tests.sim.undo.world import simulated
 

@@ -3,8 +3,8 @@
 import pytest
 
 from steersman.types.autoscaling import HorizontalPodAutoscaler
-from steersman_cli.compose._removal import Remover
-from steersman_cli.compose._waiting import StartError
+from steersman_cli.compose.releases._removal import Remover
+from steersman_cli.compose.releases._waiting import StartError
 from steersman_common import scaledtozero
 from tests.sim.cli.shop import Shop, no_invented_digests, release  # noqa: F401
 from tests.sim.controllers.autoscaling import autoscaler

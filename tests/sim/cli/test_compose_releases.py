@@ -6,9 +6,9 @@ import random
 import pytest
 
 from steersman_cli.commands.apps.compose import starting
-from steersman_cli.compose import _publication, _rollback, _states
-from steersman_cli.compose._waiting import StartError
-from steersman_cli.compose.running import ProjectRunner
+from steersman_cli.compose.releases import _publication, _rollback, _states
+from steersman_cli.compose.releases._waiting import StartError
+from steersman_cli.compose.releases.running import ProjectRunner
 from tests.sim.cli.shop import HOST, Shop, digest, no_invented_digests, release  # noqa: F401
 from tests.sim.undo.world import simulated
 

@@ -9,11 +9,11 @@ import json
 import pytest
 
 from control.simulation.pods.host import Behavior
-from steersman_cli.compose._removal import Remover
-from steersman_cli.compose._waiting import StartError
-from steersman_cli.compose.convert import convert
-from steersman_cli.compose.project import Project
-from steersman_cli.compose.running import ProjectRunner, UpOptions
+from steersman_cli.compose.conversion.convert import convert
+from steersman_cli.compose.loading.project import Project
+from steersman_cli.compose.releases._removal import Remover
+from steersman_cli.compose.releases._waiting import StartError
+from steersman_cli.compose.releases.running import ProjectRunner, UpOptions
 from steersman_common.changes import LAST_APPLIED
 from tests.sim.undo.world import simulated
 

@@ -18,8 +18,8 @@ from steersman.errors import ApiError
 from steersman.types.core import ObjectReference
 from steersman_cli.commands.insight import dashboardactions as dashboard
 from steersman_cli.commands.insight.fix import apply_fix
-from steersman_cli.compose._claims import PROJECT, SERVICE
-from steersman_cli.compose._removal import Remover
+from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
+from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.framework.session import Session
 from steersman_common.volumes.listing import Volume
 from steersman_storage.errors import OperationError

@@ -24,7 +24,7 @@ OWN_INPUT += ("steersman_common.text.jsonpath",)  # a member passes it at most 1
 TABLES = {
     ("control.cel.formats", "pattern"): "compiled_by(__file__)",
     ("control.registry.custom.formats", "pattern"): "compiled_by(__file__)",
-    ("steersman_cli.compose.project", "valid"): "[RESTART_POLICY, RESTART_CONDITION]",
+    ("steersman_cli.compose.loading.project", "valid"): "[RESTART_POLICY, RESTART_CONDITION]",
     ("control.ingress.nginx.paths", "f'(?<={pattern})'"): "[]",  # compiled, but never matched
     (
         "control.insight.why.observe.objects.configuration",

@@ -25,8 +25,8 @@ from steersman_cli.commands.insight.fix import RESTART_NEEDED, apply_fix
 from steersman_cli.commands.objects.generators.workloads import job_from_cronjob
 from steersman_cli.commands.workloads.rollout import mark_restarted
 from steersman_cli.commands.workloads.rollout_history import Rollback
-from steersman_cli.compose import _unsaved
-from steersman_cli.compose._removal import Remover
+from steersman_cli.compose.releases import _unsaved
+from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.framework.errors import with_context
 from steersman_cli.framework.manifests import parse_manifests
 from steersman_cli.framework.merging import EditConflictError, apply_edit

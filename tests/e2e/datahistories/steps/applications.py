@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from pathlib import Path
 
-from steersman_cli.compose._claims import PROJECT
+from steersman_cli.compose.conversion._claims import PROJECT
 from steersman_common.volumes.trash import TRASHED
 from tests.e2e.datahistories.cluster import CLAIMS, mounted_claim
 from tests.e2e.datahistories.contents import EMPTY, GONE, WAITING

@@ -2,8 +2,8 @@
 
 import json
 
-from steersman_cli.compose.convert import convert
-from steersman_cli.compose.project import Project
+from steersman_cli.compose.conversion.convert import convert
+from steersman_cli.compose.loading.project import Project
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
 
 

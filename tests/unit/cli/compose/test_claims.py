@@ -2,12 +2,12 @@
 
 import pytest
 
-from steersman_cli.compose._claims import PROJECT
-from steersman_cli.compose._removal import VOLUMES, Remover, claims_of
-from steersman_cli.compose._waiting import StartError
-from steersman_cli.compose.convert import convert
-from steersman_cli.compose.project import Project
-from steersman_cli.compose.running import ProjectRunner, UpOptions
+from steersman_cli.compose.conversion._claims import PROJECT
+from steersman_cli.compose.conversion.convert import convert
+from steersman_cli.compose.loading.project import Project
+from steersman_cli.compose.releases._removal import VOLUMES, Remover, claims_of
+from steersman_cli.compose.releases._waiting import StartError
+from steersman_cli.compose.releases.running import ProjectRunner, UpOptions
 from tests.sim.undo.world import CLAIM, UndoCluster, manifest, simulated
 
 

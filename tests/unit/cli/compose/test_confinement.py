@@ -3,7 +3,7 @@
 import pytest
 
 from steersman.types.networking import NetworkPolicy
-from steersman_cli.compose._claims import PROJECT
+from steersman_cli.compose.conversion._claims import PROJECT
 from steersman_common.network.networkpolicies import read
 from tests.unit.cli.compose.conftest import container_of, converted, one, options_of, pod_of, template_of
 

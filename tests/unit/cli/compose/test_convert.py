@@ -2,12 +2,12 @@
 
 import pytest
 
-from steersman_cli.compose import scheduling
-from steersman_cli.compose._binds import DISPOSABLE
-from steersman_cli.compose._claims import PROJECT, SERVICE
-from steersman_cli.compose.convert import convert
-from steersman_cli.compose.notes import Notes
-from steersman_cli.compose.project import Project
+from steersman_cli.compose.conversion import scheduling
+from steersman_cli.compose.conversion._binds import DISPOSABLE
+from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
+from steersman_cli.compose.conversion.convert import convert
+from steersman_cli.compose.conversion.notes import Notes
+from steersman_cli.compose.loading.project import Project
 from tests.unit.cli.compose.conftest import container_of, converted, one, pod_of
 
 

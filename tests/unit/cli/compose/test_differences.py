@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from steersman_cli.compose._watching import Rule
-from steersman_cli.compose.convert import CONFIG_HASH, convert
-from steersman_cli.compose.project import Project, ProjectError
+from steersman_cli.compose.conversion.convert import CONFIG_HASH, convert
+from steersman_cli.compose.loading.project import Project, ProjectError
+from steersman_cli.compose.releases._watching import Rule
 from steersman_common.annotations import DNS_ALIASES
 from steersman_common.kubelet.environment import expand
 from tests.unit.cli.compose.conftest import container_of, converted, one, pod_of

@@ -2,8 +2,8 @@
 
 import pytest
 
-from steersman_cli.compose.convert import CONFIG_HASH, convert
-from steersman_cli.compose.project import Project, load
+from steersman_cli.compose.conversion.convert import CONFIG_HASH, convert
+from steersman_cli.compose.loading.project import Project, load
 from steersman_common.network.holding import hold_seconds
 from tests.unit.cli.compose.conftest import converted, one, template_of, unsafe_keys
 

@@ -6,9 +6,10 @@ from unittest.mock import AsyncMock
 import pytest
 
 from steersman.types import Pod
-from steersman_cli.compose import _claims, _inspection, _replacements, _states
-from steersman_cli.compose.convert import convert
-from steersman_cli.compose.project import Project
+from steersman_cli.compose.conversion import _claims
+from steersman_cli.compose.conversion.convert import convert
+from steersman_cli.compose.loading.project import Project
+from steersman_cli.compose.releases import _inspection, _replacements, _states
 from tests.unit.cli.compose.conftest import options_of, template_of, unsafe_keys
 
 

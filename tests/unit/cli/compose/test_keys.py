@@ -9,10 +9,10 @@ import pytest
 import yaml
 
 from steersman_cli.commands.apps.compose import findings
-from steersman_cli.compose import _program
-from steersman_cli.compose._keytable import KEYS
-from steersman_cli.compose.convert import convert
-from steersman_cli.compose.project import Project, load
+from steersman_cli.compose.conversion.convert import convert
+from steersman_cli.compose.loading import _program
+from steersman_cli.compose.loading._keytable import KEYS
+from steersman_cli.compose.loading.project import Project, load
 from tests.unit.cli.compose.conftest import converted, unsafe_keys
 
 

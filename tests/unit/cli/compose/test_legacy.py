@@ -9,10 +9,10 @@ import pytest
 
 from steersman import streams
 from steersman.types import Pod
-from steersman_cli.compose._waiting import StartError
-from steersman_cli.compose.convert import convert
-from steersman_cli.compose.project import load
-from steersman_cli.compose.running import ProjectRunner, UpOptions
+from steersman_cli.compose.conversion.convert import convert
+from steersman_cli.compose.loading.project import load
+from steersman_cli.compose.releases._waiting import StartError
+from steersman_cli.compose.releases.running import ProjectRunner, UpOptions
 from steersman_common.changes import LAST_APPLIED
 
 FILE = Path(__file__).with_name("legacy.yaml")

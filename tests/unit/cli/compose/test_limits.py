@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from steersman_cli.compose import _limits, _program, project
+from steersman_cli.compose.loading import _limits, _program, project
 
 ALIASES = "x-0: &a0 [x]\n" + "".join(f"x-{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 9)}]\n" for n in range(1, 12))
 

@@ -3,7 +3,7 @@
 import pytest
 
 from installer.packing import Platform
-from steersman_cli.compose import _program
+from steersman_cli.compose.loading import _program
 
 find = _program.find.__wrapped__
 

@@ -2,8 +2,8 @@ from pathlib import Path
 
 import pytest
 
-from steersman_cli.compose.convert import convert
-from steersman_cli.compose.project import Project, ProjectError, load
+from steersman_cli.compose.conversion.convert import convert
+from steersman_cli.compose.loading.project import Project, ProjectError, load
 
 
 @pytest.fixture

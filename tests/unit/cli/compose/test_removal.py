@@ -7,9 +7,9 @@ import pytest
 from control.simulation.cluster import SimulatedCluster
 from control.simulation.loop import SimulatedLoop
 from steersman.clock import ManualClock
-from steersman_cli.compose._removal import MANAGED_BY, MANAGER_NAME, Remover
-from steersman_cli.compose.convert import convert
-from steersman_cli.compose.project import Project
+from steersman_cli.compose.conversion.convert import convert
+from steersman_cli.compose.loading.project import Project
+from steersman_cli.compose.releases._removal import MANAGED_BY, MANAGER_NAME, Remover
 
 
 @pytest.mark.parametrize("has_secret", [True, False])

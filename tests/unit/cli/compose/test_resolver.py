@@ -4,8 +4,8 @@ import os
 
 import pytest
 
-from steersman_cli.compose.convert import convert
-from steersman_cli.compose.project import Project
+from steersman_cli.compose.conversion.convert import convert
+from steersman_cli.compose.loading.project import Project
 
 NGINX = "server {\n  resolver 127.0.0.11 valid=30s;\n}\n"
 

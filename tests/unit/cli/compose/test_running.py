@@ -7,11 +7,11 @@ import pytest
 
 from steersman import streams
 from steersman.types import Pod
-from steersman_cli.compose import _states
-from steersman_cli.compose._waiting import StartError
-from steersman_cli.compose.convert import CONFIG_HASH, convert
-from steersman_cli.compose.project import Project
-from steersman_cli.compose.running import ProjectRunner, UpOptions
+from steersman_cli.compose.conversion.convert import CONFIG_HASH, convert
+from steersman_cli.compose.loading.project import Project
+from steersman_cli.compose.releases import _states
+from steersman_cli.compose.releases._waiting import StartError
+from steersman_cli.compose.releases.running import ProjectRunner, UpOptions
 from tests.unit.cli.compose.conftest import converted
 
 RUNNING = {"state": {"running": {}}, "started": True}

@@ -5,7 +5,7 @@ import pstats
 
 import pytest
 
-from steersman_cli.compose.project import Project
+from steersman_cli.compose.loading.project import Project
 from tests.unit.cli.compose.conftest import converted
 
 SERVICES = 25

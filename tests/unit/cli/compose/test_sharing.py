@@ -2,9 +2,9 @@
 
 import pytest
 
-from steersman_cli.compose._claims import PROJECT, SERVICE
-from steersman_cli.compose._sharing import missing_owner
-from steersman_cli.compose.project import Project, ProjectError, _check_cycles
+from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
+from steersman_cli.compose.conversion._sharing import missing_owner
+from steersman_cli.compose.loading.project import Project, ProjectError, _check_cycles
 from tests.unit.cli.compose.conftest import converted, options_of, template_of, unsafe_keys
 
 VPN = {"labels": {PROJECT: "shop", SERVICE: "vpn"}}

@@ -8,8 +8,8 @@ import pytest
 
 from control.sessions.podstatus import STATUS_UNKNOWN, merged_status
 from steersman.types import Pod
-from steersman_cli.compose._inspection import InspectionError, _report
-from steersman_cli.compose._states import Container
+from steersman_cli.compose.releases._inspection import InspectionError, _report
+from steersman_cli.compose.releases._states import Container
 from tests.support.patience import PATIENCE_S
 
 NEVER_STARTED = {"state": {"waiting": {"reason": "ContainerCreating"}}}

@@ -21,9 +21,9 @@ from steersman_cli.commands.apps.compose import imagevolumes
 from steersman_cli.commands.apps.compose.images import build_services
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, index_option
 from steersman_cli.commands.containers import fromstart
-from steersman_cli.compose import _oneoff, _transfer
-from steersman_cli.compose.containers import command_in
-from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
+from steersman_cli.compose.conversion.containers import command_in
+from steersman_cli.compose.releases import _oneoff, _transfer
+from steersman_cli.compose.releases.running import START_TIMEOUT_S, UpOptions
 from steersman_cli.framework.options import option_group
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_outcome, print_warnings
 from steersman_cli.framework.terminal import run_stream

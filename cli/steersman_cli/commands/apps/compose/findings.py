@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterable
 
 import click
 
-from steersman_cli.compose._pods import SYSCTL_NOT_ALLOWED
-from steersman_cli.compose.notes import Finding
-from steersman_cli.compose.project import Project
+from steersman_cli.compose.conversion._pods import SYSCTL_NOT_ALLOWED
+from steersman_cli.compose.conversion.notes import Finding
+from steersman_cli.compose.loading.project import Project
 from steersman_cli.framework.output import print_warnings
 from steersman_common.text.shell import shell_command
 from steersman_common.text.terminal import printable

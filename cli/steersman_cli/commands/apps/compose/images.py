@@ -9,8 +9,8 @@ import click
 
 from steersman_cli.commands.apps.compose import findings
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, say
-from steersman_cli.compose import _keys, _platforms
-from steersman_cli.compose.builds import build_images
+from steersman_cli.compose.conversion import _keys, _platforms
+from steersman_cli.compose.releases.builds import build_images
 from steersman_cli.framework.output import format_option, print_outcome
 from steersman_cli.images import copying, targets
 from steersman_cli.images.buildah import BuildError

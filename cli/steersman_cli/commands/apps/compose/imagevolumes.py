@@ -1,7 +1,7 @@
 """Converts a project with the VOLUME directories of its images, once the images are built.
 
 An image is inspected when its service gets a new configuration. An unchanged service keeps the volumes that its workload
-records. If an earlier version started it, it keeps running without them: see `steersman_cli.compose._unsaved`.
+records. If an earlier version started it, it keeps running without them: see `steersman_cli.compose.releases._unsaved`.
 """
 
 from __future__ import annotations
@@ -16,12 +16,13 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman_cli.commands.apps.compose import findings
 from steersman_cli.commands.apps.compose.invocation import Invocation, say
-from steersman_cli.compose import _imagevolumes, _inspection, _namespace, _pinning, _replacements, _unsaved
-from steersman_cli.compose._removal import FILES
-from steersman_cli.compose._states import Service
-from steersman_cli.compose.convert import IMAGE_DIGEST_ANNOTATION, Conversion, image_of
-from steersman_cli.compose.project import Project
-from steersman_cli.compose.running import START_TIMEOUT_S
+from steersman_cli.compose.conversion import _imagevolumes
+from steersman_cli.compose.conversion.convert import IMAGE_DIGEST_ANNOTATION, Conversion, image_of
+from steersman_cli.compose.loading.project import Project
+from steersman_cli.compose.releases import _inspection, _namespace, _pinning, _replacements, _unsaved
+from steersman_cli.compose.releases._removal import FILES
+from steersman_cli.compose.releases._states import Service
+from steersman_cli.compose.releases.running import START_TIMEOUT_S
 from steersman_cli.framework.output import print_warnings
 from steersman_common.images.reference import parse
 from steersman_storage.images.cluster_registry import ClusterRegistry

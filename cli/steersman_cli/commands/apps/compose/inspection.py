@@ -12,8 +12,8 @@ from steersman.client import AsyncClient
 from steersman.config import ConfigError
 from steersman_cli.commands.apps.compose import findings
 from steersman_cli.commands.apps.compose.invocation import Invocation, converted
-from steersman_cli.compose import _publication, _states
-from steersman_cli.compose._claims import PROJECT, SERVICE, object_name
+from steersman_cli.compose.conversion._claims import PROJECT, SERVICE, object_name
+from steersman_cli.compose.releases import _publication, _states
 from steersman_cli.framework.output import (
     DATA_FORMATS,
     format_option,

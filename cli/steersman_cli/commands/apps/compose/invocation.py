@@ -18,15 +18,15 @@ from steersman.errors import ApiError
 from steersman.kubeconfig import server_of
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_cli.commands.apps.compose import findings
-from steersman_cli.compose import _cluster, _publication, _states
-from steersman_cli.compose import project as projects
-from steersman_cli.compose._claims import object_name
-from steersman_cli.compose._removal import Remover
-from steersman_cli.compose._waiting import StartError
-from steersman_cli.compose.builds import digests
-from steersman_cli.compose.convert import Conversion, convert
-from steersman_cli.compose.project import Project, ProjectError
-from steersman_cli.compose.running import ProjectRunner
+from steersman_cli.compose.conversion._claims import object_name
+from steersman_cli.compose.conversion.convert import Conversion, convert
+from steersman_cli.compose.loading import project as projects
+from steersman_cli.compose.loading.project import Project, ProjectError
+from steersman_cli.compose.releases import _cluster, _publication, _states
+from steersman_cli.compose.releases._removal import Remover
+from steersman_cli.compose.releases._waiting import StartError
+from steersman_cli.compose.releases.builds import digests
+from steersman_cli.compose.releases.running import ProjectRunner
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import R, Session
 from steersman_common.pods import sysctls

@@ -17,7 +17,7 @@ from steersman.errors import ApiError
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.commands.apps.compose.invocation import Invocation
 from steersman_cli.commands.containers.logoutput import LogOutput
-from steersman_cli.compose._states import Container
+from steersman_cli.compose.releases._states import Container
 from steersman_cli.framework.output import print_warnings
 from steersman_cli.framework.units import WHOLE_SECONDS
 from steersman_common.process.cancellation import cancel_all

@@ -17,12 +17,12 @@ from steersman_cli.commands.apps.compose.inspection import published_ports
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, say
 from steersman_cli.commands.apps.compose.logs import LogFollower, LogStyle
 from steersman_cli.commands.apps.compose.stopping import stop_services, timeout_option
-from steersman_cli.compose import _publication
-from steersman_cli.compose._claims import SERVICE
-from steersman_cli.compose._sharing import missing_owner
-from steersman_cli.compose._states import POLL_S, not_stopped
-from steersman_cli.compose.convert import Conversion
-from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
+from steersman_cli.compose.conversion._claims import SERVICE
+from steersman_cli.compose.conversion._sharing import missing_owner
+from steersman_cli.compose.conversion.convert import Conversion
+from steersman_cli.compose.releases import _publication
+from steersman_cli.compose.releases._states import POLL_S, not_stopped
+from steersman_cli.compose.releases.running import START_TIMEOUT_S, UpOptions
 from steersman_cli.framework.interrupt import sigterm_as_ctrl_c
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.units import DURATION

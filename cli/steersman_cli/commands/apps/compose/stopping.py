@@ -8,7 +8,8 @@ import click
 
 from steersman.client import AsyncClient
 from steersman_cli.commands.apps.compose.invocation import Invocation
-from steersman_cli.compose import _binds, _unsaved
+from steersman_cli.compose.conversion import _binds
+from steersman_cli.compose.releases import _unsaved
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.units import WHOLE_SECONDS
 

@@ -13,9 +13,9 @@ import click
 
 from steersman.errors import ApiError
 from steersman_cli.commands.apps.compose.invocation import Invocation, say
-from steersman_cli.compose import _pinning, _states
-from steersman_cli.compose.builds import digests
-from steersman_cli.compose.convert import image_of
+from steersman_cli.compose.conversion.convert import image_of
+from steersman_cli.compose.releases import _pinning, _states
+from steersman_cli.compose.releases.builds import digests
 from steersman_cli.framework.output import print_warnings
 from steersman_common.images.reference import parse
 from steersman_common.pods import compose

@@ -16,11 +16,12 @@ from steersman.errors import ApiError
 from steersman_cli.commands.apps.compose import imagevolumes
 from steersman_cli.commands.apps.compose.images import build_services
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, say
-from steersman_cli.compose import _imagevolumes, _transfer
-from steersman_cli.compose._waiting import StartError
-from steersman_cli.compose._watching import Rule
-from steersman_cli.compose.containers import command_in
-from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
+from steersman_cli.compose.conversion import _imagevolumes
+from steersman_cli.compose.conversion.containers import command_in
+from steersman_cli.compose.releases import _transfer
+from steersman_cli.compose.releases._waiting import StartError
+from steersman_cli.compose.releases._watching import Rule
+from steersman_cli.compose.releases.running import START_TIMEOUT_S, UpOptions
 from steersman_cli.framework.output import json_option, print_line, print_warnings
 from steersman_storage.errors import OperationError
 

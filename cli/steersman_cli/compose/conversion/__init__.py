@@ -1,0 +1,1 @@
+"""Converts a loaded project to Kubernetes objects, without a cluster. Start with `convert`."""

@@ -1,0 +1,145 @@
+"""Converts a service's `deploy` section: replicas, placement and update strategy."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from steersman.document import Document
+from steersman_cli.compose.conversion._gpus import uses_gpus
+from steersman_cli.compose.conversion.notes import Notes
+from steersman_common.wellknown import HOSTNAME, OS_LABEL
+
+_CONSTRAINT: Final = re.compile(r"\s*([\w.\-/]+)\s*(==|!=)\s*(\S(?:.*\S)?)\s*")
+
+
+def replicas(service: Document) -> int:
+    """How many containers a service has."""
+    replicas = (service.get("deploy") or {}).get("replicas", service.get("scale"))
+    return 1 if replicas is None else int(replicas)
+
+
+def placement(service: Document, selector: Document, notes: Notes) -> Document:
+    """Convert a service's placement to pod affinity and topology spread constraints."""
+    deploy = service.get("deploy") or {}
+    if deploy.get("mode") == "global-job":
+        notes.change("the job runs once, not on every node", "deploy", "mode", unsafe=True)
+    placement = deploy.get("placement") or {}
+    fields: Document = {}
+    constraints = list(placement.get("constraints") or ())
+    if architecture := (service.get("platform") or "").split("/")[1:2]:
+        constraints.append(f"node.platform.arch == {architecture[0]}")
+    terms = [term for text in constraints if (term := _term(text, notes))]
+    if terms:
+        required = {"nodeSelectorTerms": [{"matchExpressions": terms}]}
+        fields["affinity"] = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}
+    spread = [
+        _spread(label, 1, "ScheduleAnyway", selector)
+        for preference in placement.get("preferences") or ()
+        if (label := _label(preference.get("spread") or "", notes, "preferences"))
+    ]
+    if placement.get("max_replicas_per_node"):
+        max_per_node = int(placement["max_replicas_per_node"])
+        if max_per_node == 1:
+            term = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": selector}}
+            anti = {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
+            fields.setdefault("affinity", {})["podAntiAffinity"] = anti
+        else:
+            spread.append(_spread(HOSTNAME, max_per_node, "DoNotSchedule", selector))
+    if spread:
+        fields["topologySpreadConstraints"] = spread
+    return fields
+
+
+def _spread(key: str, skew: int, when_unsatisfiable: str, selector: Document) -> Document:
+    labels = {"matchLabels": selector}
+    return {"maxSkew": skew, "topologyKey": key, "whenUnsatisfiable": when_unsatisfiable, "labelSelector": labels}
+
+
+def _label(name: str, notes: Notes, key: str) -> str:
+    """Translate a Swarm node attribute to a Kubernetes node label. Return "" if it has none."""
+    if name in ("node.hostname", "node.id"):
+        return HOSTNAME
+    if name in ("node.platform.os", "node.platform.arch"):
+        return name.replace("node.platform.", "kubernetes.io/")
+    if name.startswith("node.platform."):
+        reason = f"{name} is unknown: use node.platform.os or node.platform.arch"
+        notes.leave_out(reason, "deploy", "placement", key, unsafe=key == "constraints")
+        return ""
+    return re.sub(r"^(node|engine)\.labels\.", "", name)
+
+
+def _term(text: str, notes: Notes) -> Document | None:
+    match = _CONSTRAINT.fullmatch(text)
+    if match is None:
+        reason = f"{text!r} is not NAME == VALUE or NAME != VALUE"
+        notes.leave_out(reason, "deploy", "placement", "constraints", unsafe=True)
+        return None
+    name, operator, value = match.groups()
+    if name == "node.role":
+        if value == ("manager" if operator == "==" else "worker"):
+            notes.leave_out("pods run on nodes, never on control hosts", "deploy", "placement", "constraints")
+        return None
+    if not (label := _label(name, notes, "constraints")):
+        return None
+    values = {"x86_64": "amd64", "aarch64": "arm64"}
+    return {
+        "key": label,
+        "operator": "In" if operator == "==" else "NotIn",
+        "values": [values.get(value, value)],
+    }
+
+
+def protect_data(service: Document, pod: Document, selector: Document, notes: Notes) -> None:
+    """Keep a second pod of a single-container service from starting until the first one has exited.
+
+    The Recreate strategy covers updates only. After a restart, a drain or a deletion, a ReplicaSet creates the
+    replacement while the old pod is still shutting down. The scheduler counts such a pod for anti-affinity.
+    """
+    deploy = service.get("deploy") or {}
+    if (deploy.get("update_config") or {}).get("order") == "start-first":
+        reason = "the old and the new container would write to the same volume, so the old one is stopped first"
+        notes.leave_out(reason, "deploy", "update_config", "order")
+    if replicas(service) <= 1 and deploy.get("mode") != "global":
+        # All nodes have the same value of this label, and in a lab they all see the same bind mounts.
+        term = {"topologyKey": OS_LABEL, "labelSelector": {"matchLabels": selector}}
+        pod.setdefault("affinity", {})["podAntiAffinity"] = {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
+
+
+def rolls_back(service: Document) -> bool:
+    """Whether `up` takes back a failed release of a service."""
+    return ((service.get("deploy") or {}).get("update_config") or {}).get("failure_action") == "rollback"
+
+
+def check_rollback(service: Document, notes: Notes, *, is_job: bool) -> None:
+    """Warn about the keys for a failed update that have no effect."""
+    update = (service.get("deploy") or {}).get("update_config") or {}
+    if rolls_back(service) and not is_job:
+        return
+    reason = "a service that runs once is never undone" if is_job else "only `failure_action: rollback` is supported"
+    for key in ("failure_action", "monitor"):
+        if update.get(key):
+            notes.leave_out(reason, "deploy", "update_config", key)
+
+
+def strategy(service: Document, *, keeps_data: bool) -> Document:
+    """Choose a Deployment's update strategy. Old and new pods never write to a volume at the same time.
+
+    As with Docker, a single container stops before its successor starts, unless `update_config` says otherwise.
+    So does a container with GPUs, because its successor may need them.
+    """
+    update = (service.get("deploy") or {}).get("update_config") or {}
+    if keeps_data or (not update and replicas(service) <= 1):
+        return {"type": "Recreate"}
+    parallelism = int(update.get("parallelism", 1)) or "100%"
+    start_first = update.get("order") == "start-first"
+    rolling = (
+        {"maxSurge": parallelism, "maxUnavailable": 0}
+        if start_first
+        else {"maxSurge": 0, "maxUnavailable": parallelism}
+    )
+    return (
+        {"type": "RollingUpdate", "rollingUpdate": rolling}
+        if update or uses_gpus(service)
+        else {"type": "RollingUpdate"}
+    )

@@ -1,0 +1,1 @@
+"""Reads a Compose project from its files. Start with `project`."""

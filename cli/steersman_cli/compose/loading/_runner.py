@@ -1,0 +1,147 @@
+"""Runs `docker-compose config` on a project, within a limit of time and memory."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+import sys
+import tempfile
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any, Final
+
+from steersman import goyaml
+from steersman.document import Document
+from steersman_cli.compose.loading import _limits, _program
+
+TIMEOUT_S: Final = 60.0
+# How Go's runtime dies at a memory limit. Its garbage collector does not check every allocation, and then crashes.
+_OUT_OF_MEMORY: Final = re.compile(
+    r"(?:out of|cannot allocate) memory|pthread_create failed|failed to create new OS thread|(?<!signal )SIGSEGV: segmentation"
+)
+# A warning about a key, such as: service "web": deploy.mode: deploy.mode is only honored in Swarm mode
+_ABOUT_SWARM: Final = re.compile(
+    r'time="[^"]{1,40}" level=warning msg="(?:service \\"|configs\.|secrets\.).{1,600}? '
+    r"(?:outside|only [A-Za-z ]{1,50}) Swarm\b"
+)
+_READER: Final = "steer-variables"  # the service that `variables` adds
+
+
+class ComposeError(Exception):
+    """docker-compose cannot run, or has refused the project."""
+
+
+@dataclass(frozen=True, slots=True)
+class DockerCompose:
+    """docker-compose, with the flags that select one project. The methods raise ComposeError.
+
+    Attributes:
+        files: the files that the user named. Without any, docker-compose finds them.
+        stdin: the content of the file `-`.
+        environment: variables that replace those of this process.
+    """
+
+    files: Sequence[Path] = ()
+    env_files: Sequence[Path] = ()
+    name: str = ""
+    stdin: str = ""
+    environment: Mapping[str, str] = field(default_factory=dict)
+
+    def config(self, profiles: Sequence[str] = (), options: Sequence[str] = (), *, warn: bool = False) -> Document:
+        """Return the merged and interpolated project. With `warn`, print docker-compose's warnings."""
+        flags = [f"--profile={profile}" for profile in profiles]
+        output = self._run(*flags, "config", "--format", "json", *options, warn=warn)
+        return dict(_unescaped(json.loads(output)))
+
+    def service_keys(self, keys: Collection[str]) -> dict[str, Document]:
+        """Return some `x-` keys of the services of all profiles. Only the YAML output has such keys."""
+        output = self._run("--profile=*", "config", "--format", "yaml", "--no-env-resolution", "--no-consistency")
+        if not any(key in output for key in keys):
+            return {}
+        services = goyaml.load(output).get("services") or {}
+        return {
+            str(name): _unescaped({key: services[name][key] for key in keys if key in services[name]})
+            for name in services
+        }
+
+    def variables(self, names: Collection[str], default_files: Sequence[Path]) -> dict[str, str]:
+        """Return those of some variables that the shell or the project's env files set.
+
+        `config --environment` does not show where a value of several lines ends. So an override file adds a service that
+        inherits the variables.
+        """
+        values = {name: os.environ[name] for name in names if name in os.environ}
+        inherited = {name: None for name in names if name not in values}
+        if not inherited:
+            return values
+        with tempfile.TemporaryDirectory() as directory:
+            override = Path(directory, "variables.yaml")
+            service = {"image": _READER, "environment": inherited}
+            override.write_text(json.dumps({"services": {_READER: service}}), encoding="utf-8")
+            project = self._with_override(override, default_files).config(options=["--no-consistency", _READER])
+        environment = project["services"][_READER]["environment"]
+        return values | {name: value for name, value in environment.items() if value is not None}
+
+    def _with_override(self, override: Path, default_files: Sequence[Path]) -> DockerCompose:
+        """Add a file to the project, without changing which .env files docker-compose reads."""
+        if self.files:
+            return replace(self, files=(*self.files, override))
+        # With --file, docker-compose would skip the working directory's .env, which may also set COMPOSE_FILE.
+        lines = self._run("config", "--environment", "--no-consistency").splitlines()
+        settings = dict(line.split("=", 1) for line in lines if line.startswith("COMPOSE_") and "=" in line)
+        separator = settings.get("COMPOSE_PATH_SEPARATOR") or os.pathsep
+        files = settings.get("COMPOSE_FILE") or separator.join(map(str, default_files))
+        return replace(self, environment={"COMPOSE_FILE": f"{files}{separator}{override}"})
+
+    def _run(self, *words: str, warn: bool = False) -> str:
+        flags = [f"--file={file}" for file in self.files]
+        flags += [f"--env-file={file}" for file in self.env_files]
+        if self.name:
+            flags.append(f"--project-name={self.name}")
+        try:
+            with subprocess.Popen(
+                (_program.find(), *flags, *words),
+                env={**os.environ, **self.environment},
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE,
+                encoding="utf-8",
+                errors="replace",
+            ) as process:
+                try:
+                    _limits.limit_memory(process.pid)
+                    output, errors = process.communicate(self.stdin, timeout=TIMEOUT_S)
+                finally:
+                    process.kill()
+        except (OSError, subprocess.TimeoutExpired) as error:
+            raise ComposeError(f"cannot run docker-compose: {error}") from None
+        if process.returncode:
+            raise _failure(process.returncode, errors)
+        if warn:
+            # The warnings about Swarm say that Docker ignores a key. We apply most of these keys, and report the others.
+            sys.stderr.writelines(line for line in errors.splitlines(keepends=True) if not _ABOUT_SWARM.match(line))
+        return output
+
+
+def _failure(exit_code: int, errors: str) -> ComposeError:
+    if exit_code != 1 and _OUT_OF_MEMORY.search(errors):
+        return ComposeError(
+            f"reading the Compose files takes more than {_limits.MEMORY_LIMIT >> 20} MiB of memory: look for nested "
+            "YAML aliases and large port ranges, also in the files of `include` and `extends`"
+        )
+    return ComposeError(errors.strip() or f"docker-compose exited with code {exit_code}")
+
+
+def _unescaped(value: Any) -> Any:
+    """Undo the escaping of strings: docker-compose doubles each $, so that its output can be read again."""
+    match value:
+        case str():
+            return value.replace("$$", "$")
+        case dict():
+            return {key: _unescaped(item) for key, item in value.items()}
+        case list():
+            return [_unescaped(item) for item in value]
+    return value

@@ -1,0 +1,252 @@
+"""Loads a Compose project with docker-compose. The files are read directly only for checks and line numbers."""
+
+from __future__ import annotations
+
+import graphlib
+import os
+import re
+import sys
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from pathlib import Path
+from typing import Any, Final
+
+from steersman_cli.compose.loading import _keytable, _limits, _runner, _sources
+from steersman_common.pods.containeroptions import NamespaceKind
+from steersman_common.text import terminal
+
+RESTART_POLICY = "no|always|unless-stopped|on-failure(:[0-9]+)?"
+RESTART_CONDITION = "none|no|any|always|unless-stopped|on-failure"
+
+# A service's keys for Uncloud: its host names, and its configuration for Caddy.
+PORTS_KEY: Final = "x-ports"
+CADDY_KEY: Final = "x-caddy"
+
+DEFAULT_FILE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
+
+
+class ProjectError(Exception):
+    """The Compose files cannot be read. The message says where and why."""
+
+
+@dataclass(frozen=True)
+class Project:
+    """A loaded Compose project.
+
+    Attributes:
+        document: the output of `docker-compose config`.
+        files: the project's own files.
+        inactive: the services whose profiles are not enabled.
+        included: the files of `include` and `extends`.
+    """
+
+    name: str
+    document: dict[str, Any]
+    files: tuple[Path, ...]
+    inactive: dict[str, dict[str, Any]] = field(default_factory=dict)
+    included: tuple[Path, ...] = ()
+
+    @property
+    def services(self) -> dict[str, dict[str, Any]]:
+        """The project's services, by name."""
+        return self.document.get("services") or {}
+
+    @property
+    def all_services(self) -> dict[str, dict[str, Any]]:
+        """The services of all profiles, by name."""
+        return self.inactive | self.services
+
+    def line(self, *path: str) -> str:
+        """A key's location, as `compose.yaml:12`; "" if no file has the key."""
+        return self._key_locator.locate(path)
+
+    @cached_property
+    def _key_locator(self) -> _sources.KeyLocator:
+        return _sources.KeyLocator((*reversed(self.files), *self.included))
+
+    def owners(self, name: str) -> dict[NamespaceKind, str]:
+        """The services whose namespaces a service joins, by `service:NAME` or by the name of their container."""
+        owners: dict[NamespaceKind, str] = {}
+        for kind, key in _keytable.NAMESPACE_KEYS.items():
+            for owner in self._services_by_reference.get(self._service(name).get(key) or "", ()):
+                is_disabled = name in self.services and owner not in self.services
+                is_private = kind == "ipc" and self._service(owner).get("ipc") in ("private", "none")
+                if not is_disabled and not is_private:
+                    owners[kind] = owner
+        return owners
+
+    def _service(self, name: str) -> dict[str, Any]:
+        return self.services.get(name) or self.inactive.get(name) or {}
+
+    @cached_property
+    def _services_by_reference(self) -> dict[str, list[str]]:
+        """The services that each value of `network_mode`, `ipc` or `pid` can mean. Profiles may share a container name."""
+        services: dict[str, list[str]] = {}
+        for name, service in self.all_services.items():
+            container = service.get("container_name") or f"{self.name}-{name}-1"
+            services[f"service:{name}"] = [name]
+            services.setdefault(f"container:{container}", []).append(name)
+        return services
+
+    def dependencies(self, name: str) -> dict[str, dict[str, Any]]:
+        """A service's `depends_on` and its owners, without the services that are not enabled."""
+        depends_on = dict(self.services.get(name, {}).get("depends_on") or {})
+        for owner in self.owners(name).values():
+            depends_on[owner] = depends_on.get(owner, {}) | {"required": True, "restart": True}
+        return {other: dependency for other, dependency in depends_on.items() if other in self.services}
+
+    def with_dependencies(self, names: Iterable[str]) -> tuple[str, ...]:
+        """These services and all that they depend on, each after its dependencies. `load` has refused cycles."""
+        ordered: dict[str, None] = {}
+        visited: set[str] = set()
+        stack = list(names)[::-1]
+        while stack:
+            name = stack[-1]
+            if name in visited:  # its dependencies are ordered now
+                ordered[stack.pop()] = None
+            else:
+                visited.add(name)
+                stack += reversed(self.dependencies(name))
+        return tuple(ordered)
+
+    def with_service(self, name: str, **keys: Any) -> Project:
+        """The project with some keys of one service replaced."""
+        services = self.services | {name: self.services[name] | keys}
+        return replace(self, document=self.document | {"services": services})
+
+
+def load(
+    files: Sequence[Path] = (),
+    *,
+    name: str = "",
+    profiles: Sequence[str] = (),
+    env_files: Sequence[Path] = (),
+    services: Sequence[str] = (),
+) -> Project:
+    """Read a project: the files named, or those that docker-compose would find. Raises ProjectError.
+
+    `services` are enabled even if their profiles are not.
+    """
+    stdin = sys.stdin.read() if Path("-") in (files or _default_files()) else ""
+    compose = _runner.DockerCompose(files, env_files, name, stdin)
+    try:
+        project = _read(compose, profiles, services)
+        _limits.check_project(project.document)
+        _fill_from_variables(project, compose)
+    except (ValueError, _runner.ComposeError) as error:
+        raise ProjectError(str(error)) from None
+    _check_restart_policies(project)
+    _check_cycles(project)
+    return project
+
+
+def _read(compose: _runner.DockerCompose, profiles: Sequence[str], named: Sequence[str]) -> Project:
+    """Check the files, and let docker-compose merge them. Raises ProjectError, and ValueError from the checks."""
+    files = tuple(compose.files) or _default_files()
+    included = tuple(file for file in _limits.check_files(files) if file not in files)
+    for env_file in compose.env_files or _default_env_files(files):
+        _warn(_sources.check_env_file(env_file))
+    try:
+        unresolved = compose.config(["*"], ["--no-env-resolution", "--no-consistency"]).get("services") or {}
+        document = compose.config(_enabled_profiles(profiles, named, unresolved), warn=True)
+        extensions = compose.service_keys((PORTS_KEY, CADDY_KEY))
+    except _runner.ComposeError as error:
+        _sources.check_syntax((*files, *included))  # our syntax errors are more helpful than docker-compose's
+        raise ProjectError(_with_unknown_key(str(error), (*reversed(files), *included))) from None
+    active = document.get("services") or {}
+    _check_env_files(unresolved[name] for name in active)
+    for name, keys in extensions.items():
+        active.get(name, unresolved[name]).update(keys)
+    inactive = {name: service for name, service in unresolved.items() if name not in active}
+    return Project(document["name"], document, files, inactive, included)
+
+
+def _enabled_profiles(profiles: Sequence[str], named: Sequence[str], services: dict[str, Any]) -> list[str]:
+    """Add the profiles of the services that the command line names."""
+    implied = [profile for name in named for profile in services.get(name, {}).get("profiles", ())]
+    if implied and not profiles:  # --profile overrides COMPOSE_PROFILES, so pass those profiles too
+        profiles = os.environ.get("COMPOSE_PROFILES", "").replace(",", " ").split()
+    return [*profiles, *implied]
+
+
+def _fill_from_variables(project: Project, compose: _runner.DockerCompose) -> None:
+    """Set the `content` of the secrets and configs that come from a variable. docker-compose prints only its name."""
+    secrets = project.document.get("secrets") or {}
+    configs = project.document.get("configs") or {}
+    sources = [source for source in (*secrets.values(), *configs.values()) if "environment" in source]
+    values = compose.variables([source["environment"] for source in sources], project.files)
+    for source in sources:
+        if source["environment"] in values:
+            source["content"] = values[source["environment"]]
+
+
+def _with_unknown_key(message: str, files: Sequence[Path]) -> str:
+    """Reword docker-compose's message for a key that its schema does not have, and add the key's line."""
+    unknown = re.search(r"(?<!\S)(\S+) false schema", message)
+    if unknown is None:
+        return message
+    location = _sources.KeyLocator(files).locate(unknown[1].split("."))
+    return _at(location, f"unknown key {unknown[1]}: check its spelling")
+
+
+def _at(location: str, message: str) -> str:
+    return f"{location}: {message}" if location else message
+
+
+def _check_restart_policies(project: Project) -> None:
+    """Raises ProjectError for a policy that only the Docker engine would refuse."""
+    for name, service in project.services.items():
+        deployed = ((service.get("deploy") or {}).get("restart_policy") or {}).get("condition")
+        for path, value, valid in (
+            (("restart",), service.get("restart"), RESTART_POLICY),
+            (("deploy", "restart_policy", "condition"), deployed, RESTART_CONDITION),
+        ):
+            if value and not re.fullmatch(valid, value):
+                choices = valid.partition("(")[0].replace("|", ", ")
+                problem = f"services.{name}.{'.'.join(path)}: {value!r} is not one of {choices}"
+                raise ProjectError(_at(project.line("services", name, *path), problem))
+
+
+def _check_cycles(project: Project) -> None:
+    """Raises ProjectError for a cycle through `container:NAME`, which docker-compose does not see."""
+    try:
+        graphlib.TopologicalSorter({name: project.dependencies(name) for name in project.services}).prepare()
+    except graphlib.CycleError as error:
+        raise ProjectError(f"dependency cycle detected: {' -> '.join(error.args[1])}") from None
+
+
+def _check_env_files(services: Iterable[dict[str, Any]]) -> None:
+    """Check each file of the services' `env_file` and `label_file` once. Raises ValueError."""
+    files: dict[str, bool] = {}
+    for service in services:
+        files |= {file["path"]: file.get("format") == "raw" for file in service.get("env_file", ())}
+        files |= dict.fromkeys(service.get("label_file", ()), False)
+    for path, raw in files.items():
+        _warn(_sources.check_env_file(Path(path), raw=raw))
+
+
+def _warn(warnings: Iterable[str]) -> None:
+    for warning in warnings:
+        print(f"Warning: {terminal.printable(warning)}", file=sys.stderr)
+
+
+def _default_env_files(files: Sequence[Path]) -> list[Path]:
+    from_variable = [Path(file) for file in os.environ.get("COMPOSE_ENV_FILES", "").split(",") if file]
+    return from_variable or [file.parent / ".env" for file in files[:1]]
+
+
+def _default_files() -> tuple[Path, ...]:
+    """Return the files that docker-compose finds by default, in this directory or its parents."""
+    if os.environ.get("COMPOSE_FILE"):
+        return tuple(map(Path, os.environ["COMPOSE_FILE"].split(os.environ.get("COMPOSE_PATH_SEPARATOR", os.pathsep))))
+    for directory in (Path.cwd(), *Path.cwd().parents):
+        for name in DEFAULT_FILE_NAMES:
+            if (directory / name).exists():
+                override = (
+                    directory / f"{stem}.override{extension}"
+                    for stem in ("compose", "docker-compose")
+                    for extension in (".yml", ".yaml")
+                )
+                return (directory / name, *(file for file in override if file.exists()))
+    return ()

@@ -1,0 +1,85 @@
+"""The one-off pods of `compose run`.
+
+Each runs one container of a service. It is not restarted, and the service's DNS name does not resolve to it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+from collections.abc import Callable
+from dataclasses import replace
+
+from steersman.client import AsyncClient
+from steersman.document import Document
+from steersman.types import Pod
+from steersman_cli.compose.conversion import _binds
+from steersman_cli.compose.conversion._claims import SERVICE
+from steersman_cli.compose.conversion.convert import Conversion, published_ports
+from steersman_cli.compose.loading.project import Project
+from steersman_cli.compose.releases._states import ONE_OFF, POLL_S, Container
+from steersman_cli.compose.releases._waiting import StartError
+from steersman_cli.compose.releases.running import START_TIMEOUT_S
+
+
+def with_overrides(project: Project, name: str, keys: Document) -> Project:
+    """Return the project with the keys of one service replaced, and with the named volumes that the new keys mount."""
+    named_volumes: Document = {
+        mount["source"]: {} for mount in keys["volumes"] if mount["type"] == "volume" and mount.get("source")
+    }
+    project = project.with_service(name, **keys, restart="no")
+    return replace(
+        project, document=project.document | {"volumes": named_volumes | (project.document.get("volumes") or {})}
+    )
+
+
+def pod_of(conversion: Conversion, service: str, *, name: str, stdin: bool) -> Document:
+    """Build a one-off pod. It gets empty anonymous volumes, and can run while the service's containers run."""
+    workload = conversion.services[service][-1]
+    template = copy.deepcopy(workload["spec"]["template"])
+    metadata, spec = template["metadata"], template["spec"]
+    metadata["labels"][ONE_OFF] = metadata["labels"].pop(SERVICE)
+    metadata |= {"name": name} if name else {"generateName": f"{workload['metadata']['name'][:50]}-run-"}
+    spec["restartPolicy"] = "Never"
+    spec.get("affinity", {}).pop("podAntiAffinity", None)
+    spec["containers"][0] |= {"stdin": stdin, "stdinOnce": stdin}
+    anonymous = _binds.anonymous_claims(conversion.shared, service)
+    spec["volumes"] = [
+        {"name": volume["name"], "emptyDir": {}}
+        if volume.get("persistentVolumeClaim", {}).get("claimName") in anonymous
+        else volume
+        for volume in spec.get("volumes", ())
+    ]
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata | {"namespace": conversion.namespace}, "spec": spec}
+
+
+async def create(client: AsyncClient, conversion: Conversion, service: str, pod: Document, *, local: bool) -> str:
+    """Create the pod and publish its ports, which are deleted with it. Returns its name. Raises ApiError."""
+    metadata = (await client.create(pod))["metadata"]
+    owner = {"apiVersion": "v1", "kind": "Pod", "name": metadata["name"], "uid": metadata["uid"]}
+
+    def owned(api_version: str, kind: str, object_name: str) -> Document:
+        owned_metadata = {"name": object_name, "namespace": conversion.namespace, "ownerReferences": [owner]}
+        return {"apiVersion": api_version, "kind": kind, "metadata": owned_metadata}
+
+    ports = published_ports(
+        metadata["name"],
+        conversion.definitions[service],
+        {ONE_OFF: service},
+        owned,
+        local=local,
+    )
+    await client.apply(ports, namespace=conversion.namespace, check=True)
+    return str(metadata["name"])
+
+
+async def wait(client: AsyncClient, namespace: str, name: str, condition: Callable[[Container], bool]) -> Container:
+    """Wait until the pod's container meets a condition. Raises StartError, ApiError."""
+    deadline = asyncio.get_running_loop().time() + START_TIMEOUT_S
+    while True:
+        container = Container(await client.get(Pod, name, namespace))
+        if container.start_error or (container.state == "created" and asyncio.get_running_loop().time() > deadline):
+            raise StartError(f"{name} cannot start: {container.start_error or container.delay or container.summary}")
+        if condition(container):
+            return container
+        await asyncio.sleep(POLL_S)

@@ -1,0 +1,127 @@
+"""Asks the cluster about a project's host names: whether they may be published, and whether they are served."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection, Iterable
+from typing import Final
+
+from steersman.client import AsyncClient
+from steersman.document import Document
+from steersman_cli.compose.conversion import _hosts
+from steersman_cli.compose.releases import _ownership
+from steersman_cli.compose.releases._removal import INGRESSES, VOLUMES, Remover
+from steersman_cli.compose.releases._states import POLL_S
+from steersman_common.network.ingressevents import CERTIFICATE_FAILED, HOST_CONFLICT, NO_CA
+from steersman_common.notfound import or_none
+from steersman_common.text.shell import shell_command
+
+# Annotation of workloads and claims: `x-ports` takes effect in their project. The claims keep it after `down`.
+CONFIRMED: Final = "compose.steersman.io/x-ports"
+ADDRESS_S: Final = 5.0  # without --wait, how long to wait for the cluster to accept or refuse a host
+
+
+class NotServedError(Exception):
+    """A host is refused, or has no certificate. The message says why."""
+
+
+async def is_confirmed(remover: Remover) -> bool:
+    """Whether a project is new, or its user knows that `x-ports` publishes it. Earlier versions ignored that key."""
+    workloads = [service.workload for service in (await remover.services()).values()]
+    parts = [*workloads, *await remover.labelled(VOLUMES)]
+    if not parts or any(CONFIRMED in part["metadata"].get("annotations", {}) for part in parts):
+        return True
+    return bool(await remover.objects(INGRESSES))
+
+
+async def urls(remover: Remover) -> list[tuple[str, str]]:
+    """Return the service and the URL of each host."""
+    return [(_ownership.service_of(each) or "", url_of(each)) for each in await remover.objects(INGRESSES)]
+
+
+def url_of(ingress: Document) -> str:
+    return f"https://{_hosts.host_of(ingress)}"
+
+
+async def apply(client: AsyncClient, documents: Iterable[Document], namespace: str, say: Callable[[str], None]) -> None:
+    """Apply a project's objects, and say which hosts become public. Raises ApiError."""
+    for document in documents:
+        results = await client.apply([document], namespace=namespace, check=True)
+        if document["kind"] == "Ingress" and results[0].outcome == "CREATED":
+            say(f"{url_of(document)} is now public: everyone who reaches the cluster can use it")
+
+
+async def check(
+    client: AsyncClient,
+    remover: Remover,
+    services: Collection[str],
+    say: Callable[[str], None],
+    *,
+    certificate_s: float | None,
+) -> None:
+    """Wait until the hosts of some services are served. Raises NotServedError.
+
+    With `certificate_s`, also wait that long for their certificates.
+    """
+    clock = asyncio.get_running_loop()
+    deadline = clock.time() + (ADDRESS_S if certificate_s is None else certificate_s)
+    said: set[str] = set()
+
+    def say_once(text: str) -> None:
+        if text not in said:
+            said.add(text)
+            say(text)
+
+    while True:
+        failures, delays = [], []
+        for ingress in await remover.objects(INGRESSES):
+            if _ownership.service_of(ingress) in services:
+                try:
+                    delays += await _delays(client, ingress, say_once, needs_certificate=certificate_s is not None)
+                except NotServedError as error:
+                    failures.append(str(error))
+        if not delays or clock.time() > deadline:
+            break
+        if certificate_s is not None:
+            for delay, _ in delays:
+                say_once(delay)
+        await asyncio.sleep(POLL_S)
+    late = [f"{delay}: see `{command}`" for delay, command in delays]
+    if certificate_s is None:
+        for text in late:
+            say(f"Warning: {text}")
+    else:
+        failures += late
+    if failures:
+        raise NotServedError("the services run, but " + "\n".join(failures))
+
+
+async def _delays(
+    client: AsyncClient, ingress: Document, say: Callable[[str], None], *, needs_certificate: bool
+) -> list[tuple[str, str]]:
+    """Return what a host still waits for, if anything, with the command that explains it. Raises NotServedError."""
+    name, namespace = ingress["metadata"]["name"], ingress["metadata"]["namespace"]
+    host, url = _hosts.host_of(ingress), url_of(ingress)
+    why = shell_command("steer why -n {} ingress/{}", namespace, name)
+    listed = await client.list("events", namespace, fields=f"involvedObject.uid={ingress['metadata']['uid']}")
+    events = sorted(listed.items, key=lambda event: int(event["metadata"]["resourceVersion"]))
+    balancers = ingress.get("status", {}).get("loadBalancer", {}).get("ingress") or ()
+    addresses = [balancer.get("ip") or balancer.get("hostname") for balancer in balancers]
+    if not addresses:
+        if conflicts := [event for event in events if event.get("reason") == HOST_CONFLICT]:
+            raise NotServedError(f"{url} is refused: {conflicts[-1]['message']}")
+        return [(f"{url} waits for an address", why)]
+    if not needs_certificate:
+        return []
+    if await or_none(client.get("secrets", _hosts.secret_of(host), namespace)) is not None:
+        return []
+    latest = next((event for event in reversed(events) if event.get("reason", "").startswith("Certificate")), {})
+    if latest.get("reason") == NO_CA:
+        say(f"Warning: {url}: {latest['message']}")
+        return []
+    if latest.get("reason") == CERTIFICATE_FAILED:
+        raise NotServedError(
+            f"{url} has no certificate: {latest['message']}\nThe DNS record of {host} must point to "
+            f"{' or '.join(addresses)}, and port 80 must be open to the CA. The cluster tries again by itself: see `{why}`"
+        )
+    return [(f"{url} waits for its certificate", why)]

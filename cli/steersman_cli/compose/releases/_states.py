@@ -1,0 +1,305 @@
+"""A project's workloads and containers as they are in the cluster, in Docker's terms."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from steersman.client import AsyncClient
+from steersman.document import Document
+from steersman.types import Pod
+from steersman.types.core import ContainerStatus
+from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
+from steersman_cli.compose.conversion._gpus import GPU
+from steersman_cli.compose.conversion.convert import CONFIG_HASH
+from steersman_cli.compose.releases import _ownership
+from steersman_common.notfound import ignoring
+from steersman_common.pods import compose, exits, failover
+from steersman_common.pods.containeroptions import HEALTHY, valid_options_of
+from steersman_common.text.shell import shell_command
+from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN
+
+POLL_S: Final = 0.2
+WORKLOADS: Final = ("deployments", "daemonsets", "jobs")
+ONE_OFF: Final = "compose.steersman.io/one-off"  # label of a pod from `run`, in place of SERVICE
+FILES: Final = "compose.steersman.io/files"  # annotation of a workload: its project's files, for `ls`
+STOPPED: Final = "compose.steersman.io/stopped"  # node selector that matches no node
+# The waiting reasons of a container for which Docker's `up` fails immediately.
+CANNOT_START: Final = (
+    "ErrImagePull",
+    "ImagePullBackOff",
+    "InvalidImageName",
+    "ErrImageNeverPull",
+    "CreateContainerConfigError",
+    "CreateContainerError",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Container:
+    """The container of one pod."""
+
+    pod: Pod
+
+    @property
+    def service(self) -> str:
+        labels = self.pod.metadata.labels
+        return labels.get(SERVICE) or labels.get(ONE_OFF, "")
+
+    @property
+    def is_one_off(self) -> bool:
+        return ONE_OFF in self.pod.metadata.labels
+
+    @property
+    def status(self) -> ContainerStatus:
+        return next(iter(self.pod.status.container_statuses), ContainerStatus(""))
+
+    @property
+    def is_leaving(self) -> bool:
+        """Whether the pod is terminating, or gets a replacement because its node is silent."""
+        return self.pod.deleting or failover.is_superseded(self.pod)
+
+    @property
+    def state(self) -> str:
+        """One of created, running, restarting, exited and removing."""
+        status, ended = self.status, self.status.state.terminated
+        if self.is_leaving:
+            return "removing"
+        if self.pod.finished:
+            return "exited"
+        if ended is not None:
+            by_pod = {"Always": True, "OnFailure": ended.exit_code != 0}.get(self.pod.spec.restart_policy, False)
+            by_options = valid_options_of(self.pod).restarts(ended.exit_code, ended.reason, status.restart_count)
+            return "restarting" if by_pod and by_options else "exited"
+        if status.state.running is not None and status.started is not False:  # False while post_start runs
+            return "running"
+        return "restarting" if status.last_state.terminated else "created"
+
+    @property
+    def exit_code(self) -> int | None:
+        """The code of the container's most recent exit, or None if it has never exited."""
+        ended = self.status.state.terminated or self.status.last_state.terminated
+        return ended.exit_code if ended is not None else None
+
+    @property
+    def health(self) -> str:
+        """One of starting, healthy and unhealthy; "" without a health check."""
+        if condition := self.pod.condition(HEALTHY):
+            return (condition.reason or "").lower()
+        if self.pod.spec.containers[0].readiness_probe is None:
+            return ""
+        return "healthy" if self.pod.ready else "starting"  # until the agent reports the condition
+
+    @property
+    def summary(self) -> str:
+        """The state with its details, such as `running (healthy)` or `exited (1)`."""
+        waiting = self.status.state.waiting
+        detail = {
+            "running": self.health,
+            "created": waiting.reason if waiting else self.pod.status.phase,
+            "removing": None,
+        }.get(self.state, self.exit_code)
+        return self.state if detail in (None, "") else f"{self.state} ({detail})"
+
+    def summary_among(self, others: Iterable[Container]) -> str:
+        """The summary, which also says if the service whose network this container joined is not running."""
+        join = valid_options_of(self.pod).joins.get("network")
+        owner = join.labels.get(SERVICE) if join else None
+        running = {other.service for other in others if other.state == "running" and not other.is_one_off}
+        if self.state != "running" or owner is None or owner in running:
+            return self.summary
+        return f"running (no network: {owner} is not running)"
+
+    @property
+    def delay(self) -> str:
+        """Why the container has not started yet, if the cluster says."""
+        waiting, scheduled = self.status.state.waiting, self.pod.condition("PodScheduled")
+        if waiting is not None and waiting.message:
+            return f"{waiting.reason}: {waiting.message}"
+        return scheduled.message or "" if scheduled is not None and scheduled.status == "False" else ""
+
+    @property
+    def start_error(self) -> str:
+        """Why the container cannot start; "" if it has started or still may."""
+        waiting, ended = self.status.state.waiting, self.status.state.terminated or self.status.last_state.terminated
+        if self.state != "running" and ended is not None and ended.reason == "StartError":
+            return ended.message or ended.reason
+        never_ran = ended is None or (ended.reason == CONTAINER_STATUS_UNKNOWN and not self.status.container_id)
+        if self.pod.status.phase == "Failed" and never_ran:
+            return self.pod.status.message or "its pod failed"
+        # Only an unschedulable pod fails; a scheduled pod waits for its GPU.
+        no_gpu = waiting is None and GPU in self.delay
+        return (
+            self.delay or "its container cannot be created"
+            if no_gpu or (waiting and waiting.reason in CANNOT_START)
+            else ""
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Service:
+    """A service's workload, and the containers of all its versions.
+
+    Attributes:
+        exited: the exit codes of containers that have exited for good, by pod. Some of the pods may be gone.
+    """
+
+    workload: Document
+    containers: tuple[Container, ...]
+    exited: Mapping[str, int] = field(default_factory=dict)
+
+    @property
+    def kind(self) -> str:
+        return f"{self.workload['kind'].lower()}s"
+
+    @property
+    def name(self) -> str:
+        """The workload's name."""
+        return str(self.workload["metadata"]["name"])
+
+    @property
+    def current(self) -> list[Container]:
+        """The containers that have the workload's present configuration."""
+        current_hash = config_hash(self.workload)
+        return [
+            container
+            for container in self.containers
+            if not container.is_leaving
+            and container.pod.metadata.annotations.get(CONFIG_HASH) == current_hash
+            and (self.kind == "jobs" or not container.pod.finished)  # an evicted pod has been replaced
+        ]
+
+    @property
+    def converted_digest(self) -> str:
+        """The digest that the image's tag had at the workload's release, or "" if the cluster's registry lacks it."""
+        annotations = self.workload["spec"]["template"]["metadata"].get("annotations") or {}
+        return str(annotations.get(compose.IMAGE_DIGEST, ""))
+
+    @property
+    def image_digest(self) -> str:
+        """The digest of the image that runs, or "" if it is not from the cluster's registry."""
+        if not self.converted_digest or compose.image_of(self.workload["spec"]["template"])[1]:
+            return self.converted_digest
+        running = {container.status.image_id.partition("@")[2] for container in self.current} - {""}
+        return running.pop() if len(running) == 1 else self.converted_digest
+
+    @property
+    def is_stopped(self) -> bool:
+        spec = self.workload["spec"]
+        return (
+            spec.get("replicas") == 0
+            or spec.get("suspend")
+            or STOPPED in spec["template"]["spec"].get("nodeSelector", {})
+        )
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the workload has all the containers that it should have, and no outdated ones."""
+        spec, status = self.workload["spec"], self.workload.get("status") or {}
+        if self.kind == "jobs":
+            return len(self.current) >= spec["parallelism"] or self.has_condition("Complete")
+        if status.get("observedGeneration", 0) < self.workload["metadata"].get("generation", 0):
+            return False
+        desired = spec["replicas"] if self.kind == "deployments" else status.get("desiredNumberScheduled", 0)
+        live = [container for container in self.containers if not (container.is_leaving or container.pod.finished)]
+        return bool(len(self.current) == len(live) == desired)
+
+    def has_condition(self, kind: str) -> bool:
+        conditions = (self.workload.get("status") or {}).get("conditions") or ()
+        return any(condition["type"] == kind and condition["status"] == "True" for condition in conditions)
+
+
+def config_hash(workload: Document) -> str | None:
+    """Return the hash of a workload's configuration, or None if an earlier version created the workload."""
+    return (workload["spec"]["template"]["metadata"].get("annotations") or {}).get(CONFIG_HASH)
+
+
+def service_of(workload: Document) -> str:
+    return str(workload["spec"]["template"]["metadata"]["labels"][SERVICE])
+
+
+async def containers(client: AsyncClient, namespace: str, project: str) -> list[Container]:
+    """All containers of a project, also those from `run`."""
+    return [Container(pod) for pod in (await client.list(Pod, namespace, labels=f"{PROJECT}={project}")).items]
+
+
+async def services(client: AsyncClient, namespace: str, project: str) -> dict[str, Service]:
+    """The services of a project that exist in the cluster, by name."""
+    lists = await asyncio.gather(*(client.list(kind, namespace, labels=f"{PROJECT}={project}") for kind in WORKLOADS))
+    existing = await containers(client, namespace, project)
+    sets = await sets_with_exits(client, namespace, project)
+    return {
+        name: Service(
+            workload,
+            tuple(container for container in existing if container.service == name and not container.is_one_off),
+            _exited(workload, sets),
+        )
+        for listed in lists
+        for workload in listed.items
+        if _ownership.is_own_workload(workload) and (name := service_of(workload))
+    }
+
+
+async def sets_with_exits(client: AsyncClient, namespace: str, project: str) -> list[Document]:
+    """The project's ReplicaSets that do not replace some pods, because their containers have exited."""
+    with ignoring("Forbidden"):
+        sets = (await client.list("replicasets", namespace, labels=f"{PROJECT}={project}")).items
+        return [each for each in sets if exits.EXITED in each["metadata"].get("annotations", {})]
+    return []
+
+
+def _exited(workload: Document, sets: Sequence[Document]) -> dict[str, int]:
+    owners = [workload] if workload["kind"] == "Job" else sets
+    codes: dict[str, int] = {}
+    for owner in owners:
+        if service_of(owner) == service_of(workload):
+            codes |= exits.recorded(owner["metadata"].get("annotations", {}))
+    return codes
+
+
+def not_stopped(existing: dict[str, Service]) -> set[str]:
+    return {name for name, service in existing.items() if not service.is_stopped}
+
+
+class UnmetError(Exception):
+    """A condition on a service can no longer be met. `advice` holds only while the failed container exists."""
+
+    def __init__(self, problem: str, advice: str = "") -> None:
+        super().__init__(f"{problem}: {advice}" if advice else problem)
+        self.advice = advice
+
+
+def meets(service: Service, condition: str) -> bool:
+    """Whether a service meets a condition of `depends_on`. Raises UnmetError if it never will."""
+    logs = f"see `{shell_command('steer compose logs {}', service_of(service.workload))}`"
+    for container in service.current:
+        if container.start_error:
+            raise UnmetError(f"cannot start: {container.start_error}")
+        state, code = container.state, container.exit_code
+        if condition == "service_completed_successfully":
+            if state == "exited" and code != 0:
+                raise UnmetError(f"exited with code {code}", logs)
+        elif condition == "service_healthy" or (not service.is_complete and _blocks_update(service)):
+            if state in ("exited", "restarting"):
+                raise UnmetError(f"exited with code {code}", logs)
+            if container.health == "unhealthy":
+                why_command = shell_command("steer why -n {} pod/{}", container.pod.namespace, container.pod.name)
+                raise UnmetError("is unhealthy", f"{logs}, and `{why_command}` for the health check's output")
+    if service.has_condition("Failed") and not service.current:
+        raise UnmetError("failed too often")
+    if condition == "service_completed_successfully":
+        return service.has_condition("Complete")
+    if condition == "service_healthy":
+        return service.is_complete and all(container.pod.ready for container in service.current)
+    return service.is_complete and all(container.state != "created" for container in service.current)
+
+
+def _blocks_update(service: Service) -> bool:
+    """Whether old containers still run, which a rolling update replaces only if the new ones become healthy."""
+    current_hash = config_hash(service.workload)
+    return any(
+        container.state == "running" and container.pod.metadata.annotations.get(CONFIG_HASH) != current_hash
+        for container in service.containers
+    )
