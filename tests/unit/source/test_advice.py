@@ -6,7 +6,9 @@ from functools import cache
 
 from tests.unit.source.modules import ROOT, modules
 
-DATA_MODULES = re.compile(r"volume|trash|gate\.|backup|migrat|recreation|package\.claims|compose\._(removal|claims)")
+DATA_MODULES = re.compile(
+    r"volume|trash|gate\.|backup|migrat|recreation|package\.claims|compose\.\w+\._(removal|claims)"
+)
 
 
 def suggestions():
