@@ -17,7 +17,6 @@ from typing import Final
 
 from control.admission import (
     certificates,
-    composeimages,
     defaultingressclass,
     defaulttolerations,
     externalips,
@@ -70,7 +69,6 @@ MUTATING: Final[tuple[Step, ...]] = (
     defaultingressclass.admit,
     foreignsettings.admit,
     limitranger.admit,
-    composeimages.admit,
     volumedata.admit_claim,
     volumedata.admit_volume,
 )
@@ -118,7 +116,6 @@ PLUGINS: Final[Mapping[str, tuple[Step, ...]]] = {
     "ValidatingAdmissionPolicy": (),
     "ValidatingAdmissionWebhook": (),
     OWN_RULES: (
-        composeimages.admit,
         foreignsettings.admit,
         foreignsettings.validate,
         holdannotations.validate,
@@ -152,7 +149,6 @@ RESOURCES_BY_STEP: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
     limitranger.validate: frozenset((_PODS, _CLAIMS)),
     priority.admit: frozenset((_PODS, ("priorityclasses", "scheduling.k8s.io"))),
     storageclass.admit: frozenset((_CLAIMS,)),
-    composeimages.admit: frozenset((("deployments", "apps"), ("daemonsets", "apps"))),
     defaultingressclass.admit: frozenset((("ingresses", "networking.k8s.io"),)),
     ingressannotations.validate: frozenset((("ingresses", "networking.k8s.io"),)),
     holdannotations.validate: holdannotations.RESOURCES,

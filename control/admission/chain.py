@@ -21,7 +21,6 @@ from control.ca.identity import Caller
 from control.registry import Resource
 from steersman.document import Document
 from steersman.errors import ApiError, forbidden
-from steersman_common.images.reference import Reference
 
 CREATE, UPDATE, DELETE, CONNECT = "CREATE", "UPDATE", "DELETE", "CONNECT"  # operations
 SERVICE_NAMESPACES: Final = ("default", "kube-system", "kube-public")  # these namespaces cannot be deleted
@@ -140,11 +139,6 @@ def _allow_nothing(_caller: Caller, _verb: str, _resource: str, _namespace: str,
     return False
 
 
-def _no_images(_namespace: str, _tag: Reference) -> Sequence[str]:
-    """The default: an empty registry."""
-    return ()
-
-
 class View(msgspec.Struct, frozen=True):
     """The cluster state that admission steps may read.
 
@@ -154,7 +148,6 @@ class View(msgspec.Struct, frozen=True):
         find: Looks up an object by kind, namespace and name in this member's store.
         objects: Lists the objects of a kind in a namespace from this member's store.
         is_allowed: Authorizes a caller's verb on a resource of the core group, by namespace and name.
-        image_digests: The images of a tag in the cluster's registry, as a namespace's pods see it. The current one is first.
     """
 
     namespace: Mapping[str, Any] | None = None
@@ -163,7 +156,6 @@ class View(msgspec.Struct, frozen=True):
     find: Callable[[str, str, str], Mapping[str, Any] | None] = _find_nothing
     objects: Callable[[str, str], Sequence[Mapping[str, Any]]] = _list_nothing
     is_allowed: Callable[[Caller, str, str, str, str], bool] = _allow_nothing
-    image_digests: Callable[[str, Reference], Sequence[str]] = _no_images
 
 
 Step = Callable[[Request, View], ApiError | None]

@@ -14,9 +14,6 @@ from control.api.leadership import Leadership
 from control.api.unchanged_applies import UnchangedApplies
 from control.ca.identity import Caller
 from control.config.apiserver import ApiServerConfig
-from control.images.names import ImageNames
-from control.images.scopes import Scope
-from control.images.tags import digests_of_tag
 from control.registry import REGISTRY, Context, Registry, Resource, decode_stored
 from control.registry.kinds import certificates, rbac
 from control.registry.kinds.core import NAMESPACES
@@ -29,7 +26,6 @@ from steersman.clock import Clock, Entropy
 from steersman.document import Document
 from steersman.errors import forbidden
 from steersman.v1 import objects_pb2 as pb
-from steersman_common.images.reference import Reference
 
 if TYPE_CHECKING:
     from control.api.selection import Selection
@@ -242,11 +238,7 @@ class ApiContext:
 
     def admission_view(self, namespace: Mapping[str, Any] | None = None, account: Document | None = None) -> View:
         """Build admission's view of the cluster, including the objects that the write has already read."""
-        return View(namespace, account, self.admission, self.find, self.objects, self._is_allowed, self._digests)
-
-    def _digests(self, namespace: str, tag: Reference) -> list[str]:
-        scope = Scope(namespace, self.namespace_uid(namespace))
-        return digests_of_tag(ImageNames(self.store), scope, tag, self.clock.now())
+        return View(namespace, account, self.admission, self.find, self.objects, self._is_allowed)
 
     def _is_allowed(self, caller: Caller, verb: str, resource: str, namespace: str, name: str) -> bool:
         return self.authorizer.refusal(caller, Access(verb, "", resource, namespace, name)) is None
