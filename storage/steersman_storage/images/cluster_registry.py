@@ -28,6 +28,7 @@ from steersman_common.cluster import versions
 from steersman_common.images import errors, manifests, namespaces, refusals, transport
 from steersman_common.images.reference import ImageNameError, Reference, parse
 from steersman_common.network import ipfamilies
+from steersman_common.notfound import ignoring
 from steersman_common.transport import https
 from steersman_storage.images import failover, retries
 from steersman_storage.images.history import TagHistory
@@ -228,6 +229,12 @@ class ClusterRegistry:
             repository = self._repository(image)
             manifest = self._members.ask(lambda member: member.registry.manifest(repository, target or image.target))
         return manifest.media_type, manifest.digest, manifest.data
+
+    def has_image(self, image: Reference) -> bool:
+        """Whether the registry has an image, by its digest or else by its tag."""
+        with ignoring("NotFound"):
+            return bool(self.manifest(image))
+        return False
 
     def history(self, image: Reference) -> TagHistory:
         """Return a tag's history. Raises ApiError `NotFound`."""

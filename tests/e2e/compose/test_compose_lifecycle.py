@@ -13,7 +13,7 @@ import pytest
 from steersman import config
 from steersman_cli.compose.conversion.convert import convert
 from steersman_cli.compose.loading import project as projects
-from steersman_cli.compose.releases.builds import digests
+from steersman_cli.compose.releases import _images
 from tests.e2e.compose import comparison
 from tests.e2e.raised import Lab, eventually
 
@@ -43,7 +43,7 @@ class Project:
     def start_without_volumes(self) -> None:
         """Start the project as version 0.6.0 did, without reading the images' volumes."""
         project = projects.load([self.file], name=self.name)
-        built = digests(project, config.load(self.lab.config))
+        built = {name: image.digest for name, image in _images.stored(config.load(self.lab.config), project).items()}
         self.lab.steer("create", "namespace", self.name)
         self.lab.apply(*convert(project, local=True, built=built).documents, namespace=self.name)
         eventually(lambda: set(self.statuses().values()) == {"running"}, "the services run")

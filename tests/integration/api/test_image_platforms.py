@@ -7,6 +7,7 @@ import json
 import os
 import shutil
 import tarfile
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -14,7 +15,7 @@ import pytest
 
 from lab import images
 from steersman.config import ClusterConfig
-from steersman_cli.compose.releases.builds import build_images
+from steersman_cli.compose.releases.builds import build_images, unbuilt
 from steersman_cli.images import buildah
 from steersman_cli.images.buildah import BuildError
 from steersman_cli.images.building import builders, foreign
@@ -83,7 +84,7 @@ def cluster(control, private_builder, tmp_path_factory):
                 registry.put_manifest(name, image.manifest.media_type, image.manifest.data, image.digest)
             index = images.index(chosen)
             registry.put_manifest(name, index.media_type, index.data)
-    return cluster
+    return replace(cluster, image_namespace=cluster.namespace)  # where Compose stores its builds
 
 
 @pytest.fixture
@@ -137,7 +138,7 @@ def compose(cluster, context):
         }
         project = SimpleNamespace(name="shop", services={"app": service}, document={})
         said = []
-        build_images(project, cluster, [], rebuild=rebuild, say=said.append)
+        build_images(project, cluster, ["app"] if rebuild else unbuilt(project, cluster, ["app"]), said.append)
         return warnings_in(said)
 
     return run

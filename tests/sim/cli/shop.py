@@ -8,12 +8,12 @@ import pytest
 from control.images import history
 from control.images.names import ImageNames, NamedImage
 from control.simulation.pods.host import Behavior
-from steersman.clock import rfc3339
+from steersman.clock import SystemEntropy, rfc3339
 from steersman_cli.commands.workloads.rollout_history import Rollback
 from steersman_cli.compose.conversion.convert import convert
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _pinning, _publication
-from steersman_cli.compose.releases._removal import FILES, Remover
+from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.compose.releases.running import ProjectRunner, UpOptions
 from steersman_common.wellknown import RESTARTED_AT
 from steersman_storage.updates import update_object
@@ -90,14 +90,8 @@ class Shop:
             project, local=False, built=built, publish=publish, image_volumes={"web": [], "migrate": []}
         )
         if not as_before:
-            existing = await self.remover.services()
-            stored = [document for kind in FILES for document in await self.client.list(kind, "p")]
-            conversion = _pinning.with_digests(conversion, _pinning.built_images(project), existing)
-            released, restarted = ((), ["web"]) if restart else (project.services, ())
-            conversion, warnings = _pinning.with_files(
-                conversion, stored, existing, released=released, restarted=restarted
-            )
-            self.said += warnings
+            salt = _pinning.salt_of(await self.remover.labelled("secrets"), SystemEntropy())
+            conversion = _pinning.pinned(conversion, salt)
         options = UpOptions(no_recreate=restart, no_deps=restart)
         await ProjectRunner(self.client, "p", "p", self.said.append).up(
             conversion, project, ["web"] * restart, timeout_s, options

@@ -132,11 +132,10 @@ async def test_an_undo_skips_a_release_that_was_rolled_back(world):
     assert await shop.release() == release(1)
 
 
-@pytest.mark.parametrize("as_before", [False, True])
 @simulated
-async def test_without_the_key_the_failed_release_stays_and_an_undo_goes_back(world, as_before):
+async def test_without_the_key_the_failed_release_stays_and_an_undo_goes_back(world):
     shop = Shop(world, {})
-    await shop.up(1, as_before=as_before)
+    await shop.up(1)
     with pytest.raises(StartError, match="steer rollout undo deployment/web -n p"):
         await shop.up(2, "crash")
     assert await shop.release() == release(2)
@@ -144,42 +143,32 @@ async def test_without_the_key_the_failed_release_stays_and_an_undo_goes_back(wo
     assert await shop.release() == release(1)
 
 
-@pytest.mark.parametrize("as_before", [False, True])
 @simulated
-async def test_an_unchanged_up_replaces_no_pod(world, as_before):
+async def test_an_unchanged_up_replaces_no_pod(world):
     shop = Shop(world)
-    await shop.up(1, as_before=as_before)
-    await shop.up(2, as_before=as_before)
+    await shop.up(1)
+    await shop.up(2)
     (before,) = await shop.pods()
     await shop.up(2)
     assert [pod["metadata"]["uid"] for pod in await shop.pods()] == [before["metadata"]["uid"]]
 
 
 @simulated
-async def test_a_rollout_restart_starts_the_image_of_the_tag(world):
+async def test_a_rollout_restart_keeps_the_running_image(world):
     shop = Shop(world)
     await shop.up(1)
-    await shop.tag(2)
-    await shop.restart()
-    assert await shop.release() == (digest(2), "1")
+    await shop.up(2)
     await shop.undo()
-    assert await shop.release() == release(1)
     await shop.restart()
-    await shop.up(1)
     assert await shop.release() == release(1)
 
 
 @simulated
-async def test_compose_restart_reads_an_edited_config_but_not_a_refused_one(world):
+async def test_compose_restart_keeps_the_running_image_and_config(world):
     shop = Shop(world)
     await shop.up(1)
-    with pytest.raises(StartError):
-        await shop.up(2, "migration")
     await shop.up(2, restart=True)
     assert await shop.release() == release(1)
-    assert any("keeps its earlier settings" in line for line in shop.said)
-    await shop.up(3, restart=True)
-    assert await shop.release() == (digest(1), "3")
 
 
 @simulated

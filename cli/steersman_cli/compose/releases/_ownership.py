@@ -14,6 +14,7 @@ from steersman.document import Document
 from steersman_cli.compose.conversion import _hosts, networking
 from steersman_cli.compose.conversion._claims import PROJECT, SERVICE, object_name
 from steersman_cli.compose.conversion.storage import FILE_KEY
+from steersman_cli.compose.releases import _pinning
 from steersman_common.changes import LAST_APPLIED
 
 _NETWORK_POLICY: Final = re.compile(r"network-|internal-|no-network")
@@ -67,7 +68,7 @@ def is_own(document: Document) -> bool:
     if "uid" in metadata or "creationTimestamp" in metadata:  # a user has applied a copy of what the cluster printed
         return False
     if document["kind"] in ("ConfigMap", "Secret"):
-        return set(manifest.get("data") or manifest.get("binaryData") or ()) == {FILE_KEY}
+        return _pinning.is_version(name) or set(manifest.get("data") or manifest.get("binaryData") or ()) == {FILE_KEY}
     service, spec = service_of(document), manifest.get("spec") or {}
     if service is None:
         return document["kind"] == "NetworkPolicy" and bool(_NETWORK_POLICY.match(name))

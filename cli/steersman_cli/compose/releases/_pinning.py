@@ -1,42 +1,43 @@
-"""Ties a release's pods to its own images, configs and secrets, so that building or preparing the next one changes none. Pure.
+"""Ties a release's pods to its own images, files and variables, so that preparing the next one changes none. Pure.
 
-- An image that the project builds is named by its digest.
-- A config or secret with new content gets a new object, whose name ends with a hash of the content.
+- An image in the cluster's registry is named by its digest.
+- Each config, secret, copied file and environment is an immutable object, whose name ends with a hash of its content.
+- The config hash then covers only the template, because the names in it stand for all contents.
 
-This happens after the conversion, so it changes no config hash. An unchanged service keeps the names that it has.
+Whoever reads a template could test guesses of a password against such a name. The hash of a Secret therefore covers a
+random salt. Each of the project's Secrets stores that salt, and the next release takes it from there.
 """
 
 from __future__ import annotations
 
+import base64
 import copy
 import hashlib
 import json
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
-from typing import Final, NamedTuple
+from typing import Final
 
+from steersman.clock import Entropy
 from steersman.document import Document
-from steersman_cli.compose.conversion._claims import project_of
+from steersman_cli.compose.conversion._claims import PROJECT, SERVICE, object_name
 from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.loading.project import Project
-from steersman_cli.compose.releases import _states
+from steersman_cli.compose.releases import _environment
 from steersman_common.pods import compose
-from steersman_common.pods.compose import IMAGE_DIGEST
 
+SALT_KEY: Final = "salt"  # in a Secret's `data`
+SALT_LENGTH: Final = 32  # characters
 _SUFFIX: Final = re.compile(r"\.[0-9a-f]{10}\Z")  # no name from a Compose file has a dot
 _SOURCES: Final = (("ConfigMap", "configMap", "name"), ("Secret", "secret", "secretName"))
+_CONTENT_FIELDS: Final = ("type", "data", "binaryData")
 
 FileKey = tuple[str, str]  # kind and name
 
 
-class Pinned(NamedTuple):
-    conversion: Conversion
-    warnings: list[str]
-
-
 def is_version(name: str) -> bool:
-    """Whether a ConfigMap or Secret has a later content of a file."""
+    """Whether a ConfigMap or Secret is named by its content."""
     return bool(_SUFFIX.search(name))
 
 
@@ -45,8 +46,18 @@ def key_of(document: Document) -> FileKey:
 
 
 def mounted_files(spec: Document) -> set[FileKey]:
-    """Return the ConfigMaps and Secrets that a pod's spec mounts."""
-    return {(kind, source[field]) for kind, source, field in _references(spec)}
+    """Return the ConfigMaps and Secrets that a pod's spec mounts, or takes variables from."""
+    return {(kind, source[field]) for kind, source, field in (*_volume_sources(spec), *_variable_sources(spec))}
+
+
+def has_other_files(running: Document, converted: Document) -> bool:
+    """Whether a pod's spec mounts another content of a file than the pinned spec `converted` does."""
+    latest = {(kind, _plain(source[field])): source[field] for kind, source, field in _volume_sources(converted)}
+    for kind, source, field in _volume_sources(running):
+        name = source[field]
+        if is_version(name) and latest.get((kind, _plain(name)), name) != name:
+            return True
+    return False
 
 
 def built_images(project: Project) -> set[str]:
@@ -55,109 +66,92 @@ def built_images(project: Project) -> set[str]:
     return {service.get("image") or f"{project.name}-{name}" for name, service in services if service.get("build")}
 
 
-def with_digests(
-    conversion: Conversion, images: Collection[str], existing: Mapping[str, _states.Service]
-) -> Conversion:
-    """Name these images by their digests."""
-    services = copy.deepcopy(conversion.services)
-    for name, documents in services.items():
-        template = documents[-1]["spec"]["template"]
-        image, written_digest = compose.image_of(template)
-        digest = template["metadata"]["annotations"].get(IMAGE_DIGEST)
-        if written_digest or not digest:
-            continue
-        is_pinned = image in images
-        if (old := existing.get(name)) is not None and _is_unchanged(old, documents[-1]):
-            has_strayed = is_pinned and old.image_digest != old.converted_digest  # it restarted while the tag had moved
-            is_pinned = has_strayed or bool(compose.image_of(old.workload["spec"]["template"])[1])
-        if is_pinned:
-            compose.pin(template, digest)
-    return replace(conversion, services=services)
+def salt_of(secrets: Iterable[Document], entropy: Entropy) -> str:
+    """Return the salt in the newest of a project's Secrets, or a new one. It is in base64."""
+    salted = [each for each in secrets if is_version(each["metadata"]["name"]) and SALT_KEY in (each.get("data") or {})]
+    if not salted:
+        return base64.b64encode(entropy.token(SALT_LENGTH).encode()).decode()
+    newest = max(
+        salted, key=lambda secret: (secret["metadata"].get("creationTimestamp", ""), secret["metadata"]["name"])
+    )
+    return str(newest["data"][SALT_KEY])
 
 
-def with_files(
-    conversion: Conversion,
-    stored: Iterable[Document],
-    existing: Mapping[str, _states.Service],
-    *,
-    released: Collection[str],
-    restarted: Collection[str],
-) -> Pinned:
-    """Choose the object of each config and secret. The result has only those that may be written.
+def pinned(conversion: Conversion, salt: str, *, stand_ins: Collection[str] = ()) -> Conversion:
+    """Pin all services. The files that none of them uses are left out.
 
-    Args:
-        conversion: the project, with each file under its plain name.
-        stored: the namespace's ConfigMaps and Secrets.
-        existing: the project's services in the cluster.
-        released: the services that get the conversion's pods.
-        restarted: the services that keep their template. As with Docker, they read their files again.
+    The images of the services in `stand_ins` keep their tags, because a node prefers the real image to a stand-in.
     """
-    files = _Files(conversion.shared, stored)
-    services = copy.deepcopy(conversion.services)
-    unused, warnings = set(files.converted), []
-    for name, documents in services.items():
-        old = existing.get(name)
-        mounted = mounted_files(old.workload["spec"]["template"]["spec"]) if old else set()
-        for kind, source, field in _references(documents[-1]["spec"]["template"]["spec"]):
-            key = (kind, source[field])
-            unused.discard(key)
-            if key not in files.converted:  # it is external
-                continue
-            own = next((each for each in sorted(mounted) if (each[0], _SUFFIX.sub("", each[1])) == key), None)
-            if name in released:
-                keeps = own is not None and old is not None and _is_unchanged(old, documents[-1])
-                source[field] = files.write(key, own[1] if own and keeps else files.name_for(key))
-            elif name in restarted and own is not None:
-                if files.is_held_back(key, own):
-                    warnings.append(
-                        f"service {name} keeps its earlier {key[1]}, because the present one belongs to another release. "
-                        "To release it, run `steer compose up`"
-                    )
-                else:
-                    files.write(key, own[1])
-    for service in existing.values():
-        unused -= mounted_files(service.workload["spec"]["template"]["spec"])
-    for key in sorted(unused):
-        files.write(key, key[1])
-    others = [document for document in conversion.shared if key_of(document) not in files.converted]
-    return Pinned(replace(conversion, shared=(*others, *files.written.values()), services=services), warnings)
+    files = [document for document in conversion.shared if document["kind"] in ("ConfigMap", "Secret")]
+    others = [document for document in conversion.shared if document["kind"] not in ("ConfigMap", "Secret")]
+    versions: dict[FileKey, Document] = {}
+    services = {}
+    for name, (*parts, workload) in conversion.services.items():
+        annotations = workload["spec"]["template"]["metadata"]["annotations"]
+        digest = None if name in stand_ins else annotations.get(compose.IMAGE_DIGEST)
+        pinned_workload, used = pinned_service(workload, files, salt, digest)
+        services[name] = (*parts, pinned_workload)
+        versions |= {key_of(document): document for document in used}
+    return replace(conversion, shared=(*others, *versions.values()), services=services)
 
 
-class _Files:
-    """A project's ConfigMaps and Secrets: those of the conversion, those in the cluster, and those to write."""
+def pinned_service(
+    workload: Document, files: Iterable[Document], salt: str, digest: str | None
+) -> tuple[Document, list[Document]]:
+    """Return a pinned copy of a workload, and the immutable objects that it names.
 
-    def __init__(self, shared: Iterable[Document], stored: Iterable[Document]) -> None:
-        self.converted = {key_of(each): each for each in shared if each["kind"] in ("ConfigMap", "Secret")}
-        self.written: dict[FileKey, Document] = {}
-        self._stored = {key_of(document): document for document in stored}
+    `files` are the project's ConfigMaps and Secrets. Any other that the workload names is external, and keeps its name.
+    """
+    workload = copy.deepcopy(workload)
+    template = workload["spec"]["template"]
+    spec, labels = template["spec"], template["metadata"]["labels"]
+    contents = {key_of(document): document for document in files}
+    sources = list(_volume_sources(spec))
 
-    def name_for(self, key: FileKey) -> str:
-        """Return the plain name, unless that object has other content or another owner."""
-        return key[1] if key not in self._stored or self._has(key, key) else self._version(key)[1]
+    environment = f"{object_name(labels[SERVICE])}.env"
+    if data := _environment.move_out(spec["containers"][0], environment):
+        contents["Secret", environment] = {"type": "Opaque", "data": data}
+        sources += [source for source in _variable_sources(spec) if source[1]["name"] == environment]
 
-    def is_held_back(self, key: FileKey, mounted: FileKey) -> bool:
-        """Whether an `up` has stored a file's present content, which a service nevertheless does not mount."""
-        return not self._has(mounted, key) and (self._has(key, key) or self._has(self._version(key), key))
+    owner = {"namespace": workload["metadata"]["namespace"], "labels": {PROJECT: labels[PROJECT]}}
+    versions: dict[FileKey, Document] = {}
+    for kind, source, field in sources:
+        key = (kind, source[field])
+        if key in contents:
+            if key not in versions:
+                versions[key] = _version(key, contents[key], owner, salt)
+            source[field] = versions[key]["metadata"]["name"]
 
-    def write(self, key: FileKey, name: str) -> str:
-        document = self.converted[key]
-        self.written[key[0], name] = document | {"metadata": document["metadata"] | {"name": name}}
-        return name
-
-    def _version(self, key: FileKey) -> FileKey:
-        digest = hashlib.sha256(json.dumps(_content(self.converted[key])).encode()).hexdigest()
-        return key[0], f"{key[1]}.{digest[:10]}"
-
-    def _has(self, stored_key: FileKey, key: FileKey) -> bool:
-        stored, file = self._stored.get(stored_key), self.converted[key]
-        return stored is not None and project_of(stored) == project_of(file) and _content(stored) == _content(file)
-
-
-def _content(document: Document) -> list[Document]:
-    return [document.get("data") or {}, document.get("binaryData") or {}]
+    annotations = template["metadata"].setdefault("annotations", {})
+    image, written_digest = compose.image_of(template)
+    if digest and not written_digest:
+        spec["containers"][0]["image"] = f"{image}@{digest}"
+        annotations[compose.IMAGE_DIGEST] = digest
+    annotations.pop(compose.CONFIG_HASH, None)
+    annotations[compose.CONFIG_HASH] = _hash(template)[:16]
+    return workload, list(versions.values())
 
 
-def _references(spec: Document) -> Iterator[tuple[str, Document, str]]:
+def _version(key: FileKey, file: Document, owner: Document, salt: str) -> Document:
+    """Return the immutable object for one content of a file. `owner` has its namespace and labels."""
+    kind, name = key
+    content = {field: file[field] for field in _CONTENT_FIELDS if file.get(field)}
+    if kind == "Secret":
+        content["data"] = content.get("data", {}) | {SALT_KEY: salt}
+    suffix = _hash([owner["labels"], content])[:10]  # projects that share a namespace share no file
+    metadata = {"name": f"{_plain(name)}.{suffix}", **copy.deepcopy(owner)}
+    return {"apiVersion": "v1", "kind": kind, "metadata": metadata, "immutable": True, **content}
+
+
+def _hash(value: object) -> str:
+    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()
+
+
+def _plain(name: str) -> str:
+    return _SUFFIX.sub("", name)
+
+
+def _volume_sources(spec: Document) -> Iterator[tuple[str, Document, str]]:
     """Yield the kind of each mounted file, its volume source, and the field of the source that has its name."""
     for volume in spec.get("volumes") or ():
         for kind, source, field in _SOURCES:
@@ -165,6 +159,9 @@ def _references(spec: Document) -> Iterator[tuple[str, Document, str]]:
                 yield kind, volume[source], field
 
 
-def _is_unchanged(old: _states.Service, workload: Document) -> bool:
-    """Whether a service keeps its pods. A Job runs again at every `up`."""
-    return _states.config_hash(old.workload) == _states.config_hash(workload) and old.kind != "jobs"
+def _variable_sources(spec: Document) -> Iterator[tuple[str, Document, str]]:
+    """Like `_volume_sources`, for each variable that comes from a Secret."""
+    for container in spec.get("containers") or ():
+        for variable in container.get("env") or ():
+            if source := (variable.get("valueFrom") or {}).get("secretKeyRef"):
+                yield "Secret", source, "name"

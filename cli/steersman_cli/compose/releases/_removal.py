@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Final
 
 from steersman.client import AsyncClient
+from steersman.config import ClusterConfig
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Pod
@@ -29,7 +30,7 @@ from steersman_cli.compose.conversion._claims import (
 )
 from steersman_cli.compose.conversion._colocation import placement_claims
 from steersman_cli.compose.loading.project import Project
-from steersman_cli.compose.releases import _claimdeletion, _ownership, _pinning, _states
+from steersman_cli.compose.releases import _claimdeletion, _images, _ownership, _pinning, _states
 from steersman_cli.compose.releases._inspection import INSPECTS
 from steersman_cli.compose.releases._states import POLL_S, STOPPED, Service
 from steersman_common import scaledtozero
@@ -52,15 +53,24 @@ class Remover:
     """Stops and removes the services of one Compose project in one namespace.
 
     `say` gets warnings and notes. Unless `quiet` is set, it also gets a line for each removed service and claim.
+    `cluster` leads to the registry. Without it, the namespace's images are unknown, so the namespace is never deleted.
     """
 
     def __init__(
-        self, client: AsyncClient, project: str, namespace: str, say: Callable[[str], None], *, quiet: bool = False
+        self,
+        client: AsyncClient,
+        project: str,
+        namespace: str,
+        say: Callable[[str], None],
+        *,
+        quiet: bool = False,
+        cluster: ClusterConfig | None = None,
     ) -> None:
         self._client = client
         self._project = project
         self._namespace = namespace
         self._say = say
+        self._cluster = cluster
         self._progress: Callable[[str], None] = (lambda _: None) if quiet else say
 
     async def labelled(self, kind: str) -> list[Document]:
@@ -302,7 +312,7 @@ class Remover:
         return "another project shares it" if len(volumes_of(claim)) > 1 else ""
 
     async def _drop_namespace(self) -> None:
-        """Delete the namespace if Compose created it and it has no claims or pods left."""
+        """Delete the namespace if Compose created it and it has nothing left, not even an image."""
         if (namespace := await or_none(self._client.get("namespaces", self._namespace))) is None:
             return
         labels = namespace["metadata"].get("labels", {})
@@ -318,15 +328,21 @@ class Remover:
                 f"the data of bind mounts was kept; "
                 f"`{shell_command('steer delete pvc {}', binds, namespace=self._namespace)}` deletes it"
             )
-        if claims or (await self._client.list(Pod, self._namespace, limit=1)).items:
+        if claims or self._cluster is None or (await self._client.list(Pod, self._namespace, limit=1)).items:
             return
         try:
             others = await self._other_objects()
+            images = await asyncio.to_thread(_images.names, self._cluster)
         except ApiError as error:
             self._say(f"namespace/{self._namespace} was kept, because its objects cannot be listed: {error.message}")
             return
         if others:
             self._say(f"namespace/{self._namespace} was kept, because it has other objects: {', '.join(others)}")
+        elif images:
+            delete = shell_command("steer delete namespace {}", self._namespace)
+            self._say(
+                f"namespace/{self._namespace} was kept with its images: {', '.join(images)}; `{delete}` deletes them"
+            )
         else:
             await self._client.delete("namespaces", self._namespace)
 

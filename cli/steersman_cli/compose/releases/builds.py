@@ -1,4 +1,4 @@
-"""Builds the images of services that have a `build` section."""
+"""Builds the images of services that have a `build` section, and stores them in the project's namespace."""
 
 from __future__ import annotations
 
@@ -6,44 +6,38 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from steersman.config import ClusterConfig
-from steersman.errors import ApiError
 from steersman_cli.compose.conversion import _platforms
 from steersman_cli.compose.conversion.convert import image_of
 from steersman_cli.compose.loading.project import Project
+from steersman_cli.compose.releases import _images
 from steersman_cli.images import targets
 from steersman_cli.images.building import builders
 from steersman_cli.images.building.publishing import Publisher
 from steersman_cli.images.dockerfile.request import Request
 from steersman_common.images.reference import parse
-from steersman_common.notfound import ignoring
 from steersman_storage.images.cluster_registry import ClusterRegistry
 
 
-def build_images(
-    project: Project,
-    cluster: ClusterConfig,
-    services: Sequence[str],
-    *,
-    rebuild: bool = False,
-    say: Callable[[str], None],
-) -> list[str]:
-    """Build the services' images (default: all) that the cluster lacks, or all if `rebuild`.
+def unbuilt(project: Project, cluster: ClusterConfig, services: Sequence[str]) -> list[str]:
+    """Return those of the services whose image the namespace lacks, or has only for other platforms."""
+    with _images.registry_of(cluster) as registry:
+        own = _images.own_tags(registry)
+        lacking = []
+        for name in services:
+            image, platforms = parse(image_of(project, name)), _platforms.to_run(project.services[name])
+            if image not in own or (platforms and targets.lacking(platforms, targets.of_image(registry, image))):
+                lacking.append(name)
+        return lacking
 
-    Returns their names. Raises BuildError.
-    """
-    to_build = [
-        name
-        for name, service in project.services.items()
-        if service.get("build") and (name in services or not services)
-    ]
-    if not rebuild:
-        with ClusterRegistry.of(cluster) as registry:
-            to_build = [name for name in to_build if not _has_image(registry, project, name)]
-    if not to_build:
-        return []
+
+def build_images(
+    project: Project, cluster: ClusterConfig, services: Sequence[str], say: Callable[[str], None]
+) -> list[str]:
+    """Build the images of these services, and return their names. The namespace must exist. Raises BuildError."""
+    cluster = _images.in_namespace(cluster)
     with builders.opened(cluster, say) as builder, ClusterRegistry.of(cluster) as registry:
         publisher = Publisher(builder, registry, say)
-        for name in to_build:
+        for name in services:
             say(f"service/{name}: building {image_of(project, name)}")
             section = project.services[name]["build"]
             names = [parse(image_of(project, name)), *map(parse, section.get("tags") or ())]
@@ -52,30 +46,7 @@ def build_images(
             if additional := _platforms.to_build(project.services[name]):
                 stated = [*targets.choose(stated, registry, say), *additional]
             publisher.publish(request, names, stated, required=False, variables=_secrets(project))
-    return [image_of(project, name) for name in to_build]
-
-
-def _has_image(registry: ClusterRegistry, project: Project, name: str) -> bool:
-    """Whether the cluster has a service's image, and has it for the service's `platform`."""
-    with ignoring("NotFound"):
-        offered = targets.of_image(registry, parse(image_of(project, name)))
-        return not targets.lacking(_platforms.to_run(project.services[name]), offered)
-    return False
-
-
-def digests(project: Project, cluster: ClusterConfig) -> dict[str, str]:
-    """The digest of each service's image in the cluster's registry. When a digest changes, the service's pods are
-    replaced.
-    """
-    by_service = {}
-    with ClusterRegistry.of(cluster) as registry:
-        for name in project.services:
-            try:
-                by_service[name] = registry.manifest(parse(image_of(project, name)))[1]
-            except ApiError as error:
-                if error.reason != "NotFound":
-                    raise
-    return by_service
+    return [image_of(project, name) for name in services]
 
 
 def _options(project: Project, section: dict[str, Any]) -> list[str]:

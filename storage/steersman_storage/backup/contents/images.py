@@ -16,7 +16,6 @@ from typing import IO, Final, cast
 
 from steersman_common.images.manifests import digest_tag
 from steersman_common.images.reference import Reference, parse
-from steersman_common.notfound import ignoring
 from steersman_common.process.scratch import scratch_directory
 from steersman_storage.backup.contents import catalog
 from steersman_storage.backup.contents.catalog import Backup, Manifest, Omission
@@ -44,7 +43,7 @@ def save(registry: ClusterRegistry, restic: Restic, manifest: Manifest, progress
             names.append(name)
         for digest in image.in_use:
             pinned = replace(name, tag=digest_tag(digest), digest=digest)
-            if _has(registry, pinned):
+            if registry.has_image(pinned):
                 by_digest[replace(pinned, digest="")] = pinned
             elif digest != image.digest:
                 manifest.failed.append(Omission(f"image {name.familiar}@{digest}", "its contents are missing"))
@@ -61,16 +60,10 @@ def _saved_name(text: str) -> Reference:
     return replace(name, tag=digest_tag(name.digest), digest="") if name.digest else name
 
 
-def _has(registry: ClusterRegistry, name: Reference) -> bool:
-    with ignoring("NotFound"):
-        return bool(registry.manifest(name))
-    return False
-
-
 def _is_spare(registry: ClusterRegistry, name: Reference) -> bool:
     """Whether a tag only stands for a digest that the cluster has."""
     digest = name.tag.replace("-", ":")
-    return bool(re.fullmatch(r"sha256:[0-9a-f]{64}", digest)) and _has(registry, replace(name, digest=digest))
+    return bool(re.fullmatch(r"sha256:[0-9a-f]{64}", digest)) and registry.has_image(replace(name, digest=digest))
 
 
 def restore(

@@ -1,6 +1,7 @@
 """`compose down` deletes only what the project created."""
 
 from contextlib import closing
+from unittest.mock import Mock
 
 import pytest
 
@@ -9,11 +10,13 @@ from control.simulation.loop import SimulatedLoop
 from steersman.clock import ManualClock
 from steersman_cli.compose.conversion.convert import convert
 from steersman_cli.compose.loading.project import Project
+from steersman_cli.compose.releases import _images
 from steersman_cli.compose.releases._removal import MANAGED_BY, MANAGER_NAME, Remover
 
 
-@pytest.mark.parametrize("has_secret", [True, False])
-def test_the_namespace_is_deleted_unless_it_has_objects_of_the_user(has_secret):
+@pytest.mark.parametrize("left", ["secret/key", "web:latest", None])
+def test_the_namespace_is_deleted_unless_it_has_images_or_objects_of_the_user(left, monkeypatch):
+    monkeypatch.setattr(_images, "names", lambda _cluster: [left] if left == "web:latest" else [])
     clock, messages = ManualClock(), []
     project = Project("p", {"services": {"web": {"image": "x", "restart": "always", "expose": ["80"]}}}, ())
 
@@ -25,10 +28,10 @@ def test_the_namespace_is_deleted_unless_it_has_objects_of_the_user(has_secret):
         await client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
         for document in convert(project, local=False).services["web"]:
             await client.apply(document, namespace="p", check=True)
-        if has_secret:
+        if left == "secret/key":
             await client.create({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "key", "namespace": "p"}})
         await cluster.settle()
-        assert await Remover(client, "p", "p", messages.append).down(
+        assert await Remover(client, "p", "p", messages.append, cluster=Mock()).down(
             ["web"], None, volumes=True, whole=True, grace=None
         )
         await cluster.settle()
@@ -37,5 +40,5 @@ def test_the_namespace_is_deleted_unless_it_has_objects_of_the_user(has_secret):
         return namespaces
 
     with closing(SimulatedLoop(clock)) as loop:
-        assert ("p" in loop.run_until_complete(run())) == has_secret
-    assert ("secret/key" in messages[-1]) == has_secret
+        assert ("p" in loop.run_until_complete(run())) == (left is not None)
+    assert (left or "deployment/web removed") in messages[-1]

@@ -10,28 +10,54 @@ import click
 from steersman_cli.commands.apps.compose import findings
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, say
 from steersman_cli.compose.conversion import _keys, _platforms
-from steersman_cli.compose.releases.builds import build_images
+from steersman_cli.compose.releases import _images, _namespace, builds
 from steersman_cli.framework.output import format_option, print_outcome
 from steersman_cli.images import copying, targets
 from steersman_cli.images.buildah import BuildError
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import parse
-from steersman_storage.images.cluster_registry import ClusterRegistry
+from steersman_common.pods import compose
+from steersman_common.text.shell import shell_command
 
 
 def build_services(invocation: Invocation, services: Sequence[str], *, rebuild: bool) -> list[str]:
-    """Build the images of these services that the cluster lacks, or all with `rebuild`. Returns their names."""
-    always = [name for name in services if rebuild or invocation.project.services[name].get("pull_policy") == "build"]
-    missing = [name for name in services if name not in always]
+    """Build the images of these services that the namespace lacks, or all with `rebuild`. Returns their names."""
+    project, cluster = invocation.project, invocation.cluster
+    buildable = [name for name in project.services if name in services and project.services[name].get("build")]
+    if not buildable:
+        return []
+    adopt_running_images(invocation)
+    lacking = buildable if rebuild else builds.unbuilt(project, cluster, buildable)
+    wanted = [name for name in buildable if name in lacking or project.services[name].get("pull_policy") == "build"]
+    if not wanted:
+        return []
+    _ensure_namespace(invocation)
     try:
-        return [
-            image
-            for names, again in ((always, True), (missing, False))
-            if any("build" in invocation.project.services[name] for name in names)
-            for image in build_images(invocation.project, invocation.cluster, names, rebuild=again, say=say)
-        ]
+        return builds.build_images(project, cluster, wanted, say)
     except BuildError as error:
         raise click.ClickException(str(error)) from None
+
+
+def adopt_running_images(invocation: Invocation) -> None:
+    """Move the built images that run from the cluster-wide tags of earlier versions into the project's namespace."""
+    if not (shared := _images.shared_builds(invocation.cluster, invocation.project)):
+        return
+    services = invocation.run(lambda client: invocation.remover(client).services())
+    running = {}
+    for service in sorted(services.values(), key=lambda each: each.kind != "jobs"):  # a migration may be ahead
+        tag = parse(compose.image_of(service.workload["spec"]["template"])[0])
+        if tag in shared and service.image_digest:
+            running[tag] = service.image_digest
+    for tag in _images.adopt(invocation.cluster, running):
+        remove = shell_command("steer image remove {}", tag.familiar)
+        say(
+            f"image/{tag.familiar} now belongs to namespace {invocation.namespace}. Every user can still read its "
+            f"cluster-wide copy. If nothing else needs that, an administrator can run `{remove}`"
+        )
+
+
+def _ensure_namespace(invocation: Invocation) -> None:
+    invocation.run(lambda client: _namespace.ensure(client, invocation.namespace, invocation.project.name))
 
 
 @click.command()
@@ -60,9 +86,9 @@ def build(invocation: Invocation, services: tuple[str, ...], no_cache: bool, pul
 
 
 def pull_services(invocation: Invocation, services: Sequence[str]) -> list[str]:
-    """Copy the images of these services into the cluster, except those that are built here. Returns their names."""
+    """Copy the images of these services into the namespace, except those that it builds. Returns their names."""
     images: dict[str, list[Platform]] = {}
-    with ClusterRegistry.of(invocation.cluster) as registry:
+    with _images.registry_of(invocation.cluster) as registry:
         choose = cache(lambda *stated: targets.choose(stated, registry, say))
         for name in services:
             service = invocation.project.services[name]
@@ -71,6 +97,8 @@ def pull_services(invocation: Invocation, services: Sequence[str]) -> list[str]:
             else:
                 platforms = choose(*_platforms.to_run(service))
                 images[service["image"]] = list(dict.fromkeys((*images.get(service["image"], ()), *platforms)))
+        if images:
+            _ensure_namespace(invocation)
         for image, platforms in images.items():
             copying.pull(parse(image), registry, platforms, say)
     return list(images)

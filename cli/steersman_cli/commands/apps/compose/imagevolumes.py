@@ -12,20 +12,19 @@ from collections.abc import Collection, Mapping, Sequence
 import click
 
 from steersman.client import AsyncClient
-from steersman.document import Document
+from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
 from steersman_cli.commands.apps.compose import findings
+from steersman_cli.commands.apps.compose.images import adopt_running_images
 from steersman_cli.commands.apps.compose.invocation import Invocation, say
 from steersman_cli.compose.conversion import _imagevolumes
 from steersman_cli.compose.conversion.convert import IMAGE_DIGEST_ANNOTATION, Conversion, image_of
 from steersman_cli.compose.loading.project import Project
-from steersman_cli.compose.releases import _inspection, _namespace, _pinning, _replacements, _unsaved
-from steersman_cli.compose.releases._removal import FILES
+from steersman_cli.compose.releases import _images, _inspection, _namespace, _pinning, _replacements, _unsaved
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases.running import START_TIMEOUT_S
 from steersman_cli.framework.output import print_warnings
 from steersman_common.images.reference import parse
-from steersman_storage.images.cluster_registry import ClusterRegistry
 
 
 def converted(
@@ -42,14 +41,25 @@ def converted(
 
     The containers of `forced` services are replaced even if nothing has changed. `one_off` is the service of `run`.
     Its node gives that container new volumes, so its image is not inspected. `restarted` services keep their
-    template, but read their configs and secrets again.
+    template, so a change of their files causes a warning. The result is pinned.
     """
     existing = invocation.run(lambda client: invocation.remover(client).services())
     volumes = {}
     for name, service in existing.items():
         if (recorded := _imagevolumes.recorded(service.workload)) is not None:
             volumes[name] = recorded
-    before = invocation.converted(project, (), image_volumes=volumes)
+    adopt_running_images(invocation)
+    images = _images.stored(invocation.cluster, project)
+    digests = {name: image.digest for name, image in images.items()}
+    stand_ins = {name for name, image in images.items() if image.is_stand_in}
+    secrets = invocation.run(lambda client: invocation.remover(client).labelled("secrets"))
+    salt = _pinning.salt_of(secrets, SystemEntropy())
+
+    def pinned(image_volumes: Mapping[str, Sequence[str]]) -> Conversion:
+        plain = invocation.converted(project, (), image_volumes=image_volumes, digests=digests)
+        return _pinning.pinned(plain, salt, stand_ins=stand_ins)
+
+    before = pinned(volumes)
     unchanged = {
         name
         for name in existing.keys() & project.services.keys()
@@ -71,21 +81,21 @@ def converted(
                 invocation, client, project, before, {name: existing.get(name) for name in unknown}, timeout_s
             )
         )
-    if volumes == before.image_volumes:
-        conversion = before
-    else:
-        conversion = invocation.converted(project, (), image_volumes=volumes)
+    conversion = before if volumes == before.image_volumes else pinned(volumes)
     _report(invocation, project, conversion, [name for name in services if name != one_off], unchanged)
-    staying = {name: service for name, service in existing.items() if name not in forced}
-    conversion = _pinning.with_digests(conversion, _pinning.built_images(project), staying)
-    stored = invocation.run(lambda client: _stored_files(client, invocation.namespace))
-    conversion, warnings = _pinning.with_files(conversion, stored, existing, released=services, restarted=restarted)
-    print_warnings(warnings)
+    for name in sorted(existing.keys() & set(restarted) - set(services)):
+        specs = (
+            workload["spec"]["template"]["spec"]
+            for workload in (existing[name].workload, conversion.services[name][-1])
+        )
+        if _pinning.has_other_files(*specs):
+            print_warnings(
+                [
+                    f"service {name} keeps its earlier configs, secrets and copied files. "
+                    "To release the changed ones, run `steer compose up`"
+                ]
+            )
     return conversion
-
-
-async def _stored_files(client: AsyncClient, namespace: str) -> list[Document]:
-    return [document for kind in FILES for document in (await client.list(kind, namespace)).items]
 
 
 def _kept(
@@ -162,7 +172,7 @@ async def _inspect(
 
 
 def _in_registry(invocation: Invocation, image: str) -> list[str]:
-    with ClusterRegistry.of(invocation.cluster) as registry:
+    with _images.registry_of(invocation.cluster) as registry:
         return _inspection.in_registry(registry, parse(image))
 
 

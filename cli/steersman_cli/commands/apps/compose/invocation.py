@@ -25,7 +25,6 @@ from steersman_cli.compose.loading.project import Project, ProjectError
 from steersman_cli.compose.releases import _cluster, _publication, _states
 from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.compose.releases._waiting import StartError
-from steersman_cli.compose.releases.builds import digests
 from steersman_cli.compose.releases.running import ProjectRunner
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import R, Session
@@ -127,6 +126,7 @@ class Invocation:
         *,
         watching: bool = False,
         image_volumes: Mapping[str, Sequence[str]] | None = None,
+        digests: Mapping[str, str] | None = None,
     ) -> Conversion:
         """Convert a project for the cluster's current state, and report where `services` will differ from Docker.
 
@@ -136,7 +136,7 @@ class Invocation:
             project,
             local=self.is_local,
             namespace=self.namespace,
-            built=digests(project, self.cluster),
+            built=dict(digests or {}),
             claims=self.run(self._claims),
             known=self.run(lambda client: self.remover(client).claims()),
             allowed_sysctls=self._allowed_sysctls,
@@ -162,7 +162,7 @@ class Invocation:
         return ProjectRunner(client, self.project.name, self.namespace, say)
 
     def remover(self, client: AsyncClient) -> Remover:
-        return Remover(client, self.project.name, self.namespace, say)
+        return Remover(client, self.project.name, self.namespace, say, cluster=self.cluster)
 
     async def containers(self, client: AsyncClient) -> list[_states.Container]:
         """The project's containers, by service and then by age."""

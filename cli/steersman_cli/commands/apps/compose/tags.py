@@ -14,13 +14,11 @@ import click
 from steersman.errors import ApiError
 from steersman_cli.commands.apps.compose.invocation import Invocation, say
 from steersman_cli.compose.conversion.convert import image_of
-from steersman_cli.compose.releases import _pinning, _states
-from steersman_cli.compose.releases.builds import digests
+from steersman_cli.compose.releases import _images, _pinning, _states
 from steersman_cli.framework.output import print_warnings
 from steersman_common.images.reference import parse
 from steersman_common.pods import compose
 from steersman_common.text.shell import shell_command
-from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.images.history import short
 
 
@@ -28,7 +26,7 @@ from steersman_storage.images.history import short
 def restored_on_failure(invocation: Invocation, services: Sequence[str]) -> Iterator[None]:
     """Surround the builds and the start of some services. An interruption counts as a failure."""
     before = invocation.run(lambda client: invocation.remover(client).services())
-    tagged = digests(invocation.project, invocation.cluster)
+    tagged = _digests(invocation)
     try:
         yield
     except BaseException:
@@ -50,7 +48,7 @@ def _point_back(
     """`before` and `tagged` are the services and their tags' digests before this `up`."""
     project = invocation.project
     after = invocation.run(lambda client: invocation.remover(client).services())
-    current = digests(project, invocation.cluster)
+    current = _digests(invocation)
     built = _pinning.built_images(project)
     wanted: dict[str, str] = {}  # digests by image
     for name in services:
@@ -72,7 +70,7 @@ def _point_back(
     for name in services:  # a migration goes back with its application
         if image_of(project, name) not in long_running and tagged.get(name, current.get(name)) != current.get(name):
             wanted[image_of(project, name)] = tagged[name]
-    with ClusterRegistry.of(invocation.cluster) as registry:
+    with _images.registry_of(invocation.cluster) as registry:
         for image, digest in wanted.items():
             try:
                 registry.roll_back(parse(image), digest)
@@ -80,6 +78,10 @@ def _point_back(
                 print_warnings([f"cannot point {image} back: {error.message}. {_advice(image, digest)}"])
             else:
                 say(f"image/{image} points to {short(digest)} again")
+
+
+def _digests(invocation: Invocation) -> dict[str, str]:
+    return {name: image.digest for name, image in _images.stored(invocation.cluster, invocation.project).items()}
 
 
 def _advice(image: str, digest: str) -> str:
