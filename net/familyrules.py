@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from net import strictmesh
 from net.clusterstate import ClusterState
@@ -11,6 +11,7 @@ from net.kernel import mesh, sources
 from net.kernel.fixedrules import family_table
 from net.kernel.ruleset import NO_RULES, Element, Rules, RuleTable, Table
 from net.networkpolicies import NetworkPolicies
+from net.services import virtual
 from net.services.modes import ServiceProxy
 from net.services.rules import host_port_rules
 from net.view import HostNetwork
@@ -37,7 +38,7 @@ class FamilyRules:
         """Return the desired content of the kernel's table."""
         return family_table(self.proxy.host, self.pod_cidr, self.table)
 
-    async def for_view(self, changed: Iterable[str]) -> dict[str, Rules]:
+    async def for_view(self, changed: Collection[str]) -> dict[str, Rules]:
         """Return the rules of the `changed` Services, the mesh and the view's NetworkPolicies."""
         cluster = self._cluster
         self.proxy.mesh, self.proxy.node_endpoints = cluster.mesh, cluster.node_endpoints
@@ -48,6 +49,13 @@ class FamilyRules:
         }
         rules = self.proxy.external_rules(cluster.externals)
         rules |= await self.proxy.rules(changed, cluster.slices, cluster.zone)
+        for key in changed:
+            if service := cluster.virtual.get(key):
+                rules[virtual.owner(key)] = virtual.destination_rules(
+                    service, cluster.slices.slices(key), self.pod_cidr
+                )
+            elif virtual.owner(key) in self.table:
+                rules[virtual.owner(key)] = NO_RULES
         takes_arrivals = bool(cluster.mesh) and cluster.view.mesh.listens
         if takes_arrivals != (mesh.OWNER in self.table):
             rules[mesh.OWNER] = mesh.arrivals(gateway(self.pod_cidr)) if takes_arrivals else NO_RULES
@@ -56,7 +64,14 @@ class FamilyRules:
             for uid, addresses in cluster.pod_addresses.items():
                 rules |= self.for_pod(uid, addresses)
         rules |= self.policies.update(cluster.view.policies)
-        return rules | self.for_strict_mesh()
+        return rules | self.for_strict_mesh() | self.for_compose_sources()
+
+    def for_compose_sources(self) -> dict[str, Rules]:
+        """Return the rules that give Compose pods their services' addresses as sources, if they may have changed."""
+        if not self._cluster.virtual and virtual.SOURCES_OWNER not in self.table:
+            return {}
+        pods, local = self.policies.parties()
+        return {virtual.SOURCES_OWNER: virtual.source_rules(self._cluster.virtual, pods, local, self.family)}
 
     def for_strict_mesh(self) -> dict[str, Rules]:
         """Return the rules that close the local pods of strict Services, if they may have changed."""

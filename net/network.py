@@ -22,10 +22,12 @@ from net import apiconnections, metrics
 from net.clusterstate import ClusterState
 from net.diagnosis import HOOKS, Problem, Site, diagnose, diagnose_paths, has_own_fault, large_packets_lost
 from net.dns.nameserver import Nameserver
+from net.dns.records import Client
 from net.encryption.keeper import Encryption, EncryptionStatus
 from net.familyrules import FamilyRules, host_ports_owner
 from net.firewall.keeper import Firewall
 from net.firewall.marks import Openings
+from net.kernel import dockerresolver
 from net.kernel.links import Attachment, NetworkError
 from net.kernel.nft import NftError
 from net.kernel.ruleset import NO_RULES, Rules
@@ -40,6 +42,7 @@ from steersman.clock import Clock
 from steersman.types import Node
 from steersman.types.core import ContainerPort
 from steersman_common.network import nat
+from steersman_common.network.ipfamilies import IPV4
 from steersman_common.network.mesh import API
 from steersman_common.process.logs import fields
 
@@ -63,6 +66,7 @@ class PodNetwork:
         self._lifecycle = asyncio.Lock()  # for starting, stopping and reconfiguring; taken before `_syncing`
         self._syncing = asyncio.Lock()  # for changing rules and routes
         self._running: NetworkResources | None = None
+        self._dns_clients: tuple[frozenset[str], dict[str, Client]] | None = None  # as the DNS server was last told
 
     # --- life cycle -----------------------------------------------------------------------------------------------
 
@@ -102,7 +106,7 @@ class PodNetwork:
                     await running.links_thread.run(running.self_test.attach, self._links.pod_gateway(running.underlay))
                 async with self._syncing:
                     await self._rules.install()
-                    self._update_internal_clients()
+                    self._update_dns_clients()
                 self._update_firewall()
                 await running.watch(self.repair)
                 if self.host.proxy_mode in apiconnections.PROXY_MODES:
@@ -221,6 +225,8 @@ class PodNetwork:
             raise
         if rules_error:  # no container starts, and the next attempt writes all rules
             raise rules_error
+        if self.host.dns_ip and self.host.family is IPV4 and pod_uid in self._cluster.compose_pods():
+            await running.links_thread.run(dockerresolver.install, running.links_thread, netns_path, self.host.dns_ip)
         if host_ports := [port for port in ports if port.host_port]:
             await self._publish(lambda rules: rules.for_host_ports(pod_uid, addresses, host_ports))
         metrics.ATTACH_SECONDS.observe(self._clock.monotonic() - began)
@@ -241,19 +247,21 @@ class PodNetwork:
             NetworkError: the kernel refused.
         """
         self._rules.source_check.follow(policies)
+        self._cluster.follow(policies)
         await self._publish(lambda rules: rules.policies.update(policies))
 
     async def _publish(self, changed: Callable[[FamilyRules], Mapping[str, Rules]]) -> None:
         """Compute and apply a change of rules while holding the sync lock."""
         async with self._syncing:
             await self._rules.apply(changed)
-            self._update_internal_clients()
+            self._update_dns_clients()
 
-    def _update_internal_clients(self) -> None:
-        """Tell the DNS server which pods may not resolve outside names."""
-        addresses = self._rules.internal_addresses()
-        if self._cluster.informed and addresses != self._cluster.internal_addresses:
-            self._cluster.internal_addresses = addresses
+    def _update_dns_clients(self) -> None:
+        """Tell the DNS server which pods belong to Compose projects, and which may not resolve outside names."""
+        clients = self._rules.internal_addresses(), self._cluster.compose_clients()
+        if self._cluster.informed and clients != self._dns_clients:
+            self._dns_clients = clients
+            self._cluster.internal_addresses = clients[0]
             self._update_dns(())
 
     async def detach(self, pod_uid: str) -> None:
@@ -292,12 +300,13 @@ class PodNetwork:
         if not self._cluster.informed:  # the first view replaces the rules that protect an earlier run's pods
             self._cluster.pod_addresses = {**view.pod_addresses, **self._cluster.pod_addresses}
         self._cluster.view, self._cluster.informed = view, True
+        self._cluster.follow(view.policies)
         async with self._syncing:
             if self._running is None:
                 return
             began = self._clock.monotonic()
             await self._rules.sync(self._refresh_cluster(), began)
-            self._update_internal_clients()
+            self._update_dns_clients()
             await self._links.update_routes()
             self._update_firewall()
         await self._links.announce()

@@ -122,6 +122,10 @@ class NetworkPolicies:
         """Return this node's pods, as of the newest view."""
         return self._view.pods.values()
 
+    def parties(self) -> tuple[Collection[Party], Collection[str]]:
+        """Return the known pods that have an address, and the keys of those on this node."""
+        return self._parties.values(), self._local
+
     def snapshot(self) -> PolicySnapshot:
         """Return a snapshot from which another thread can work out which connections are forbidden now."""
         by_address = {party.address: party for party in self._parties.values()}

@@ -96,7 +96,10 @@ class RuleKeeper:
 
     async def apply(self, changed: Callable[[FamilyRules], Mapping[str, Rules]]) -> None:
         """Replace the rules of some owners, such as a pod's host ports, for all families in one transaction."""
-        changes = {family: rules.table.apply(changed(rules)) for family, rules in self._families.items()}
+        changes = {}
+        for family, rules in self._families.items():
+            by_owner = changed(rules)
+            changes[family] = rules.table.apply(by_owner | rules.for_compose_sources() if by_owner else {})
         commands = [command for change in changes.values() for command in change.commands]
         can_commit = self._cluster.informed or not self._needs_rewrite  # otherwise the first view writes everything
         if commands and can_commit:

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from net.dns.records import Entry
+from net.dns.records import Client, Entry
 from net.services.healthcheck import HealthCheck
 from steersman_common.network.proxyhealth import ProxyHealth
 
@@ -57,6 +57,7 @@ class Names(msgspec.Struct, frozen=True):
     groups: Mapping[str, tuple[str, ...]] = {}
     proxy_health: ProxyHealth | None = None  # None: not served
     internal_clients: frozenset[str] | None = None  # addresses that may not resolve outside names; None: unchanged
+    compose_clients: Mapping[str, Client] = {}  # all of this node's, by address
 
 
 class Sockets(NamedTuple):

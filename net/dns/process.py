@@ -106,6 +106,7 @@ class DnsProcess:
             self._zone.update(key, entry)
         self._zone.namespaces = names.namespaces
         self._zone.set_groups(names.groups)
+        self._zone.set_clients(names.compose_clients)
         if names.internal_clients is not None:
             self._server.internal_clients = names.internal_clients
         if names.custom is not None:

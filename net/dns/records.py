@@ -4,6 +4,7 @@
     HOSTNAME.SERVICE.NAMESPACE.svc.DOMAIN     A: one endpoint, by its hostname (or 10-244-1-5)
     ALIAS.NAMESPACE.svc.DOMAIN                A: the addresses of all Services that have this alias, else of those that
                                               share it with one of the namespace's DNS groups
+    tasks.SERVICE.NAMESPACE.svc.DOMAIN        A: every container of a Compose service, as in Swarm
     _PORT._PROTOCOL.SERVICE.NAMESPACE.svc…    like the Service's name, limited to addresses with that port
     10-244-1-5.NAMESPACE.pod.DOMAIN           A: the address in the name
     …in-addr.arpa, …ip6.arpa                  PTR: the Service of a ClusterIP, the hostname of an endpoint
@@ -12,6 +13,9 @@
 
 IPv6 addresses are AAAA records, and are written as fd00-10-244--5 in names.
 Each name of a Service also has SRV records for its ports. Cases that the specification omits follow CoreDNS.
+
+The names of a Compose service resolve to its virtual address, if it has one. Its own pods get pod addresses instead,
+their own first, so that a program can bind to its name and find its replicas.
 
 A name that does not exist gets NXDOMAIN. A name that exists without records of the requested type gets an empty
 NOERROR. Both answers carry the zone's SOA, so that resolvers cache them. The difference matters, because a resolver
@@ -25,7 +29,7 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from steersman_common.network.ipfamilies import IPV4, canonical, family_of
@@ -42,6 +46,7 @@ TTL_S = 5
 SPECIFICATION = "1.1.0"
 VERSION_TTL_S = 28_800
 SRV_WEIGHT_TOTAL = 100
+TASKS = "tasks"
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,12 +61,13 @@ class Record:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The result of a lookup; `outside` means that the name is not in the zone."""
+    """The result of a lookup. `outside`: the name is not in the zone. `ordered`: the records must not be rotated."""
 
     rcode: int = NOERROR
     records: tuple[Record, ...] = ()
     additional: tuple[Record, ...] = ()
     outside: bool = False
+    ordered: bool = False
 
     @property
     def negative(self) -> bool:
@@ -94,6 +100,8 @@ class Entry:
             without ready endpoints.
         aliases: further names in its namespace. They never hide a name that exists otherwise. "GROUP/ALIAS" is a name in
             all namespaces of a DNS group, if the Service's namespace is in that group.
+        compose_service: the Compose service whose pods it selects.
+        address_of: the headless Services in its namespace whose virtual address it has.
     """
 
     name: str
@@ -105,6 +113,17 @@ class Entry:
     external_name: str | None = None
     silent: tuple[Subset, ...] = ()
     aliases: tuple[str, ...] = ()
+    compose_service: str | None = None
+    address_of: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Client:
+    """A pod of a Compose project on this node. One from `compose run` has no `compose_service`."""
+
+    address: str
+    namespace: str
+    compose_service: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,6 +141,7 @@ class Zone:
     Attributes:
         domain: the cluster domain, such as "cluster.local".
         namespaces: the cluster's namespaces. Their DNS names exist even without a Service.
+        clients: this node's Compose pods, by address.
         serial: increases with every change, which invalidates cached answers.
     """
 
@@ -137,6 +157,15 @@ class Zone:
         self._aliases: dict[str, set[str]] = {}  # keys of Services by "alias.namespace" or "group/alias"
         self._namespaces: frozenset[str] = frozenset()
         self._groups: Mapping[str, tuple[str, ...]] = {}
+        self._virtual: dict[
+            str, set[str]
+        ] = {}  # keys of the Services with a virtual address, by the headless one's key
+        self.clients: Mapping[str, Client] = {}
+
+    def set_clients(self, clients: Mapping[str, Client]) -> None:
+        if clients != self.clients:
+            self.clients = clients
+            self.serial += 1
 
     def set_groups(self, groups: Mapping[str, tuple[str, ...]]) -> None:
         """Set the DNS groups of each namespace."""
@@ -167,10 +196,8 @@ class Zone:
             self._count[old.namespace] -= 1
             if not self._count[old.namespace]:
                 del self._count[old.namespace]
-            for name in _alias_keys(old):
-                self._aliases[name].discard(key)
-                if not self._aliases[name]:
-                    del self._aliases[name]
+            _unindex(self._aliases, _alias_keys(old), key)
+            _unindex(self._virtual, _headless_keys(old), key)
             for address, name in self._pointers(old):
                 names = self._names.get(address, {})
                 names.pop(name, None)
@@ -180,6 +207,8 @@ class Zone:
             self._entries[key] = entry
             for name in _alias_keys(entry):
                 self._aliases.setdefault(name, set()).add(key)
+            for name in _headless_keys(entry):
+                self._virtual.setdefault(name, set()).add(key)
             self._count[entry.namespace] = self._count.get(entry.namespace, 0) + 1
             for address, name in self._pointers(entry):
                 self._names.setdefault(address, {})[name] = None
@@ -187,17 +216,24 @@ class Zone:
 
     def _pointers(self, entry: Entry) -> Iterator[tuple[str, str]]:
         """Yield the address and name for each PTR record of a Service."""
-        base = f"{entry.name}.{entry.namespace}.svc.{self.domain}"
+        if entry.address_of:  # the headless Service names the pods
+            name = f"{entry.address_of[0]}.{entry.namespace}.svc.{self.domain}"
+            yield from ((address, name) for address in entry.addresses)
+            return
+        base = self._name_of(entry)
         yield from ((address, base) for address in entry.addresses)
         for subset in (*entry.subsets, *entry.silent):
             yield from ((address, f"{label}.{base}") for label, address in subset.hosts)
+
+    def _name_of(self, entry: Entry) -> str:
+        return f"{entry.name}.{entry.namespace}.svc.{self.domain}"
 
     def soa(self) -> Record:
         """Return the zone's SOA; its data is "MNAME RNAME SERIAL REFRESH RETRY EXPIRE MINIMUM"."""
         data = f"ns.dns.{self.domain} hostmaster.{self.domain} {self.serial & 0xFFFFFFFF} 7200 1800 86400 {TTL_S}"
         return Record(self.domain, SOA, data)
 
-    def answer(self, name: str, kind: int) -> Answer:
+    def answer(self, name: str, kind: int, client: Client | None = None) -> Answer:
         """Answer a question; `name` in lower case, without the final dot."""
         if name.endswith((".in-addr.arpa", ".ip6.arpa")):
             return self._pointer(name, kind)
@@ -207,8 +243,7 @@ class Zone:
             return OUTSIDE
         labels = name.removesuffix(self._suffix).split(".")
         if labels[-1] == "svc":
-            answer = self._service(name, kind, labels[:-1])
-            return self._alias(name, kind, ".".join(labels[:-1])) if answer.rcode == NXDOMAIN else answer
+            return self._below_svc(name, kind, labels[:-1], client)
         if labels[-1] == "pod":
             return self._pod(name, kind, labels[:-1])
         if labels == ["dns-version"]:
@@ -218,6 +253,40 @@ class Zone:
         if labels == ["dns"]:
             return NO_SUCH_RECORD
         return NO_SUCH_NAME
+
+    def project_answer(self, name: str, kind: int, client: Client) -> Answer | None:
+        """Answer a short name that a Compose pod knows before any outside name, or return None.
+
+        These are its namespace's names, and SERVICE.PROJECT of the projects that share a network with it.
+        """
+        labels = name.split(".")
+        answer = self._below_svc(name, kind, [*labels, client.namespace], client)
+        if answer.rcode == NXDOMAIN and len(labels) > 1 and self._are_neighbours(client.namespace, labels[-1]):
+            answer = self._below_svc(name, kind, labels, client)
+        return None if answer.rcode == NXDOMAIN else answer
+
+    def fallback_answer(self, name: str, kind: int, client: Client) -> Answer | None:
+        """Answer SERVICE.NAMESPACE or SERVICE.NAMESPACE.svc after the name as written has failed, or return None.
+
+        With `ndots:1`, musl tries no search domain for such a name.
+        """
+        labels = name.removesuffix(".svc").split(".")
+        if len(labels) < 2:
+            return None
+        answer = self._below_svc(name, kind, labels, client)
+        return None if answer.rcode == NXDOMAIN else answer
+
+    def _are_neighbours(self, namespace: str, other: str) -> bool:
+        return namespace == other or not set(self._groups.get(namespace, ())).isdisjoint(self._groups.get(other, ()))
+
+    def _below_svc(self, name: str, kind: int, labels: list[str], client: Client | None) -> Answer:
+        """Answer for a Service, an alias or the tasks of either. `labels` are the labels before "svc"."""
+        answer = self._service(name, kind, labels, client)
+        if answer.rcode == NXDOMAIN:
+            answer = self._of_entries(name, kind, self._aliased(".".join(labels)), client)
+        if answer.rcode == NXDOMAIN and len(labels) > 2 and labels[0] == TASKS:
+            answer = self._tasks(name, kind, ".".join(labels[1:]))
+        return answer
 
     def _apex(self, name: str, kind: int) -> Answer:
         if kind == NS:
@@ -229,8 +298,7 @@ class Zone:
     def _exists(self, namespace: str) -> bool:
         return self._count.get(namespace, 0) > 0 or namespace in self._namespaces
 
-    def _service(self, name: str, kind: int, labels: list[str]) -> Answer:
-        """Answer a query below svc.DOMAIN. `labels` are the labels before "svc"."""
+    def _service(self, name: str, kind: int, labels: list[str], client: Client | None) -> Answer:
         if not labels:
             return NO_SUCH_RECORD
         namespace = labels[-1]
@@ -240,7 +308,6 @@ class Zone:
         if entry is None:
             return NO_SUCH_NAME
         prefix_labels = labels[:-2]
-        base = ".".join((labels[-2], namespace, "svc", self.domain))
         if entry.external_name is not None:
             return NO_SUCH_NAME if prefix_labels else _external(name, kind, entry.external_name)
         if len(prefix_labels) == 1 and prefix_labels[0].startswith(
@@ -248,17 +315,45 @@ class Zone:
         ):  # "_http" or "_tcp" alone: a parent of names that exist
             known = {word for port, protocol, _ in _ports(entry) for word in (f"_{port}", f"_{protocol}")}
             return NO_SUCH_RECORD if prefix_labels[0] in known else NO_SUCH_NAME
-        targets = list(_targets(entry, entry.subsets, base, prefix_labels)) or list(
-            _targets(entry, entry.silent, base, prefix_labels)
-        )
-        return _answer(name, kind, targets)
+        if prefix_labels:
+            return _answer(name, kind, self._targets(entry, prefix_labels))
+        return self._of_entries(name, kind, [f"{namespace}/{entry.name}"], client)
 
-    def _alias(self, name: str, kind: int, alias: str) -> Answer:
+    def _targets(self, entry: Entry, prefix_labels: list[str]) -> list[_Target]:
+        base = self._name_of(entry)
+        ready = list(_targets(entry, entry.subsets, base, prefix_labels))
+        return ready or list(_targets(entry, entry.silent, base, prefix_labels))
+
+    def _of_entries(self, name: str, kind: int, keys: Iterable[str], client: Client | None) -> Answer:
+        """Answer for a name that these Services have."""
+        own: list[_Target] = []
         targets: list[_Target] = []
-        for key in sorted(self._aliased(alias)):
+        for key in sorted(keys):
             entry = self._entries[key]
-            base = f"{entry.name}.{entry.namespace}.svc.{self.domain}"
-            targets += list(_targets(entry, entry.subsets, base, [])) or _targets(entry, entry.silent, base, [])
+            pods = self._targets(entry, [])
+            if not entry.headless:
+                targets += pods
+            elif client and client.compose_service and client.compose_service == entry.compose_service:
+                # A pod is listed only after it has started, which is too late for binding.
+                own = [_Target(name, client.address, 0)]
+                targets += pods
+            elif key in self._virtual and not (kind == SRV and pods):
+                addresses = self._entries[min(self._virtual[key])].addresses
+                targets += [_Target(name, address, 0) for address in addresses]
+            else:
+                targets += pods
+        if own and kind != SRV:
+            return replace(_answer(name, kind, own + targets), ordered=True)
+        return _answer(name, kind, targets or own)
+
+    def _tasks(self, name: str, kind: int, service: str) -> Answer:
+        """Answer with the containers behind "name.namespace"."""
+        alias, _, namespace = service.rpartition(".")
+        keys = [f"{namespace}/{alias}"] if f"{namespace}/{alias}" in self._entries else sorted(self._aliased(service))
+        targets: list[_Target] = []
+        for key in keys:
+            if self._entries[key].headless and self._entries[key].compose_service:
+                targets += self._targets(self._entries[key], [])
         return _answer(name, kind, targets)
 
     def _aliased(self, name: str) -> Collection[str]:
@@ -302,6 +397,17 @@ class Zone:
 
 def _alias_keys(entry: Entry) -> set[str]:
     return {alias if "/" in alias else f"{alias}.{entry.namespace}" for alias in entry.aliases}
+
+
+def _headless_keys(entry: Entry) -> set[str]:
+    return {f"{entry.namespace}/{name}" for name in entry.address_of}
+
+
+def _unindex(index: dict[str, set[str]], names: Iterable[str], key: str) -> None:
+    for name in names:
+        index[name].discard(key)
+        if not index[name]:
+            del index[name]
 
 
 def _only(record: Record, kind: int) -> Answer:
@@ -367,6 +473,7 @@ def _answer(name: str, kind: int, targets: list[_Target]) -> Answer:
 def entry_of(service: Service, slices: Collection[EndpointSlice]) -> Entry:
     """Build the DNS entry of a Service and its EndpointSlices."""
     from steersman_common.annotations import DNS_ALIASES  # noqa: PLC0415 - loads the API's types
+    from steersman_common.network import virtualaddresses  # noqa: PLC0415 - likewise
 
     spec = service.spec
     publish_not_ready = spec.publish_not_ready_addresses
@@ -384,6 +491,8 @@ def entry_of(service: Service, slices: Collection[EndpointSlice]) -> Entry:
         external_name=spec.external_name if spec.type == "ExternalName" else None,
         silent=_subsets(slices, _is_silent),
         aliases=tuple(service.metadata.annotations.get(DNS_ALIASES, "").lower().replace(",", " ").split()),
+        compose_service=virtualaddresses.compose_service(service.namespace, spec.selector),
+        address_of=virtualaddresses.names_of(service) if virtualaddresses.is_virtual(service) else (),
     )
 
 

@@ -4,6 +4,9 @@ It runs in a separate process (`net.dns.process`) and caches encoded replies unt
 zone, including ExternalName targets, are forwarded to the host's nameservers. If the host has none, queries for outside
 names are refused, so that the client does not wait for a timeout.
 
+A pod of a Compose project gets Docker's order: its project's names, then the name as written, and the names of other
+namespaces only if that fails in any way.
+
 Failure: no client input raises. A message without a header is dropped, a malformed query gets FORMERR, and an internal
 error gets SERVFAIL.
 """
@@ -23,7 +26,21 @@ from dnslib import EDNS0, DNSError, DNSLabelError, DNSQuestion, DNSRecord
 from net.dns.failures import REPORT_PREFIX, RecentResponses
 from net.dns.messages import EDNS_LIMIT, HEADER, fitted, pack, refusal, resource_records
 from net.dns.metrics import METRICS
-from net.dns.records import AAAA, CNAME, FORMERR, NOTIMP, NXDOMAIN, REFUSED, SERVFAIL, A, Answer, Record, Zone
+from net.dns.records import (
+    AAAA,
+    CNAME,
+    FORMERR,
+    NOERROR,
+    NOTIMP,
+    NXDOMAIN,
+    REFUSED,
+    SERVFAIL,
+    A,
+    Answer,
+    Client,
+    Record,
+    Zone,
+)
 from net.dns.upstream import MAX_IN_FLIGHT, Upstream
 from steersman.clock import Clock
 
@@ -65,7 +82,7 @@ class DnsServer:
         self._upstream = upstream
         self._clock = clock
         self._custom: CustomNames | None = None
-        self._cache: dict[bytes, tuple[bytes, int]] = {}
+        self._cache: dict[tuple[Client | None, bytes], tuple[bytes, int]] = {}
         self._cache_serial = 0
         self._recent = RecentResponses()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -113,7 +130,9 @@ class DnsServer:
         if self._cache_serial != self._zone.serial:
             self._cache.clear()
             self._cache_serial = self._zone.serial
-        cached = None if stream or (self._custom and self._custom.depends_on_client) else self._cache.get(query[2:])
+        pod = self._zone.clients.get(client)
+        may_use_cache = not stream and not (self._custom and self._custom.depends_on_client)
+        cached = self._cache.get((pod, query[2:])) if may_use_cache else None
         if cached:
             cached_reply, rcode = cached
             return _counted(query[:2] + cached_reply, rcode)
@@ -125,46 +144,63 @@ class DnsServer:
         if rcode := _rejection_code(query, record):
             return _counted(refusal(query, rcode), rcode)
         try:
-            if self._custom and self._custom.affects(f"{name}.", record.q.qtype, client):
+            known = self._zone.answer(name, record.q.qtype, pod)
+            in_project = self._zone.project_answer(name, record.q.qtype, pod) if pod and known.outside else None
+            if not in_project and self._custom and self._custom.affects(f"{name}.", record.q.qtype, client):
                 return Question(query, record, custom=self._custom, client=client)
-            answer = self._answer(query, record, name, stream=stream)
+            answer = self._answer(query, record, in_project or known, client, stream=stream)
         except Exception:
             log.exception("cannot answer the DNS query for %r", name)
             return _counted(refusal(query, SERVFAIL), SERVFAIL)
         if isinstance(answer, Question) and client in self.internal_clients:
             # Docker answers SERVFAIL, at which musl would give up before it has tried all search domains.
-            return _counted(pack(self._reply(record, Answer(NXDOMAIN, outside=True)), record, stream=stream), NXDOMAIN)
+            failure = pack(self._reply(record, Answer(NXDOMAIN, outside=True)), record, stream=stream)
+            return self._last_resort(answer, failure, stream=stream)
         return answer
 
-    def _answer(self, query: bytes, record: DNSRecord, name: str, *, stream: bool) -> bytes | Question:
+    def _last_resort(self, question: Question, response: bytes, *, stream: bool) -> bytes:
+        """Count and return the response to an outside name. If it is an error, a Compose pod may get a Service instead."""
+        record, rcode = question.record, response[3] & 0xF
+        pod = self._zone.clients.get(question.client)
+        if pod and rcode != NOERROR and not question.target:
+            name = str(record.q.qname).lower().rstrip(".")
+            if answer := self._zone.fallback_answer(name, record.q.qtype, pod):
+                return _counted(pack(self._reply(record, answer), record, stream=stream), answer.rcode)
+        return _counted(response, rcode)
+
+    def _answer(
+        self, query: bytes, record: DNSRecord, answer: Answer, client: str, *, stream: bool
+    ) -> bytes | Question:
         kind = int(record.q.qtype)
-        answer = self._zone.answer(name, kind)
+        pod = self._zone.clients.get(client)
         outside = answer.outside  # such an answer is not cached: the host may get a nameserver at any time
         if outside and self._upstream:
-            return Question(query, record)
+            return Question(query, record, client=client)
         if answer.records and answer.records[0].type == CNAME and kind != CNAME:
             target = str(answer.records[0].data)
-            target_answer = self._zone.answer(target, kind)
+            target_answer = self._zone.answer(target, kind, pod)
             outside = target_answer.outside
             if outside and self._upstream:
-                return Question(query, record, answer.records, target)
+                return Question(query, record, answer.records, target, client=client)
             if not outside:  # a cluster name without an address counts as nonexistent
                 answer = (
                     Answer(records=(*answer.records, *target_answer.records)) if target_answer.records else Answer()
                 )
         reply = pack(self._reply(record, answer), record, stream=stream)
+        if answer.outside:
+            return self._last_resort(Question(query, record, client=client), reply, stream=stream)
         # Several records are rotated on each answer, to spread clients.
         if not stream and not outside and len(answer.records) <= 1:
             if len(self._cache) >= CACHE_SIZE:
                 self._cache.clear()
-            self._cache[bytes(query[2:])] = (reply[2:], answer.rcode)
+            self._cache[pod, bytes(query[2:])] = (reply[2:], answer.rcode)
         return _counted(reply, answer.rcode)
 
     def _reply(self, record: DNSRecord, answer: Answer) -> DNSRecord:
         reply = record.reply(ra=1 if self._upstream else 0, aa=0 if answer.outside else 1)
         reply.header.rcode = answer.rcode
         records = answer.records
-        if len(records) > 1 and records[0].type in (A, AAAA):
+        if len(records) > 1 and records[0].type in (A, AAAA) and not answer.ordered:
             turn = record.header.id % len(records)
             records = records[turn:] + records[:turn]
         reply.add_answer(*resource_records(records))
@@ -174,6 +210,9 @@ class DnsServer:
         return reply
 
     async def _resolve(self, question: Question, *, stream: bool) -> bytes:
+        return self._last_resort(question, await self._forward(question, stream=stream), stream=stream)
+
+    async def _forward(self, question: Question, *, stream: bool) -> bytes:
         """Ask the upstream resolvers. If none replies, return SERVFAIL so that the client may retry."""
         query, record = question.query, question.record
         if question.custom:
@@ -185,20 +224,18 @@ class DnsServer:
             query = bytes(lookup.pack())
         upstream_reply = await self._upstream.ask(query, stream=stream)
         if upstream_reply is None:
-            return _counted(refusal(question.query, SERVFAIL), SERVFAIL)
+            return refusal(question.query, SERVFAIL)
         if not question.target:
-            return _counted(
-                upstream_reply if stream else fitted(upstream_reply, query, record), upstream_reply[3] & 0xF
-            )
+            return upstream_reply if stream else fitted(upstream_reply, query, record)
         try:
             response = DNSRecord.parse(upstream_reply)
         except (DNSError, ValueError, UnicodeError, IndexError, struct.error):
-            return _counted(refusal(question.query, SERVFAIL), SERVFAIL)
+            return refusal(question.query, SERVFAIL)
         reply = record.reply(ra=1, aa=0)
         reply.header.rcode, reply.header.tc = response.header.rcode, response.header.tc
         reply.add_answer(*resource_records(question.known), *response.rr)
         reply.add_auth(*response.auth)
-        return _counted(pack(reply, record, stream=stream), response.header.rcode)
+        return pack(reply, record, stream=stream)
 
     # --- transports ------------------------------------------------------------------------------------------------
 
@@ -220,7 +257,7 @@ class DnsServer:
         began = self._clock.monotonic()
         answer = self.respond(query, stream=False, client=client[0])
         if isinstance(answer, Question) and not answer.custom and self._upstream.busy:
-            answer = _counted(refusal(query, REFUSED), REFUSED)
+            answer = self._last_resort(answer, refusal(query, REFUSED), stream=False)
         if isinstance(answer, bytes):
             self._send(answer, client, began)
         elif answer is not None:
@@ -275,9 +312,9 @@ async def _custom_response(custom: CustomNames, question: Question, *, stream: b
         rcode, *sections = await custom.resolve(name, record.q.qtype, question.client, may_forward=may_forward)
         reply.header.rcode = rcode
         reply.rr, reply.auth, reply.ar = map(list, sections)
-        return _counted(pack(reply, record, stream=stream), rcode)
+        return pack(reply, record, stream=stream)
     except (DNSError, DNSLabelError, ValueError, IndexError, struct.error):
-        return _counted(refusal(question.query, SERVFAIL), SERVFAIL)
+        return refusal(question.query, SERVFAIL)
 
 
 def _rejection_code(query: bytes, record: DNSRecord) -> int:

@@ -49,11 +49,16 @@ FORBIDDEN = 0x4000  # bit of a connection's mark
 TO_EXTERNAL = (
     0x10000000  # another bit: egress policies have allowed its original destination, a node's external address
 )
+FROM_VIRTUAL_ADDRESS = 0x08000000  # another bit: its source is translated to its Compose service's address
 TIMEOUT_S = 5.0  # for one read; the table may hold a million entries
 READ_SIZE = 1 << 16
 
 Target = tuple[int, str, int]  # protocol number, address, port
 NO_TARGET: Target = (0, "", 0)
+ANY_PORT = 0  # as a target's port: the endpoint of a virtual address
+# As a target's port: a client whose source is translated to a virtual address. What its server sends to that address
+# and port counts as a reply, and so would follow a dead client for ever.
+AS_CLIENT = -1
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,7 +164,9 @@ def _change_entry(channel: socket.socket, message: bytes) -> None:
 
 
 def _is_stale(entry: Entry, gone: Collection[Target], opened: Collection[Target], served: Collection[Target]) -> bool:
-    if entry.endpoint in gone:
+    if entry.mark & FROM_VIRTUAL_ADDRESS and (*entry.client[:2], AS_CLIENT) in gone:
+        return True
+    if entry.endpoint in gone or (*entry.endpoint[:2], ANY_PORT) in gone:
         return entry.endpoint != entry.destination  # a client that addresses an endpoint directly is left alone
     if entry.endpoint in served:
         return False

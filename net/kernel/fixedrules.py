@@ -4,7 +4,8 @@ The fixed part sends packets to the Services' chains (`net.services.rules`), mas
 pass this host, and rejects packets to a ClusterIP without endpoints:
 
     dispatch      looks up (address, protocol, port) in `services`. Packets to the host itself, except to its DNS address,
-                  are also looked up in `hostports`, and by (protocol, port) in `nodeports`
+                  are also looked up in `hostports`, and by (protocol, port) in `nodeports`. `allports` has the virtual
+                  addresses of Compose services, and `senders` translates their sources (`net.services.virtual`)
     external      the same for this node's pods and the host, at the nodes' external addresses (`net.services.external`)
     guard         drops packets to 127.0.0.0/8 from other interfaces, which `route_localnet` would let in.
                   For IPv6, it drops the pods' link-local packets, router advertisements and redirects
@@ -55,6 +56,9 @@ BALANCER_ICMP = {IPV4: "echo-request", IPV6: "{ echo-request, nd-neighbor-solici
 # The type of each fixed set and map.
 CONTAINERS = {
     "services": "{address} . inet_proto . inet_service : verdict",
+    "allports": "{address} : verdict",
+    "senders": "{address} : verdict",
+    "composepods": "{address}",  # this node's
     "hostports": "{address} . inet_proto . inet_service : verdict",
     "nodeports": "inet_proto . inet_service : verdict",
     "podports": "inet_proto . inet_service",  # the keys of `nodeports` that are host ports
@@ -140,6 +144,7 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
         "dispatch": FixedChain(
             "",
             (
+                f"{ip} daddr vmap @allports",
                 f"{ip} daddr . meta l4proto . th dport vmap @services",
                 f"{to_host} {ip} daddr . meta l4proto . th dport vmap @hostports",
                 f"{to_host} meta l4proto . th dport vmap @nodeports",
@@ -212,6 +217,7 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
                     f"meta skuid {ingressproxy.USER} oifname {any_link(TUNNELS)} ct original {ip} daddr {cluster} "
                     f"snat to {ingressproxy.address(pod_cidr)}"
                 ),
+                f"{ip} daddr @composepods {ip} saddr vmap @senders",
                 f"{ip} saddr {cluster} {ip} daddr {cluster} accept",  # no later rule applies between pods
                 *(
                     [f"ct status dnat {ip} saddr 127.0.0.0/8 {ip} daddr {cluster} snat to {bridge} fully-random"]

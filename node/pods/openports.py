@@ -18,6 +18,7 @@ from steersman_common.kubelet.state import PodLocal
 from steersman_common.network import ingressproxy
 from steersman_common.network.serviceselector import selects
 from steersman_common.network.targetports import target_port
+from steersman_common.network.virtualaddresses import is_virtual
 from steersman_common.pods import handover
 
 log = logging.getLogger(__name__)
@@ -76,7 +77,7 @@ def expected_ports(pod: Pod, services: Iterable[Service]) -> set[str]:
     """Return the ports to which Services send a pod's traffic, or else those that its containers declare."""
     ports = set()
     for service in services:
-        if selects(service, pod):
+        if selects(service, pod) and not is_virtual(service):
             ports |= {(port.protocol, target_port(port, pod)) for port in service.spec.ports}
     if not ports:
         ports = {(port.protocol, port.container_port) for container in pod.spec.containers for port in container.ports}

@@ -12,6 +12,7 @@ from net.dns.resolvconf import ResolverConfig, reachable_from_pods
 from steersman.types.core import Pod
 from steersman_common.kubelet.hostnames import fqdn, hostname
 from steersman_common.network.ipfamilies import family_of
+from steersman_common.network.virtualaddresses import resolves_like_docker
 from steersman_common.pods.containeroptions import HOST_GATEWAY, valid_options_of
 
 MAX_NAMESERVERS = 3  # glibc ignores any further nameservers
@@ -79,7 +80,8 @@ def resolv_conf(pod: Pod, dns_ip: str, cluster_domain: str, host: ResolverConfig
     if policy in ("ClusterFirst", "ClusterFirstWithHostNet"):
         nameservers = [dns_ip]
         searches = [f"{pod.namespace}.svc.{cluster_domain}", f"svc.{cluster_domain}", cluster_domain, *host.searches]
-        options = {"ndots": "5"}
+        # With 1, a name with a dot is tried as written first, and the DNS server knows a project's short names.
+        options = {"ndots": "1" if resolves_like_docker(pod) else "5"}
     elif policy == "Default":
         nameservers, searches = list(host.nameservers), list(host.searches)
         if not pod.spec.host_network:

@@ -8,6 +8,7 @@ from typing import Final
 from steersman.document import Document
 
 COMPOSE_PROJECT: Final = "compose.steersman.io/project"  # a label
+COMPOSE_SERVICE: Final = "compose.steersman.io/service"  # label of a service's pods
 HOSTS_SUFFIX: Final = "-x-ports"  # of the Service behind the hosts in a service's x-ports
 PLACEMENT_PREFIX: Final = "same-node-"  # of the volumes that a pod has only for its placement, and does not mount
 # Annotations of a pod: its image's digest in the cluster's registry, and the hash of its template, configs and secrets.

@@ -54,6 +54,7 @@ from steersman.types import EndpointSlice, KubeObject, Node, Service
 from steersman.types.apps import Endpoint, EndpointConditions, EndpointHints, EndpointPort, ForNode, ForZone
 from steersman.types.core import ObjectReference
 from steersman_common.network.targetports import target_port
+from steersman_common.network.virtualaddresses import is_virtual
 from steersman_common.pods import failover, handover
 from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.wellknown import (
@@ -157,7 +158,7 @@ def _backends(view: View, now: dt.datetime, plan: Plan) -> list[tuple[Pod, tuple
         if pod.finished:
             continue
         all_ports = _ports(view.service, pod)
-        ports = _usable_ports(pod, all_ports, now, plan)
+        ports = _usable_ports(view.service, pod, all_ports, now, plan)
         if ports is not None:
             backends.append((pod, ports))
             has_ready_pod |= pod.ready and not pod.deleting and ports == all_ports
@@ -171,7 +172,7 @@ def _is_leaving(pod: Pod) -> bool:
 
 
 def _usable_ports(
-    pod: Pod, ports: tuple[EndpointPort, ...], now: dt.datetime, plan: Plan
+    service: Service, pod: Pod, ports: tuple[EndpointPort, ...], now: dt.datetime, plan: Plan
 ) -> tuple[EndpointPort, ...] | None:
     """Leave out the ports that a starting replacement has not opened. Return None if it cannot serve anything yet."""
     open_ports = handover.open_ports(pod)
@@ -181,7 +182,7 @@ def _usable_ports(
     if remaining_s <= 0:  # an agent that was rolled back never removes the condition
         return ports
     plan.again(remaining_s)
-    if not ports:
+    if not ports or is_virtual(service):
         return ports if open_ports else None
     usable = tuple(
         port

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
+
 from steersman.clock import rfc3339
 from steersman.types import EndpointSlice
+from steersman_common.network.virtualaddresses import ADDRESS_OF, PLACEHOLDER_PORT
 from steersman_common.pods import failover, handover
 from tests.sim.controllers.conftest import bring_back
 from tests.sim.controllers.silences import start, undeleted, web
@@ -13,10 +16,11 @@ TWO_PORTS = {"ports": [{"name": "web", "port": 80}, {"name": "metrics", "port": 
 COMPOSE = {"clusterIP": "None", "publishNotReadyAddresses": True}
 
 
-async def replace(world, service_spec, deployment=None):
+async def replace(world, service_spec, deployment=None, annotations=None):
     """Silence the node of the only pod. Return that pod and its replacement, for which the test plays the agent."""
     spec = {"selector": {"app": "web"}, **service_spec}
-    service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}, "spec": spec}
+    metadata = {"name": "web", "annotations": annotations or {}}
+    service = {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec}
     await start(world, deployment or web(), service)
     (original,) = world.ready()
     world.nodes.starts = lambda pod: pod.uid == original.uid
@@ -61,8 +65,13 @@ async def test_each_port_moves_when_the_replacement_opens_it(world):
     assert await receivers(world, 80) == await receivers(world, 90) == undeleted(world) == {replacement.uid}
 
 
-async def test_a_name_without_ports_always_has_only_the_pod_that_listens(world):
-    original, replacement = await replace(world, COMPOSE)
+@pytest.mark.parametrize(
+    ("spec", "annotated"),
+    [(COMPOSE, {}), ({"ports": [PLACEHOLDER_PORT]}, {ADDRESS_OF: "name"})],
+    ids=["name", "address"],
+)
+async def test_a_name_without_ports_always_has_only_the_pod_that_listens(world, spec, annotated):
+    original, replacement = await replace(world, spec, annotations=annotated)
     await report(world, replacement, [])
     assert await receivers(world) == {original.uid}
     await report(world, replacement, ["TCP:5432"])

@@ -19,12 +19,12 @@ from typing import Final
 from steersman import quantity
 from steersman.document import Document
 from steersman_cli.compose.conversion import _binds
-from steersman_common.pods.compose import COMPOSE_PROJECT
+from steersman_common.pods.compose import COMPOSE_PROJECT, COMPOSE_SERVICE
 from steersman_common.volumes.trash import RESTORED_CLAIM
 from steersman_common.wellknown import MANAGED_BY_LABEL
 
 PROJECT: Final = COMPOSE_PROJECT  # label of every object of a project
-SERVICE: Final = "compose.steersman.io/service"  # label of a service's pods
+SERVICE: Final = COMPOSE_SERVICE  # label of a service's pods
 MANAGED_BY: Final = MANAGED_BY_LABEL
 # Annotation of a claim: the volume's name. A claim that projects of an earlier version shared has several.
 VOLUME: Final = "compose.steersman.io/volume"

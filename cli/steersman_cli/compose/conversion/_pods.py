@@ -159,13 +159,8 @@ def _dns_config(service: Document, notes: Notes) -> Document:
     config = {
         "nameservers": (service.get("dns") or [])[:_MORE_NAMESERVERS],
         "searches": service.get("dns_search"),
-        # Service names are completed by search domains, which a lower ndots would put last or skip.
-        "options": [
-            {"name": name} | ({"value": value} if value else {}) for name, _, value in options if name != "ndots"
-        ],
+        "options": [{"name": name} | ({"value": value} if value else {}) for name, _, value in options],
     }
-    if any(option.startswith("ndots") for option in service.get("dns_opt") or ()):
-        notes.change("ndots stays 5, because service names need it", "dns_opt")
     return {key: value for key, value in config.items() if value}
 
 

@@ -4,6 +4,7 @@
 |---|---|
 | service | Deployment; a Job when it runs once; a DaemonSet with `mode: global` |
 | its name, its aliases | headless Services, with an annotation for names that no Service can have |
+| its address | a ClusterIP Service, which Steersman's nodes forward on all ports |
 | published ports | a Service of type LoadBalancer |
 | `x-ports` | a Service of the ready pods, and an Ingress for each host |
 | named volume, config, secret | PersistentVolumeClaim, ConfigMap, Secret |
@@ -40,7 +41,6 @@ from steersman_cli.compose.conversion import (
     _isolation,
     _keys,
     _pods,
-    _resolver,
     _sharing,
     _templates,
     networking,
@@ -150,8 +150,6 @@ def convert(
     storage.claims()
     storage.files()
     mounted = {name: storage.of_service(name, service, notes[name]) for name, service in project.services.items()}
-    for name, service in project.services.items():
-        _resolver.check(service, project.document.get("configs") or {}, namespace, notes[name])
     obstacles = _colocation.colocate(project, storage, mounted, sharing, claims or {})
     policies = _isolation.policies(project.document | {"services": project.all_services}, labelled)
 
@@ -279,7 +277,11 @@ class _ServiceConverter:
         hosts = _hosts.objects(
             name, self.hosts.get(name, []), selector, self.labelled, isolated=bool(service.get("networks"))
         )
-        return (*self._headless_services(name), *ports, *hosts, workload)
+        names = self._headless_services(name)
+        if networking.has_virtual_address(service) and not self._is_job(name):
+            # First, so that the names never resolve to a pod.
+            names.insert(0, networking.virtual_address(name, names, selector, self.labelled))
+        return (*names, *ports, *hosts, workload)
 
     # --- names ---
 

@@ -9,10 +9,11 @@ from collections.abc import Iterable
 from typing import Final
 
 from steersman.document import Document
-from steersman_cli.compose.conversion import _isolation
+from steersman_cli.compose.conversion import _binds, _isolation
 from steersman_cli.compose.conversion._claims import object_name
 from steersman_cli.compose.conversion._isolation import Labelled
 from steersman_cli.compose.conversion.notes import Notes
+from steersman_common.network.virtualaddresses import ADDRESS_OF, PLACEHOLDER_PORT
 from steersman_common.text import shell
 
 GROUP_PREFIX: Final = "compose-"  # prefix of the DNS groups that represent shared networks
@@ -67,6 +68,25 @@ def headless_services(
             ]
         services.append(headless)
     return services
+
+
+def has_virtual_address(service: Document) -> bool:
+    """Whether the names of a service that keeps running resolve to one lasting address, instead of its containers'."""
+    is_round_robin = (service.get("deploy") or {}).get("endpoint_mode") == "dnsrr"
+    return service.get("network_mode") not in ("host", "none") and not is_round_robin
+
+
+def virtual_address(name: str, headless: Iterable[Document], selector: Document, labelled: Labelled) -> Document:
+    """Build the Service whose cluster IP is the address of these headless Services' names, on all ports."""
+    address = labelled("v1", "Service", address_name(name))
+    address["metadata"]["annotations"] = {ADDRESS_OF: ",".join(service["metadata"]["name"] for service in headless)}
+    address["spec"] = {"selector": selector, "ports": [dict(PLACEHOLDER_PORT)]}
+    return address
+
+
+def address_name(name: str) -> str:
+    """The name of the Service with a service's virtual address. The digest keeps it apart from other services' names."""
+    return f"{object_name(name)[:52].rstrip('-')}-vip-{_binds.digest(name)}"
 
 
 def _exposed_ports(service: Document) -> list[tuple[int, str]]:

@@ -348,7 +348,7 @@ KEYS: Final[dict[str, Rule]] = {
     "services.*.build.ulimits.*.soft": INERT,
     # deploy
     "services.*.deploy": IMPLEMENTED,
-    "services.*.deploy.endpoint_mode": INERT,
+    "services.*.deploy.endpoint_mode": IMPLEMENTED,
     "services.*.deploy.labels": INERT,
     "services.*.deploy.mode": BY_VALUE,
     "services.*.deploy.placement": IMPLEMENTED,

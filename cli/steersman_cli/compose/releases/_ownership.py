@@ -75,5 +75,9 @@ def is_own(document: Document) -> bool:
     if document["kind"] == "Ingress":
         return name.startswith(_hosts.INGRESS_PREFIX)
     is_headless = spec.get("clusterIP") == "None" and spec.get("publishNotReadyAddresses")
-    has_own_name = name in (networking.published_name(service), _hosts.backend_name(service))
+    has_own_name = name in (
+        networking.address_name(service),
+        networking.published_name(service),
+        _hosts.backend_name(service),
+    )
     return has_own_name or bool(is_headless and spec.keys() <= _HEADLESS_FIELDS)

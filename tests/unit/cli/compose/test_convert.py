@@ -8,17 +8,26 @@ from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
 from steersman_cli.compose.conversion.convert import convert
 from steersman_cli.compose.conversion.notes import Notes
 from steersman_cli.compose.loading.project import Project
+from steersman_common.network.virtualaddresses import ADDRESS_OF
 from tests.unit.cli.compose.conftest import container_of, converted, one, pod_of
 
 
 def test_a_project_is_a_namespace_whose_services_are_found_by_name():
     made = converted({"web": {"networks": {"default": {"aliases": ["www"]}}, "container_name": "shop_web"}})
     assert made.namespace == "shop"
-    services = [document for document in made.documents if document["kind"] == "Service"]
+    address, *services = [document for document in made.documents if document["kind"] == "Service"]
+    assert address["metadata"]["annotations"] == {ADDRESS_OF: "web,www,shop-web"}
     assert [service["metadata"]["name"] for service in services] == ["web", "www", "shop-web"]
     for service in services:
         assert service["spec"]["clusterIP"] == "None"
         assert service["spec"]["selector"] == {PROJECT: "shop", SERVICE: "web"}
+
+
+@pytest.mark.parametrize(
+    "service", [{"restart": "no"}, {"network_mode": "host"}, {"deploy": {"endpoint_mode": "dnsrr"}}]
+)
+def test_jobs_the_hosts_network_and_dnsrr_have_no_virtual_address(service):
+    assert one("Service", converted({"web": service}))["spec"]["clusterIP"] == "None"
 
 
 @pytest.mark.parametrize(

@@ -87,7 +87,8 @@ def test_an_update_of_replicas_needs_no_spare_gpu():
 
 def test_an_alias_of_two_services_belongs_to_both():
     shared = {"networks": {"default": {"aliases": ["pool"]}}}
-    services = [own for own in converted({"a": shared, "b": shared}).documents if own["kind"] == "Service"]
+    conversion = converted({"a": shared, "b": shared})
+    services = [one("Service", conversion, name) for name in "ab"]
     assert [own["metadata"]["annotations"][DNS_ALIASES] for own in services] == ["pool,shop-a-1", "pool,shop-b-1"]
 
 

@@ -125,12 +125,12 @@ def test_the_caddy_configuration_of_a_disabled_service_counts_and_has_its_line(t
 
 
 def test_expose_gives_the_headless_service_its_ports():
-    spec = one("Service", converted({"web": {"expose": ["8000", "53-54/udp", "8000/tcp"]}}))["spec"]
+    spec = one("Service", converted({"web": {"expose": ["8000", "53-54/udp", "8000/tcp"]}}), "web")["spec"]
     assert spec["clusterIP"] == "None"
     assert [(port["port"], port["protocol"]) for port in spec["ports"]] == [(8000, "TCP"), (53, "UDP"), (54, "UDP")]
 
 
 def test_a_huge_range_in_expose_is_cut_with_a_warning():
     made = converted({"web": {"expose": ["1-65535"]}})
-    assert len(one("Service", made)["spec"]["ports"]) == 100
+    assert len(one("Service", made, "web")["spec"]["ports"]) == 100
     assert [finding.path[-1] for finding in made.findings] == ["expose"]

@@ -26,6 +26,7 @@ from steersman_common.kubelet.payload import File, payload
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated
 from steersman_common.kubelet.volumemounts import resolve_mounts
+from steersman_common.pods.compose import COMPOSE_PROJECT
 
 HOST = parse_resolv_conf("# a comment\nsearch example.org\nnameserver 192.0.2.1\noptions ndots:2 rotate\n")
 
@@ -36,6 +37,15 @@ def test_cluster_first_names_the_cluster_then_the_host(pod: Any) -> None:
         "search default.svc.cluster.local svc.cluster.local cluster.local example.org\n"
         "nameserver 10.96.0.10\noptions ndots:5\n"
     )
+
+
+@pytest.mark.parametrize(("host_network", "ndots"), [(False, 1), (True, 5)])
+def test_a_compose_pod_with_its_own_address_tries_a_name_as_written_first(pod: Any, host_network, ndots) -> None:
+    metadata = {"labels": {COMPOSE_PROJECT: "shop"}}
+    document = pod(metadata=metadata, hostNetwork=host_network, dnsPolicy="ClusterFirstWithHostNet")
+    text = resolv_conf(Pod.from_dict(document), "10.96.0.10", "cluster.local", HOST).text
+    assert text.startswith("search default.svc.cluster.local ")
+    assert text.endswith(f"options ndots:{ndots}\n")
 
 
 def test_dns_policies_and_config(pod: Any) -> None:

@@ -9,6 +9,7 @@ from node.host.listeners import Listener
 from node.pods import openports
 from steersman.types import Pod, Service
 from steersman_common.network import ingressproxy
+from steersman_common.network.virtualaddresses import ADDRESS_OF
 from steersman_common.pods import handover
 from steersman_common.pods.compose import COMPOSE_PROJECT
 
@@ -28,9 +29,10 @@ def listener(port, protocol="tcp", address="0.0.0.0", uid=0):
     return Listener(protocol, ip_address(address), port, 1, uid=uid)
 
 
-def service(*ports, namespace="default", app="web"):
+def service(*ports, namespace="default", app="web", annotations=None):
     spec = {"selector": {"app": app}, "ports": [{"port": 80, "targetPort": port} for port in ports]}
-    return Service.from_dict({"metadata": {"name": "web", "namespace": namespace}, "spec": spec})
+    metadata = {"name": "web", "namespace": namespace, "annotations": annotations or {}}
+    return Service.from_dict({"metadata": metadata, "spec": spec})
 
 
 def reported(worker):
@@ -87,6 +89,7 @@ async def test_a_compose_service_is_reported_until_its_check_passes(node, pod):
     ("services", "expected"),
     [
         ([service("web", 81)], {"TCP:8080", "TCP:81"}),
+        ([service(81), service(9, annotations={ADDRESS_OF: "web"})], {"TCP:81"}),
         ([service(81, namespace="other"), service(82, app="other"), service()], {"TCP:8080", "UDP:53"}),
     ],
 )
