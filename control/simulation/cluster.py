@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
+from control.api.authentication.reviews import SelfSubjectReviews
 from control.api.context import ApiContext
 from control.api.customresources.controller import DefinitionController
 from control.api.customresources.serving import CustomResources
@@ -36,6 +37,7 @@ from control.controllers.network.addresspool import parse_pool
 from control.controllers.nodes import nodelease, nodelifecycle
 from control.controllers.workloads import cronjob, podautoscaler, wake
 from control.registry import REGISTRY
+from control.registry.kinds.reviews import SELF_SUBJECT_REVIEWS
 from control.simulation.nodes import SimulatedNodes
 from control.store.interface import KeyValue
 from control.store.local import LocalStore
@@ -91,6 +93,7 @@ class SimulatedCluster:
             root_ca=settings.root_ca,
             dynamic_admission=lambda: (self.policies,),
         )
+        self.context.virtuals[SELF_SUBJECT_REVIEWS.prefix] = SelfSubjectReviews()
         self.handlers = Handlers(self.context)
         self.caller = identity.member(NAME)
         local = LocalTransport(self.handlers, self.caller)

@@ -37,6 +37,7 @@ from steersman_common import scaledtozero
 from steersman_common.backups.savedobjects import mappings
 from steersman_common.notfound import ignoring, or_none
 from steersman_common.pods import exits
+from steersman_common.pods.composereleases import lock_name
 from steersman_common.text.shell import shell_command
 from steersman_storage.updates import update_object
 
@@ -362,7 +363,7 @@ class Remover:
                 for metadata in (document["metadata"] for document in documents):
                     if not metadata.get("ownerReferences") and "deletionTimestamp" not in metadata:
                         names.add(f"{kind.kind.lower()}/{metadata['name']}")
-        return sorted(names - IN_EVERY_NAMESPACE)
+        return sorted(names - IN_EVERY_NAMESPACE - {f"lease/{lock_name(self._project)}"})
 
 
 def external_claims(known: Claims, project: Project | None) -> set[str]:

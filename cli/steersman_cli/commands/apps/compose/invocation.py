@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 import click
 
 from steersman import config as configuration
+from steersman._client.thread import shared_thread
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.kubeconfig import server_of
@@ -25,6 +26,7 @@ from steersman_cli.compose.loading.project import Project, ProjectError
 from steersman_cli.compose.releases import _cluster, _publication, _states
 from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.compose.releases._waiting import StartError
+from steersman_cli.compose.releases.lock import Lock, held
 from steersman_cli.compose.releases.running import ProjectRunner
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import R, Session
@@ -50,6 +52,7 @@ class Invocation:
     allow_unsupported: bool = False
     publish: bool = False
     is_released: bool = False  # `up` has started and checked the services
+    lock: Lock | None = None  # inside `locked`
 
     def select(self, services: Sequence[str]) -> tuple[str, ...]:
         """Return the named services, or all enabled services.
@@ -101,12 +104,52 @@ class Invocation:
         return (urlsplit(server_of(cluster)).hostname or "").startswith("127.")
 
     def run(self, work: Callable[[AsyncClient], Awaitable[R]]) -> R:
-        """Run `work` with a client for the project's namespace."""
+        """Run `work` with a client for the project's namespace. Inside `locked`, it fails once the lock is lost."""
+
+        async def guarded(client: AsyncClient) -> R:
+            if self.lock is None:
+                return await work(client)
+            async with self.lock.guard(client) as guarded_client:
+                return await work(guarded_client)
+
         self.session.namespace = self.namespace
         try:
-            return self.session.run(work)
+            return self.session.run(guarded)
         except (StartError, _publication.NotServedError) as error:
             raise click.ClickException(str(error)) from None
+
+    @contextmanager
+    def locked(self, command: str, *, force: bool = False, create_namespace: bool = False) -> Iterator[Lock]:
+        """Hold the project's lock, with the arguments of `held`. Raises LockError.
+
+        A thread renews the lock, because commands block between their calls of `run`, for example to build images.
+        """
+        self.session.namespace = self.namespace  # this may ask the cluster, which the thread cannot do
+        with shared_thread().enter(self.holding(command, force=force, create_namespace=create_namespace)) as lock:
+            self.lock = lock
+            try:
+                yield lock
+                lock.check()
+            finally:
+                self.lock = None
+
+    async def unlock(self) -> None:
+        """Release the lock of `locked` early, from inside `run`."""
+        if self.lock is not None:
+            await shared_thread().finish(self.lock.release())
+
+    @asynccontextmanager
+    async def holding(
+        self, command: str, *, force: bool = False, create_namespace: bool = False
+    ) -> AsyncIterator[Lock]:
+        """Like `locked`, for code inside `run`, which must then use `Lock.guard` itself."""
+        async with (
+            self.session.connect() as client,
+            held(
+                client, self.project.name, self.namespace, command, say, force=force, create_namespace=create_namespace
+            ) as lock,
+        ):
+            yield lock
 
     @cached_property
     def _may_publish(self) -> bool:
