@@ -36,9 +36,9 @@ LAUNCH: Final[dict[str, Any]] = {
 
 
 @contextmanager
-def steer_ui(config: Path) -> Iterator[str]:
+def steer_ui(config: Path, *flags: str) -> Iterator[str]:
     """Run `steer ui`, and yield the URL that it prints."""
-    arguments = ["--config", str(config), "ui", "--port", "0", "--no-open", "-o", "json"]
+    arguments = ["--config", str(config), *flags, "ui", "--port", "0", "--no-open", "-o", "json"]
     with subprocess.Popen([sys.executable, "-m", "steersman_cli", *arguments], stdout=subprocess.PIPE) as process:
         try:
             assert process.stdout is not None
