@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 from typing import Final
 
 from steersman.document import Document
@@ -14,6 +15,13 @@ PLACEMENT_PREFIX: Final = "same-node-"  # of the volumes that a pod has only for
 # Annotations of a pod: its image's digest in the cluster's registry, and the hash of its template, configs and secrets.
 IMAGE_DIGEST: Final = "compose.steersman.io/image"
 CONFIG_HASH: Final = "compose.steersman.io/config-hash"
+ENVIRONMENT_SUFFIX: Final = ".env"  # the Secret with a service's variables is named SERVICE.env.HASH
+_ENVIRONMENT: Final = re.compile(r"[a-z0-9-]{1,63}\.env\.[0-9a-f]{10}")
+
+
+def is_environment(secret_name: str) -> bool:
+    """Whether a Secret has the variables of a service."""
+    return bool(_ENVIRONMENT.fullmatch(secret_name))
 
 
 def image_of(template: Document) -> tuple[str, str]:

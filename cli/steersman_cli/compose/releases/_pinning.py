@@ -108,7 +108,7 @@ def pinned_service(
     contents = {key_of(document): document for document in files}
     sources = list(_volume_sources(spec))
 
-    environment = f"{object_name(labels[SERVICE])}.env"
+    environment = object_name(labels[SERVICE]) + compose.ENVIRONMENT_SUFFIX
     if data := _environment.move_out(spec["containers"][0], environment):
         contents["Secret", environment] = {"type": "Opaque", "data": data}
         sources += [source for source in _variable_sources(spec) if source[1]["name"] == environment]

@@ -13,6 +13,7 @@ import msgspec
 from control.insight import health
 from control.insight.health.parts import inventory
 from control.insight.ref import Ref
+from control.insight.why.clues import composevariables
 from control.insight.why.clues.story import is_person
 from control.insight.why.cluster.view import View, cluster_of, per_view
 from control.registry import Resource
@@ -124,7 +125,7 @@ def last_state(view: View, target: Key) -> Document:
 @per_view
 def settings(view: View, target: Key) -> dict[str, Any]:
     """Return all fields of an object by their paths, without its metadata and status."""
-    parts = last_state(view, target).items()
+    parts = composevariables.inlined(view, target.namespace, last_state(view, target)).items()
     body = {name: part for name, part in parts if name not in ("apiVersion", "kind", "metadata", "status")}
     if target.kind == "v1/Secret":
         data = msgspec.convert(body.get("data") or {}, dict[str, bytes | None])
@@ -137,7 +138,7 @@ def limited(fields: Iterable[tuple[T, Any]]) -> Iterator[tuple[T, Any]]:
     left = MAX_TOTAL_TEXT
     for field, value in islice(fields, MAX_FIELDS):
         if left > 0 and not isinstance(value, dict | list):
-            yield field, value[:MAX_TEXT] if isinstance(value, str) else value
+            yield field, type(value)(value[:MAX_TEXT]) if isinstance(value, str) else value
             left -= min(len(str(value)), MAX_TEXT)
 
 

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
+from control.insight.why.clues.composevariables import Hidden, inlined
 from control.insight.why.cluster.view import View
 from control.registry import Resource
 from control.store.history import PastWrite
@@ -19,7 +20,7 @@ from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman.document import Document
 from steersman_common.backups.results import RECOVERY_USER, SCHEDULE_USER
-from steersman_common.changes import ABSENT, Change, changes
+from steersman_common.changes import ABSENT, Change, changes, walk
 from steersman_common.volumes.local import UNPROTECTED
 from steersman_common.wellknown import NODE_USER_PREFIX
 
@@ -65,9 +66,15 @@ def is_person(actor: str) -> bool:
     return kind == "user" and not name.startswith((NODE_USER_PREFIX, SCHEDULE_USER, RECOVERY_USER))
 
 
-def fields(before: bytes, after: bytes) -> list[Change]:
-    """Return the changed fields, except for status and bookkeeping annotations."""
-    differences = changes(_with_empty_maps(before), _with_empty_maps(after))
+def fields(before: bytes, after: bytes, view: View | None = None) -> list[Change]:
+    """Return the changed fields, except for status and bookkeeping annotations.
+
+    With `view`, the variables of a Compose service are compared by their values.
+    """
+    versions = [_with_empty_maps(before), _with_empty_maps(after)]
+    if view is not None:
+        versions = [inlined(view, version["metadata"].get("namespace", ""), version) for version in versions]
+    differences = changes(*versions)
     return [change for change in differences if not change.path.startswith(BOOKKEEPING_PATHS)]
 
 
@@ -149,9 +156,11 @@ def summary(differences: Sequence[Change], *, secret: bool = False) -> str:
 
 
 def short(value: Any) -> str:
-    """Format a value. Return "" for a long one."""
+    """Format a value. Return "" for a long one, and for one with a part from a Secret."""
     if value is ABSENT or value is None:
         return "<none>"
+    if any(isinstance(part, Hidden) for _, part in walk({"value": value})):
+        return ""
     text = value if isinstance(value, str) else msgspec.json.encode(value).decode()
     return text if len(text) <= MAX_VALUE_LENGTH and "\n" not in text else ""
 

@@ -69,10 +69,10 @@ def _newest(writes: Sequence[PastWrite]) -> Sequence[PastWrite]:
 @per_view
 def edits(view: View, key: Key) -> list[Edit]:
     """Return an object's edits, newest first. A recreated object is compared with its predecessor."""
-    return list(_edits(key, _newest(view.writes(*key))))
+    return list(_edits(view, key, _newest(view.writes(*key))))
 
 
-def _edits(key: Key, writes: Sequence[PastWrite]) -> Iterator[Edit]:
+def _edits(view: View, key: Key, writes: Sequence[PastWrite]) -> Iterator[Edit]:
     if writes and writes[0].deleted:
         request = story.deletion_request(writes)
         if story.is_person(request.cause.actor):
@@ -84,8 +84,8 @@ def _edits(key: Key, writes: Sequence[PastWrite]) -> Iterator[Edit]:
         if story.is_move(writes, write):
             yield Edit(key, write, "moved")
         elif story.is_person(write.cause.actor):
-            lasting = {change.path for change in story.fields(before.kv.value, versions[0].kv.value)} - seen
-            changed = story.fields(before.kv.value, write.kv.value)
+            lasting = {change.path for change in story.fields(before.kv.value, versions[0].kv.value, view)} - seen
+            changed = story.fields(before.kv.value, write.kv.value, view)
             seen.update(change.path for change in changed)
             active = [change for change in changed if change.path in lasting and _has_effect(key, change.path)]
             if write.kv.create_revision != before.kv.create_revision:

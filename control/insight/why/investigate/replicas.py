@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from control.insight.why.clues import graph
+from control.insight.why.clues import composevariables, graph
 from control.insight.why.cluster.view import View
 from control.insight.why.investigate.programs import files
 from control.insight.why.observe.objects import configuration
@@ -30,7 +30,9 @@ def working(view: View, pod: Pod) -> Replica | None:
     has_images = any(status.image_id for status in pod.status.container_statuses)
     has_node = bool(pod.spec.node_name)
     candidates = [
-        Replica(other, changes(*(_traits(each, has_images=has_images, has_node=has_node) for each in (other, pod))))
+        Replica(
+            other, changes(*(_traits(view, each, has_images=has_images, has_node=has_node) for each in (other, pod)))
+        )
         for other in (pods.running(view, document) if document and not pods.works(view, pod) else ())
         if pods.works(view, other)
     ]
@@ -51,9 +53,10 @@ def proves_template(view: View, pod: Pod, replica: Replica) -> bool:
     return any(change.path.startswith("spec.") for change in replica.differences) and not (competes or is_outdated)
 
 
-def _traits(pod: Pod, *, has_images: bool, has_node: bool) -> Document:
+def _traits(view: View, pod: Pod, *, has_images: bool, has_node: bool) -> Document:
     """What can differ between replicas, without the generated names. The node comes last, because it usually differs."""
-    spec: Document = msgspec.json.decode(pod.encode())["spec"] | {"hostname": "", "nodeName": ""}
+    document = composevariables.inlined(view, pod.namespace, msgspec.json.decode(pod.encode()))
+    spec: Document = document["spec"] | {"hostname": "", "nodeName": ""}
     for holder in (spec, *spec["containers"], *spec.get("initContainers", ())):
         for name in holder.keys() & {"volumes", "volumeMounts"}:
             holder[name] = [item for item in holder[name] if not item["name"].startswith("kube-api-access")]

@@ -90,10 +90,7 @@ def converted(
         )
         if _pinning.has_other_files(*specs):
             print_warnings(
-                [
-                    f"service {name} keeps its earlier configs, secrets and copied files. "
-                    "To release the changed ones, run `steer compose up`"
-                ]
+                [f"service {name} keeps its earlier files. To release the changed ones, run `steer compose up`"]
             )
     return conversion
 

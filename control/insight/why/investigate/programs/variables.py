@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
-from control.insight.why.clues import errors, spelling
+from control.insight.why.clues import composevariables, errors, spelling
 from control.insight.why.explanation import Explanation, Field, label
 from control.insight.why.fixes import Fix
 from control.insight.why.investigate.programs.failure import Failure
@@ -149,10 +149,13 @@ def _variables(failure: Failure) -> Iterator[Variable]:
         for reference in environment_references({"envFrom": [source.to_dict()]}):
             for key, value in configuration.entries(view.get(reference.kind, namespace, reference.name) or {}).items():
                 yield Variable(source.prefix + key, reference._replace(key=key), bool(value), source.prefix)
+    known = composevariables.values(view, failure.pod, failure.container)
     for variable in failure.container.env:
         keyed = next(environment_references({"env": [variable.to_dict()]}), None)
         if keyed is None:
             yield Variable(variable.name, None, bool(variable.value or variable.value_from))
+        elif isinstance(known[variable.name], composevariables.Hidden):
+            yield Variable(variable.name, None, bool(known[variable.name]))
         else:
             values = configuration.entries(view.get(keyed.kind, namespace, keyed.name) or {})
             yield Variable(variable.name, keyed, bool(values.get(keyed.key)))

@@ -14,7 +14,7 @@ from typing import Final
 from control.insight.health.services import has_address_as_name
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
-from control.insight.why.clues import graph
+from control.insight.why.clues import composevariables, graph
 from control.insight.why.clues.ignored import IGNORE, rules_of
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field, Grade, listed, note, wrong
@@ -93,7 +93,7 @@ def of_pods(view: View, running: Sequence[Pod], *, failing: bool = False) -> Ite
         hazards += (_hazard(WRONG_VALUE, *trap) for trap in configuration.mistakes(view, pod))
         containers = (*pod.spec.containers, *pod.spec.init_containers)
         for container in containers:
-            hazards += _of_variables(container, workload)
+            hazards += _of_variables(view, pod, container, workload)
             hazards += _of_load(view, pod, container, workload, load.containers.get(container.name, ContainerLoad()))
         paths = (
             graph.settings(view, graph.key(view, "Pod", pod.namespace, pod.name)) if failing or claim_names(pod) else {}
@@ -152,7 +152,7 @@ def _of_misplaced(pod: Pod, data: MisplacedData, workload: str) -> Explanation:
     return _hazard("will lose its data when it restarts", cause, remedy)
 
 
-def _of_variables(container: Container, workload: str) -> Iterator[Explanation]:
+def _of_variables(view: View, pod: Pod, container: Container, workload: str) -> Iterator[Explanation]:
     names = [variable.name for variable in container.env]
     for index, variable in enumerate(container.env):
         for bracket, name in re.findall(r"(?<!\$)\$([({])(\w+)[)}]", variable.value):
@@ -173,7 +173,7 @@ def _of_variables(container: Container, workload: str) -> Iterator[Explanation]:
                 )
                 yield _hazard(WRONG_VALUE, cause, Fix(f"write $({name})", workload))
     limit = container.resources.limits.get("memory")
-    words = " ".join((*(variable.value for variable in container.env), *container.command, *container.args))
+    words = " ".join((*composevariables.values(view, pod, container).values(), *container.command, *container.args))
     for flag, size, unit in re.findall(r"(-Xmx(\d{1,6})([mMgG]))\b", words)[-1:]:
         if limit and quantity.units(f"{size}{unit.upper()}i") >= quantity.units(limit):
             cause = Cause(

@@ -29,6 +29,7 @@ from steersman.clock import parse_time, rfc3339
 from steersman.types import Pod
 from steersman.types.core import Container, Volume
 from steersman_common import valuetraps
+from steersman_common.pods.compose import is_environment
 from steersman_common.pods.references import Reference, environment_references, pod_references
 from steersman_common.text.shell import shell_command
 from steersman_common.wellknown import RESTARTED_AT
@@ -109,6 +110,10 @@ def _traps(document: dict[str, Any], references: Iterable[Reference], logged: st
     """Yield a cause and a fix for each trap in the keys that `references` use."""
     kind = document["kind"]
     name = document["metadata"]["name"]
+    if is_environment(
+        name
+    ):  # a Compose file has these values as they were written, and nobody has encoded them by hand
+        return
     for trap_name, trap in valuetraps.TRAPS.items():
         if not (re.search(trap.symptom, logged, re.IGNORECASE) if logged else not trap.needs_symptom):
             continue

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from control.insight.health.containers import allowed_s
 from control.insight.why.cause import Cause, with_quote
-from control.insight.why.clues import spelling
+from control.insight.why.clues import composevariables, spelling
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field, presumed, symptom, wrong
 from control.insight.why.fixes import Fix, advise_log
@@ -259,15 +259,18 @@ class FailingProbe:
     def _is_port_intended(self, expected: set[int]) -> bool:
         """Whether another setting has the probe's port, so that the program may open it later."""
         container = self.container
-        settings = " ".join((*container.command, *container.args, *(entry.value for entry in container.env)))
+        settings = " ".join((*container.command, *container.args, *self._variables().values()))
         return self.port in expected or str(self.port) in re.findall(r"\d+", settings)
+
+    def _variables(self) -> dict[str, str]:
+        return composevariables.values(self.view, self.pod, self.container)
 
     def _own_addresses(self) -> list[tuple[str, int]]:
         """The hosts and ports to listen on, from the container's settings and the output of a killed run."""
         container = self.container
         texts = (" ".join((*container.command, *container.args)), *(self.kill.output if self.kill else ()))
         addresses = [(match["host"], int(match["port"])) for text in texts for match in _LISTENS.finditer(text[:2048])]
-        variables = (entry.value for entry in container.env if entry.name in PORT_VARIABLES)
+        variables = (value for name, value in self._variables().items() if name in PORT_VARIABLES)
         return [*addresses, *(("", int(value)) for value in variables if value.isdecimal())]
 
     def _no_success(self) -> Explanation:
