@@ -47,6 +47,9 @@ class _Action(msgspec.Struct, frozen=True, kw_only=True, rename="camel", tag_fie
 
     namespace: str = ""
 
+    async def check(self, session: Session, client: AsyncClient) -> None:
+        """Refuse the change for a reason that objects do not show. Raises ApiError, click.ClickException."""
+
     async def perform(self, client: AsyncClient) -> list[str]:
         """Make the change, and return the server's warnings. Raises ApiError, click.ClickException."""
         raise NotImplementedError
@@ -178,6 +181,10 @@ class RollBack(_ObjectAction, frozen=True, tag="rollback"):
     """`steer rollout undo`. Revision 0 is the previous one."""
 
     revision: int = 0
+
+    async def check(self, session: Session, client: AsyncClient) -> None:
+        self.check_has_rollouts()
+        await Rollback(client, self.revision, session).change(await self.read(client))
 
     async def perform(self, client: AsyncClient) -> list[str]:
         self.check_has_rollouts()

@@ -125,7 +125,7 @@ class DashboardCalls:
 
     async def _forecast(self, action: Action) -> Document:
         async with self._simulating, self._session.connect() as client, simulate(client) as copy:
-            outcome = await _attempt(action, copy.client)
+            outcome = await _attempt(action, self._session, copy.client)
             forecast = await copy.foretell()
         return outcome | {
             "effects": list(forecast_rows(forecast, action.namespace)),
@@ -146,7 +146,7 @@ class DashboardCalls:
             assert isinstance(client.transport, CommandTransport)
             about_git: list[str] = []
             client.transport.warn = about_git.extend
-            outcome = await _attempt(action, client)
+            outcome = await _attempt(action, self._session, client)
             said = "\n".join(outcome["warnings"])  # most actions warn by themselves, also in their forecast
             outcome["warnings"] += [warning for warning in about_git if warning.partition(": ")[2] not in said]
             return outcome | {"revision": client.transport.first_revision}
@@ -186,9 +186,10 @@ class DashboardCalls:
         return msgspec.json.decode(output)
 
 
-async def _attempt(action: Action, client: AsyncClient) -> Document:
+async def _attempt(action: Action, session: Session, client: AsyncClient) -> Document:
     """Perform an action, and return its warnings and its error in the words of the command line."""
     try:
+        await action.check(session, client)
         return {"warnings": await action.perform(client), "error": ""}
     except (ApiError, click.ClickException, OperationError) as error:
         return {"warnings": [], "error": message_of(error).removeprefix("error: ")}

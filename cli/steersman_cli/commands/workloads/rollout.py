@@ -211,7 +211,7 @@ def undo(to_revision: int, write_flags: WriteOptions) -> Step:
 
     async def back(selected: _Selected) -> None:
         session, client = selected.session, selected.client
-        rollback = Rollback(client, to_revision)
+        rollback = Rollback(client, to_revision, session)
         try:
             update = await selected.update(write_flags, rollback.change)
         except (click.ClickException, OperationError):
