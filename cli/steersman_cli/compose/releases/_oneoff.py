@@ -17,9 +17,12 @@ from steersman_cli.compose.conversion import _binds
 from steersman_cli.compose.conversion._claims import SERVICE
 from steersman_cli.compose.conversion.convert import Conversion, published_ports
 from steersman_cli.compose.loading.project import Project
+from steersman_cli.compose.releases import _states
 from steersman_cli.compose.releases._states import ONE_OFF, POLL_S, Container
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_cli.compose.releases.running import START_TIMEOUT_S
+from steersman_common.pods import compose, composereleases
+from steersman_common.pods.composereleases import Image
 
 
 def with_overrides(project: Project, name: str, keys: Document) -> Project:
@@ -51,6 +54,36 @@ def pod_of(conversion: Conversion, service: str, *, name: str, stdin: bool) -> D
         for volume in spec.get("volumes", ())
     ]
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata | {"namespace": conversion.namespace}, "spec": spec}
+
+
+async def use_released_image(client: AsyncClient, project: str, pod: Document, say: Callable[[str], None]) -> None:
+    """Give a one-off pod the image that its service runs. A service that has no release keeps the file's image."""
+    service = pod["metadata"]["labels"][ONE_OFF]
+    released = await _released_image(client, project, pod["metadata"]["namespace"], service)
+    if released is None:
+        return
+    name, digest = compose.image_of(pod)
+    if released.name != name or (digest and released.digest != digest):
+        say(
+            f"Warning: this container gets the released image of service {service}, and not the present {name}. "
+            "To try that one, use `run --build`"
+        )
+    pod["spec"]["containers"][0]["image"] = f"{released.name}@{released.digest}" if released.digest else released.name
+    pod["metadata"]["annotations"].pop(compose.IMAGE_DIGEST, None)
+
+
+async def _released_image(client: AsyncClient, project: str, namespace: str, service: str) -> Image | None:
+    """A workload knows of a `rollout undo`, which writes no record. A Job is not run again by a rollback."""
+    records = await client.list("configmaps", namespace, labels=composereleases.selector(project))
+    release = composereleases.current(composereleases.summaries(records.items))
+    recorded = release.images.get(service) if release else None
+    live = (await _states.services(client, namespace, project)).get(service)
+    if live is None or live.kind == "jobs":
+        return recorded
+    name, digest = compose.image_of(live.workload["spec"]["template"])
+    if not digest and recorded is not None and recorded.name == name:
+        return recorded  # it has the digest that a node has pulled
+    return Image(name, digest or None)
 
 
 async def create(client: AsyncClient, conversion: Conversion, service: str, pod: Document, *, local: bool) -> str:

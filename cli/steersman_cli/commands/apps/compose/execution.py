@@ -19,7 +19,7 @@ from steersman.errors import ApiError
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.commands.apps.compose import imagevolumes
 from steersman_cli.commands.apps.compose.images import build_services
-from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, index_option
+from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, index_option, say
 from steersman_cli.commands.containers import fromstart
 from steersman_cli.compose.conversion.containers import command_in
 from steersman_cli.compose.releases import _oneoff, _transfer
@@ -126,7 +126,7 @@ def exec_in(invocation: Invocation, /, service: str, command: tuple[str, ...], *
 @click.option("-p", "--publish", multiple=True, metavar="PORT:CONTAINER_PORT", help="Publish a port. Can be repeated.")
 @click.option("-P", "--service-ports", is_flag=True, help="Publish the service's ports.")
 @click.option("--no-deps", is_flag=True, help="Do not start the service's dependencies.")
-@click.option("--build", is_flag=True, help="Rebuild images before starting.")
+@click.option("--build", is_flag=True, help="Rebuild images, and run the file's image instead of the released one.")
 @click.option("--remove-orphans", is_flag=True, help="Remove services that are no longer in the Compose file.")
 @allow_unsupported_option
 @format_option
@@ -136,7 +136,7 @@ def exec_in(invocation: Invocation, /, service: str, command: tuple[str, ...], *
 def run(invocation: Invocation, /, service: str, command: tuple[str, ...], **flags: Any) -> int:
     """Run a command in a new container of a service, and exit with the command's exit code.
 
-    The service's dependencies are started first.
+    The service's dependencies are started first. The container gets the image of the current release, if there is one.
 
     \b
     Examples:
@@ -164,6 +164,8 @@ def run(invocation: Invocation, /, service: str, command: tuple[str, ...], **fla
         await runner.check_mounts(conversion, service)
         stdin = flags["interactive"] and not flags["detach"]
         pod = _oneoff.pod_of(conversion, service, name=flags["name"], stdin=stdin)
+        if not flags["build"]:
+            await _oneoff.use_released_image(client, project.name, pod, say)
         if not flags["detach"]:
             fromstart.delay_start(pod)
         name = await _oneoff.create(client, conversion, service, pod, local=local)
