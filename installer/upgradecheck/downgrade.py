@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Callable, Collection
 from typing import Final, NamedTuple
 
-from installer.upgradecheck import settings, storage
+from installer.upgradecheck import compose, settings, storage
 from installer.upgradecheck.report import Finding, Report, predates_release
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
@@ -28,6 +28,13 @@ class Loss(NamedTuple):
 
 # By the name for --ignore-check.
 CHECKS: Final = {
+    "compose-addresses": Loss(
+        compose.virtual_addresses,
+        "when all nodes have gone back, run each command in its project's directory. Until then, a program that has "
+        "looked up a service's name, such as nginx, cannot reach it. The older version has no resolver at 127.0.0.11",
+        Status.WARNING,
+        serves="0.9.0",
+    ),
     "missing-settings": Loss(
         settings.missing_settings,
         "run these commands. The older version turns off a feature whose annotation is missing, such as the trash",

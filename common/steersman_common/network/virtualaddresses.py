@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from msgspec.structs import replace
+
 from steersman.types import Pod, Service
 from steersman_common.pods.compose import COMPOSE_PROJECT, COMPOSE_SERVICE
 
@@ -26,6 +28,22 @@ def names_of(service: Service) -> tuple[str, ...]:
 def is_virtual(service: Service) -> bool:
     """Whether a Service is only there for its address, so that its port means nothing."""
     return ADDRESS_OF in service.metadata.annotations and service.spec.type == "ClusterIP" and not service.headless
+
+
+def without_placeholder(service: Service) -> Service:
+    """Return a virtual address as the headless Service that behaves like it, and any other Service unchanged.
+
+    Both have no ports of their own, and lead to pods that are not ready if there are no others.
+    """
+    if not is_virtual(service):
+        return service
+    spec = replace(service.spec, cluster_ip="None", cluster_ips=("None",), ports=(), publish_not_ready_addresses=True)
+    return replace(service, spec=spec)
+
+
+def known_name(service: Service) -> str:
+    """Return the name that clients look up to get a Service's cluster IP."""
+    return next(iter(names_of(service)), service.name) if is_virtual(service) else service.name
 
 
 def compose_service(namespace: str, labels: Mapping[str, str]) -> str | None:

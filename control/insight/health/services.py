@@ -19,6 +19,7 @@ from steersman.types import CronJob, DaemonSet, Deployment, EndpointSlice, Job, 
 from steersman.types.core import ServicePort
 from steersman_common.network.ipfamilies import IPV6, Family, families_of
 from steersman_common.network.targetports import target_port
+from steersman_common.network.virtualaddresses import without_placeholder
 from steersman_common.wellknown import SERVICE_NAME_LABEL
 
 CLUSTER_DNS: Final = ("kube-system", "kube-dns")  # has no endpoints, because each node answers queries itself
@@ -26,6 +27,7 @@ _IPV4: Final = re.compile(r"\d{1,3}(\.\d{1,3}){3}")
 
 
 def of_service(service: Service, cluster: Cluster) -> Health:
+    service = without_placeholder(service)
     health = _of_endpoints(service, service.spec.ports, cluster, is_backend=False)
     if health != HEALTHY:
         return health

@@ -15,10 +15,13 @@ from installer.commands.upgradecheck import Checks
 from installer.upgradecheck import downgrade
 from installer.upgradecheck.report import STARTED
 from steersman.errors import unavailable
+from steersman.types import Service
 from steersman.types.storage import PersistentVolume
 from steersman.version import VERSION
 from steersman_cli.machine import sshcommand
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
+from steersman_common.network.virtualaddresses import ADDRESS_OF
+from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.settings import spelled_out
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import FROM_LIVE_COPY, HELD
@@ -134,3 +137,19 @@ async def test_a_rollback_names_the_volumes_that_version_0_9_0_leaves_resized_do
     report = await downgrade.examine(client, ["shrunk-volumes"], [])
     assert report.errors == ["shrunk-volumes"]
     assert report.not_checked == {"n does not say whether pv/whole is resized down": ["shrunk-volumes"]}
+
+
+async def test_a_rollback_prints_the_restart_of_each_project_with_virtual_addresses():
+    def service(namespace, project, annotated):
+        metadata = {"name": "a", "namespace": namespace, "labels": {COMPOSE_PROJECT: project}, "annotations": annotated}
+        return Service.from_dict({"metadata": metadata, "spec": {"clusterIP": "10.96.0.7"}})
+
+    client = AsyncMock()
+    client.list.return_value = [
+        service("team", "my_shop", {ADDRESS_OF: "web"}),
+        service("team", "my_shop", {ADDRESS_OF: "db"}),
+        service("old", "old", {}),
+    ]
+    report = await downgrade.examine(client, ["compose-addresses"], [])
+    assert report.errors == []
+    assert report.findings[0].objects == ["steer -n team compose -p my_shop restart"]

@@ -27,6 +27,7 @@ from steersman.types import Namespace, Pod, Service
 from steersman.types.core import ServicePort
 from steersman_common.network import mesh
 from steersman_common.network.ipfamilies import IPV6, Family, families_of, host_port
+from steersman_common.network.virtualaddresses import without_placeholder
 from steersman_common.nodes.inspections import Outcome
 
 
@@ -37,7 +38,7 @@ def follow(view: View, service: Service, client_name: str) -> list[Explanation]:
     client = view.get(Pod, namespace, name)
     if client is None or client.finished or not client.status.pod_ip:
         return [_unusable_client(view, client, namespace, name)]
-    connection = _Connection(view, service, client)
+    connection = _Connection(view, without_placeholder(service), client)
     failures = by_severity(connection.failures())
     first = failures[0] if failures else connection.success()
     return [replace(first, findings=tuple(dict.fromkeys((*connection.steps, *first.findings)))), *failures[1:]]

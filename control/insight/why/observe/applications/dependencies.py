@@ -30,6 +30,7 @@ from steersman.answers import LogReference
 from steersman.types import Pod, Service
 from steersman.types.core import Container
 from steersman_common.network.serviceselector import selects
+from steersman_common.network.virtualaddresses import known_name
 from steersman_common.nodes.inspections import PodLoad
 
 MAX_SERVICES: Final = 5  # the most addresses of one pod that are checked
@@ -82,7 +83,7 @@ def addressed(view: View, pod: Pod, error: str) -> dict[graph.Key, str]:
     said = errors.words(error)
     hosts = {*errors.subjects(error), *_WAITED_FOR.findall(error), *(word for word in said if not word.isalpha())}
     names = {host.partition(".")[0] for host in hosts}
-    by_address = [entry.name for entry in view.list(Service, pod.namespace) if entry.spec.cluster_ip in said]
+    by_address = [known_name(entry) for entry in view.list(Service, pod.namespace) if entry.spec.cluster_ip in said]
     services = graph.services_in(view, pod.namespace, " ".join((*by_address, error)))
     return {key: port for key, port in services if key.name in names or key.name in by_address}
 

@@ -30,6 +30,7 @@ from steersman.answers import Finding
 from steersman.document import Document
 from steersman.types import Deployment, Node, Pod, Service
 from steersman.types.core import Container
+from steersman_common.network.virtualaddresses import without_placeholder
 from steersman_common.nodes.inspections import ContainerLoad, MisplacedData, NodeLoad, PodLoad, Stall
 from steersman_common.pods.references import claim_name, claim_names
 from steersman_common.wellknown import APP_INSTANCE_LABEL
@@ -63,7 +64,7 @@ def examine(view: View, document: Document) -> Iterator[Explanation]:
         case "Deployment":
             hazards = chain(_of_deployment(view, document), hazards)
         case "Service":
-            hazards = _of_service(view, Service.from_dict(document))
+            hazards = _of_service(view, without_placeholder(Service.from_dict(document)))
         case "Node" if Node.from_dict(document).ready and isinstance(load := view.nodes.node_load(name), NodeLoad):
             hazards = _of_node(name, load)
         case "ConfigMap" | "Secret":

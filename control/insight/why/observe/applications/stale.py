@@ -20,6 +20,7 @@ from control.insight.why.observe.objects.configuration import Outdated
 from control.insight.why.observe.pods import pods
 from steersman.answers import LogReference
 from steersman.types import Pod, Service
+from steersman_common.network.virtualaddresses import known_name
 
 _CREDENTIAL: Final = re.compile(r"pass|pwd|token|secret|key$|user", re.IGNORECASE)  # in the name of a key
 _ADDRESS: Final = re.compile(r"host|port|ur[li]|addr|endpoint|server|dsn", re.IGNORECASE)  # in the name of a key
@@ -91,4 +92,4 @@ def _subjects(view: View, pod: Pod, lines: Sequence[str]) -> set[str]:
     """What errors are about. A cluster IP also stands for its Service."""
     subjects = {subject for line in lines for subject in errors.subjects(line)}
     services = view.list(Service, pod.namespace)
-    return subjects | {service.name for service in services if service.spec.cluster_ip in subjects}
+    return subjects | {known_name(service) for service in services if service.spec.cluster_ip in subjects}

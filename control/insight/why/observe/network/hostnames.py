@@ -15,6 +15,7 @@ from control.insight.why.observe.objects import missing
 from control.insight.why.observe.pods import pods
 from steersman.types import Namespace, Pod, Service, StatefulSet
 from steersman_common.network.serviceselector import selects
+from steersman_common.network.virtualaddresses import is_virtual, resolves_like_docker
 
 
 def place_of(view: View, host: str, namespace: str) -> tuple[str, str] | None:
@@ -64,7 +65,9 @@ def _near_names(view: View, client: Pod, namespace: str, name: str) -> list[str]
         return []
     if typo := missing.meant(view, key):
         return [typo]
-    others = (service for service in view.list(Service, namespace) if not selects(service, client))
+    others = (
+        service for service in view.list(Service, namespace) if not selects(service, client) and not is_virtual(service)
+    )
     return sorted((service.name for service in others if spelling.is_variant(name, service.name)), key=len)
 
 
@@ -177,6 +180,8 @@ def _of_resolver(view: View, pod: Pod, host: str) -> Explanation | None:
             host=host,
         )
         return wrong("", cause, fix, Field("dnsPolicy", if_unset=True), Field("hostNetwork"))
+    if resolves_like_docker(pod):  # the DNS server completes its names
+        return None
     options = spec.dns_config.to_dict().get("options", ()) if spec.dns_config else ()
     ndots = next((str(option.get("value")) for option in options if option.get("name") == "ndots"), "")
     if ndots.isdecimal() and int(ndots) <= host.count(".") and not host.endswith(".cluster.local"):

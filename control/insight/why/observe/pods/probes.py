@@ -20,6 +20,7 @@ from steersman.answers import Finding, LogReference
 from steersman.types import Event, Pod, Service
 from steersman.types.core import Container, Probe
 from steersman_common.network.serviceselector import selects
+from steersman_common.network.virtualaddresses import without_placeholder
 from steersman_common.nodes.inspections import Sockets
 
 SILENT: Final = "it exits with an error, and prints nothing"
@@ -365,7 +366,8 @@ class FailingProbe:
 
     def _expected_ports(self) -> set[int]:
         """The ports that the container declares, and that Services send traffic to."""
-        services = (entry for entry in self.view.list(Service, self.pod.namespace) if selects(entry, self.pod))
+        in_namespace = map(without_placeholder, self.view.list(Service, self.pod.namespace))
+        services = (entry for entry in in_namespace if selects(entry, self.pod))
         targets = {listeners.target_port(self.pod, port) for service in services for port in service.spec.ports}
         return {port.container_port for port in self.container.ports} | targets - {0}
 
