@@ -157,14 +157,15 @@ def rate(nodes: NodeTable, pod: PodInfo, profile: Profile, among: Mask) -> Score
 
 
 def explained(rejections: Sequence[tuple[Filter, Refusal, Mask]]) -> tuple[RefusalCount, ...]:
-    """Count the nodes of each refusal. A node counts only for the first filter that rejected it, once per reason."""
+    """Count the nodes of each refusal. A node counts only for the first filter that rejected it."""
     refused = []
     counted: dict[str, Mask] = {}
     for rule, refusal, feasible_before in rejections:
         rejected = refusal.nodes & feasible_before
-        if refusal.reason in counted:
-            rejected &= ~counted[refusal.reason]
-        counted[refusal.reason] = rejected | counted.get(refusal.reason, False)
+        group = refusal.reason if rule.counts_every_reason else rule.name
+        if group in counted:
+            rejected &= ~counted[group]
+        counted[group] = rejected | counted.get(group, False)
         count = int(rejected.sum())
         if count:
             detail = refusal.detail(rejected) if refusal.detail is not None else ""

@@ -58,12 +58,14 @@ class Filter:
         refuse: checks all nodes, regardless of the results of earlier filters.
         requeue_on: the events after which a rejected pod may pass.
         static: the result depends only on nodes' labels, taints and names, so it is cached by pod signature.
+        counts_every_reason: a node counts for each of its refusals. Otherwise only the first does, as in Kubernetes.
     """
 
     name: str
     refuse: Callable[[PodInfo, NodeTable], Sequence[Refusal]]
     requeue_on: ClusterEvent
     static: bool = False
+    counts_every_reason: bool = False
 
 
 @dataclass(frozen=True, slots=True)

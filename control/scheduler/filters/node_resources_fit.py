@@ -38,5 +38,8 @@ def _describe_shortage(resource: str, amount: int, nodes: NodeTable, refused: Ma
 
 
 FILTER = Filter(
-    "NodeResourcesFit", refuse, ClusterEvent.NODE_ADDED | ClusterEvent.NODE_ALLOCATABLE | ClusterEvent.POD_REMOVED
+    "NodeResourcesFit",
+    refuse,
+    ClusterEvent.NODE_ADDED | ClusterEvent.NODE_ALLOCATABLE | ClusterEvent.POD_REMOVED,
+    counts_every_reason=True,
 )

@@ -169,4 +169,6 @@ def _selected(selector: LabelSelector | None, nodes: NodeTable) -> Mask:
     return feasible
 
 
-FILTER = Filter(NAME, refuse, ClusterEvent.NODE_ADDED | ClusterEvent.NODE_LABELS | ClusterEvent.VOLUMES)
+FILTER = Filter(
+    NAME, refuse, ClusterEvent.NODE_ADDED | ClusterEvent.NODE_LABELS | ClusterEvent.VOLUMES, counts_every_reason=True
+)

@@ -170,3 +170,12 @@ def test_pod_affinity_and_anti_affinity(table: Any, node: Any, pod: Any) -> None
     loner = pod("loner", labels={"app": "loner"}, **affinity("podAntiAffinity", "web", "kubernetes.io/hostname"))
     nodes.place(loner, "b1")
     assert verdict(nodes, pod("p", labels={"app": "web"}))[0] == {"a1", "a2", "none"}
+
+
+def test_a_node_counts_only_for_the_first_anti_affinity_rule_that_fails(table: Any, node: Any, pod: Any) -> None:
+    nodes = zoned(table, node)
+    apart = {"labels": {"app": "web"}, **affinity("podAntiAffinity", "web", "kubernetes.io/hostname")}
+    for name in ("a1", "a2", "b1", "none"):
+        nodes.place(pod(f"on-{name}", **apart), name)
+    message = verdict(nodes, pod("extra", **apart))[1]
+    assert message == "0/4 nodes are available: 4 node(s) didn't match pod anti-affinity rules."
