@@ -60,6 +60,11 @@ def provision(
     elif provisioner == NO_PROVISIONER:
         if SELECTED_NODE in claim.metadata.annotations:
             plan.add(_clear_selected_node(claim), f"no volume on the selected node matches {claim.key}")
+        text = (
+            f"no volume plugin matched name: {NO_PROVISIONER}. No available PersistentVolume matches this claim, "
+            f'and StorageClass "{storage_class.name}" creates none'
+        )
+        plan.add(RecordEvent(reference(claim), WARNING, "ProvisioningFailed", text))
     else:
         if claim.metadata.annotations.get(PROVISIONER_ANNOTATIONS[0]) != provisioner:
             patch = {"metadata": {"annotations": dict.fromkeys(PROVISIONER_ANNOTATIONS, provisioner)}}

@@ -61,3 +61,15 @@ async def test_a_more_important_pod_preempts_the_user_of_a_read_write_once_pod_v
     await world.apply(using("high", "a", priorityClassName="high"))
     await world.advance(12)
     assert [one.name for one in world.ready()] == ["high"]
+
+
+async def test_an_event_says_why_a_claim_without_a_provisioner_is_pending(world: Any) -> None:
+    await nodes(world, "n1")
+    await world.apply(storage_class(provisioner=NO_PROVISIONER, volumeBindingMode="Immediate"), claim("a"))
+    await world.fixpoint()
+    (event,) = await world.client.list("events", "default", fields="involvedObject.name=a")
+    assert (event["type"], event["reason"]) == ("Warning", "ProvisioningFailed")
+    assert event["message"].startswith("no volume plugin matched name: kubernetes.io/no-provisioner")
+    await world.apply(volume("one", "n1"))
+    await world.fixpoint()
+    assert await bound_claims(world) == ["a"]
