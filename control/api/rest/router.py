@@ -46,6 +46,7 @@ from control.api.rest.route import Answer, NotAllowedError, Route, generic_verb
 from control.api.rest.watches import WatchHandlers
 from control.api.rest.writes import WriteHandlers
 from control.api.selection import selected_name
+from control.api.writes import builtin_definitions
 from control.ca.identity import Caller
 from control.registry import Resource
 from control.store.interface import StoreError
@@ -173,7 +174,9 @@ class Router:
 
     def _resource_route(self, request: Request, info: RequestInfo, parameters: Query, caller: Caller) -> Route:
         """Route a request for objects or a stream. Raises ApiError 404, 405."""
-        resource = self._find(info)
+        resource = self._find(info) or builtin_definitions.for_cached_version(
+            self._context.registry, info, request.headers.get("User-Agent", "")
+        )
         if resource is None or (not resource.namespaced and (info.namespace or info.has_empty_namespace)):
             raise unknown_path()
         target = Target(resource, info.namespace, info.name, info.subresource, caller, info.path)

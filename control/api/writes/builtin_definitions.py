@@ -5,6 +5,8 @@ whatever version it was written for.
 
 - A server-side apply takes their fields without a conflict.
 - While a kind has no objects, a create request replaces its definition, and the storage version may be dropped.
+- If the new definition lacks v1, kubectl's requests for v1 get its preferred version. kubectl remembers the versions of
+  the built-in definition for six hours, and a NotFound does not make it ask again.
 
 Once somebody has written its versions, a definition is like any other.
 """
@@ -14,10 +16,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
+from control.api.requestinfo import RequestInfo
 from control.ingress.gateway.definitions import CLASS, GROUP
-from control.registry import Resource
+from control.registry import Registry, Resource
 from control.registry.custom.definitions import DEFINITIONS
 from control.store.interface import Store
+from steersman.errors import ApiError
 
 MANAGER: Final = "bootstrap"  # the field manager of the objects that every cluster has
 OWN_CLASS: Final = f"/{GROUP}/gatewayclasses/{CLASS}"
@@ -45,3 +49,13 @@ def without_stored_versions(old: Mapping[str, Any], new: Mapping[str, Any]) -> d
     names = {version.get("name") for version in new.get("spec", {}).get("versions") or ()}
     status = old["status"]
     return {**old, "status": {**status, "storedVersions": [name for name in status["storedVersions"] if name in names]}}
+
+
+def for_cached_version(registry: Registry, info: RequestInfo, user_agent: str) -> Resource | None:
+    """Return the resource that kubectl means with a version that is not served. Other clients must get their 404."""
+    if (info.group, info.version) != (GROUP, "v1") or not user_agent.startswith("kubectl"):
+        return None
+    try:
+        return registry.find(name=f"{info.plural}.{GROUP}")
+    except ApiError:
+        return None

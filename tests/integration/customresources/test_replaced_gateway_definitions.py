@@ -100,3 +100,14 @@ async def test_the_built_in_class_returns_with_its_definition(api: Rest) -> None
     await api.until(definition, lambda answer: answer.status == 404)
     await install(api, "gatewayclasses")
     await api.until(CLASS, is_accepted)
+
+
+async def test_kubectl_finds_objects_although_it_remembers_the_built_in_version(api: Rest) -> None:
+    older = next(each for each in definitions() if each["spec"]["names"]["plural"] == "referencegrants")
+    older["spec"]["versions"] = [older["spec"]["versions"][1] | {"storage": True}]
+    path = f"{DEFINITIONS}/{older['metadata']['name']}?fieldManager=user"
+    assert (await api.ask("PATCH", path, older, Content_Type="application/apply-patch+yaml")).status == 200
+    grants = f"/apis/{API_VERSION}/namespaces/default/referencegrants"
+    await api.until(grants, lambda answer: answer.status == 404)
+    answer = await api.ask("GET", grants, User_Agent="kubectl/v1.34.0 (linux/amd64)")
+    assert (answer.status, answer.json["apiVersion"]) == (200, f"{API_VERSION}beta1")
