@@ -2,7 +2,7 @@
 
 `steer` records the first write of a command as the cause of its other writes. The API does the same for kubectl, which
 sends its session ID in a header. A change is therefore identified by the revision of its first write, and following the
-causes of a write leads back to its change.
+causes of a write leads back to its change. That can take two steps, because one request can delete a pod in two writes.
 """
 
 from __future__ import annotations
@@ -51,10 +51,15 @@ def change(view: View, revision: int) -> Change | None:
     first = begin(view, revision)
     if first is None:
         return None
-    writes = [first]
-    cause = Cause(first.revision, first.cause.actor)
-    writes += view.search(first.revision, lambda _, other: other == cause)
-    return Change(first.revision, first.cause.actor, first.time, tuple(writes))
+    revisions = {first.revision}
+
+    def belongs(revision: int, cause: Cause) -> bool:
+        if cause.revision in revisions and cause.actor == first.cause.actor:
+            revisions.add(revision)
+        return revision in revisions
+
+    writes = first, *view.search(first.revision, belongs)
+    return Change(first.revision, first.cause.actor, first.time, writes)
 
 
 def is_visible(view: View, user_change: Change, revision: int) -> bool:
@@ -80,13 +85,16 @@ def consequences(view: View, user_change: Change) -> Iterator[Written]:
 def recent(view: View, limit: int, namespace: str = "") -> list[Finding]:
     """Return users' latest changes, newest first. Each change has its further writes as nested findings."""
     by_first_revision: dict[int, tuple[str, list[int]]] = {}  # first revision -> actor, and all revisions of the change
+    first_revisions: dict[int, int] = {}  # of each further write
 
     def collect(revision: int, cause: Cause) -> bool:
         """Record a user's write. Always return False, so that the search does not load thousands of revisions."""
         if revision <= view.revision and is_person(cause.actor):
-            first = by_first_revision.get(cause.revision)
+            first_revision = first_revisions.get(cause.revision, cause.revision)
+            first = by_first_revision.get(first_revision)
             if first is not None and first[0] == cause.actor:
                 first[1].append(revision)
+                first_revisions[revision] = first_revision
             else:
                 by_first_revision[revision] = cause.actor, [revision]
         return False

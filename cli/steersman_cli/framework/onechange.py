@@ -1,13 +1,14 @@
 """Groups all writes of one command into one change, for `history`, `trace` and `undo`.
 
-The first write identifies the change. Each later write names the first as its cause. The same transport warns about
-changes to objects that come from Git.
+The first write identifies the change, and each later write names it as its cause. Writes are therefore sent one at a
+time until one of them has changed something. The same transport warns about changes to objects that come from Git.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
-from functools import partial
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from functools import cached_property, partial
 from typing import Any, Final
 
 from google.protobuf.message import Message
@@ -45,19 +46,30 @@ class CommandTransport(GrpcTransport):
         timeout: float = DEFAULT_TIMEOUT_S,
         idempotent: bool = True,
     ) -> Any:
-        if service == "Objects" and self.first_revision:
-            for options in _options(request):
-                if not options.cause.revision:
-                    options.cause.revision = self.first_revision
-        answer = await super().unary(service, method, request, timeout=timeout, idempotent=idempotent)
-        if not self.first_revision and not any(options.dry_run for options in _options(request)):
-            self.first_revision = first_written_revision(answer)
-        if service == "Objects" and list(_options(request)):
-            from steersman_cli.framework.gitwarnings import git_warnings  # noqa: PLC0415 - reading commands do without it
+        send = partial(super().unary, service, method, request, timeout=timeout, idempotent=idempotent)
+        writes = list(_options(request)) if service == "Objects" else []
+        if not writes or any(options.dry_run for options in writes):
+            return await send()
+        from steersman_cli.framework.gitwarnings import git_warnings  # noqa: PLC0415 - reading commands do without it
 
-            read = partial(super().unary, service, "Get", timeout=timeout)
-            self.warn(await git_warnings(request, answer, read))
+        answer = await self._write(writes, send)
+        read = partial(super().unary, service, "Get", timeout=timeout)
+        self.warn(await git_warnings(request, answer, read))
         return answer
+
+    @cached_property
+    def _first_write(self) -> asyncio.Lock:
+        return asyncio.Lock()
+
+    async def _write(self, writes: Sequence[pb.WriteOptions], send: Callable[[], Awaitable[Any]]) -> Any:
+        async with self._first_write:
+            if not self.first_revision:
+                answer = await send()
+                self.first_revision = first_written_revision(answer)
+                return answer
+        for options in writes:
+            options.cause.revision = options.cause.revision or self.first_revision
+        return await send()
 
 
 def _options(request: Any) -> Iterator[pb.WriteOptions]:

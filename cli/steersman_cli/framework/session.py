@@ -44,16 +44,27 @@ class Session:
     has_connection_flags: bool = False  # whether the command line has --server, --token or a TLS flag
     explicit_namespace: bool = field(init=False)  # whether the command line sets the namespace
     _kinds: list[pb.KindInfo] = field(default_factory=list)
+    _change: int = 0  # the revision of the first write that a `run` has made
 
     def __post_init__(self) -> None:
         self.explicit_namespace = bool(self.namespace)
 
     def run(self, work: Callable[[AsyncClient], Awaitable[R]]) -> R:
-        """Run `work` with a connected client. Raises ConfigError and ApiError, which `main` shows."""
+        """Run `work` with a connected client. The writes of all runs are one change.
+
+        Raises ConfigError and ApiError, which `main` shows.
+        """
 
         async def with_client() -> R:
             async with self.connect() as client:
-                return await work(client)
+                transport = client.transport
+                if not isinstance(transport, CommandTransport):
+                    return await work(client)
+                transport.first_revision = self._change
+                try:
+                    return await work(client)
+                finally:
+                    self._change = transport.first_revision
 
         return asyncio.run(with_client())
 

@@ -31,7 +31,7 @@ from control.api.writes.parameters import PROPAGATION
 from control.api.writes.quota import QuotaAccounting, order_keys
 from control.ca.identity import Caller
 from control.registry.kinds.pods.lifecycle import grace_period
-from control.store.interface import Committed, Delete, KeyValue, Put
+from control.store.interface import Cause, Committed, Delete, KeyValue, Put
 from steersman.errors import bad_request, not_found
 from steersman.v1 import objects_pb2 as pb
 
@@ -170,7 +170,9 @@ class Deletion(Write):
             assert committed is not None
             return self._response(current.key, final_state, committed.revision, marked.outcome, marked.warnings)
 
-        return Plan(self._removal(current, pod, final_state), answer, cause_of(self._request.options, self._caller))
+        cause = cause_of(self._request.options, self._caller)
+        same_change = Cause(cause.revision or marked.object.revision, cause.actor)
+        return Plan(self._removal(current, pod, final_state), answer, same_change)
 
     def _removal(self, current: KeyValue, old: dict[str, Any], final_state: conversion.Spliced) -> tuple[Op, ...]:
         """Return the operations that remove an object, and free its addresses and quota."""

@@ -12,6 +12,7 @@ from control.insight.undo.timeline import Version
 from control.registry import Resource
 from steersman.document import Document
 from steersman_common.changes import ABSENT, LAST_APPLIED, NAMES, changes
+from steersman_common.wellknown import DEPLOYMENT_REVISION
 
 USER_METADATA: Final = ("labels", "annotations", "finalizers", "ownerReferences")
 _INDEPENDENT_KEYS: Final = ("labels", "annotations", "data")  # maps for which absent means the same as empty
@@ -55,6 +56,8 @@ def revert(before: Any, after: Any, now: Any, conflicts: list[str], path: str = 
         return now
     if now == after:
         return before
+    if path.endswith(DEPLOYMENT_REVISION):  # a replacement removes it, and the controller writes it again
+        return now
     values = before, after, now
     if path.endswith(LAST_APPLIED):  # a manifest; its conflicts are reported for the fields themselves
         with suppress(TypeError, msgspec.DecodeError):

@@ -23,6 +23,7 @@ from control.insight.undo.entry import Inverse
 from control.insight.undo.timeline import (
     CLAIMS,
     JOBS,
+    LEASES,
     VOLUMES,
     Timeline,
     Version,
@@ -259,6 +260,8 @@ def _is_status(timeline: Timeline, version: Version) -> bool:
 def _is_incidental(timeline: Timeline, version: Version, keys: Sequence[str]) -> bool:
     """Return whether a write is bookkeeping for another object. `keys` are all keys of the write's transaction."""
     resource = timeline.resource.qualified
+    if resource == LEASES:  # a lock is valid only while its holder renews it, so no undo may take or release one
+        return any(state.get("spec", {}).get("holderIdentity") for state in (version.before, version.after) if state)
     if resource == TRASH:
         return change_undone_by(version.actor) > 0 or not is_person(version.actor)
     if resource == VOLUMES and change_undone_by(version.actor):

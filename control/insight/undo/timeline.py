@@ -24,6 +24,7 @@ from steersman_common.cluster.namespacedefaults import DEFAULT_ACCOUNT, ROOT_CA
 CLAIMS: Final = "persistentvolumeclaims"
 VOLUMES: Final = "persistentvolumes"
 JOBS: Final = "jobs.batch"
+LEASES: Final = "leases.coordination.k8s.io"
 NAMESPACE_DEFAULTS: Final = (("serviceaccounts", DEFAULT_ACCOUNT), ("configmaps", ROOT_CA))
 _RECREATED_BY_CONTROLLER: Final = (
     "pods",
@@ -31,7 +32,7 @@ _RECREATED_BY_CONTROLLER: Final = (
     "controllerrevisions.apps",
     "endpointslices.discovery.k8s.io",
 )
-_MAINTAINED: Final = ("endpoints", "leases.coordination.k8s.io", "ipaddresses.networking.k8s.io")
+_MAINTAINED: Final = ("endpoints", LEASES, "ipaddresses.networking.k8s.io")
 
 
 def is_terminating(document: Document) -> bool:

@@ -292,3 +292,14 @@ async def test_a_claim_that_was_smaller_than_its_volume_gets_its_data_back(world
 async def test_an_undo_names_the_temporary_files_that_it_loses(world: UndoCluster) -> None:
     change = await world.apply(workload("Deployment", "web", POD | {"volumes": [{"name": "uploads", "emptyDir": {}}]}))
     assert "emptyDir uploads" in str(await world.undo(change, dry_run=True))
+
+
+@simulated
+async def test_undo_neither_takes_nor_releases_a_lock(world: UndoCluster) -> None:
+    lock = manifest("coordination.k8s.io/v1/Lease", "shop/lock", "{spec: {holderIdentity: alice}}")
+    await world.apply(manifest("Namespace", "shop"))
+    creation = await world.apply(lock, manifest("ConfigMap", "shop/settings"))
+    assert (await world.undo(creation)).done
+    assert "/coordination.k8s.io/leases/shop/lock" in world.objects()
+    assert (await world.undo(await world.delete("namespaces", "shop"))).done
+    assert "/coordination.k8s.io/leases/shop/lock" not in world.objects()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import datetime as dt
 import itertools
 from typing import Any
@@ -62,6 +63,21 @@ async def test_all_writes_of_a_command_name_the_first_one(monkeypatch: object) -
     for _ in range(4):
         await transport.unary("Objects", "Apply", pb.ApplyRequest())
     assert [options.cause.revision for options in options] == [0, 0, 12, 12]
+
+
+async def test_concurrent_first_writes_are_one_change(monkeypatch: pytest.MonkeyPatch) -> None:
+    causes: list[int] = []
+
+    async def unary(_self: object, _service: str, _method: str, request: pb.ApplyRequest, **_: object) -> object:
+        causes.append(request.options.cause.revision)
+        revision = 10 + len(causes)
+        await asyncio.sleep(0)
+        return pb.WriteResponse(outcome=pb.WriteResponse.CREATED, object=pb.Object(revision=revision))
+
+    monkeypatch.setattr(GrpcTransport, "unary", unary)
+    transport = onechange.CommandTransport.__new__(onechange.CommandTransport)
+    await asyncio.gather(*(transport.unary("Objects", "Apply", pb.ApplyRequest()) for _ in range(3)))
+    assert causes == [0, 11, 11]
 
 
 def answer(state: str, **fields: Any) -> Answer:
