@@ -169,8 +169,7 @@ class ApiContext:
         Raises ApiError Forbidden if the request is not allowed. Lists and watches pass their `selection`, because a
         field selector lets agents read their own pods, and users their namespace's TrashedVolumes.
         """
-        scope = namespace if resource.namespaced else name if resource is NAMESPACES else ""
-        access = Access(verb, resource.group, resource.plural, scope, name, subresource)
+        access = access_to(verb, resource, namespace, name, subresource)
         if selection is not None and selection.fields and (caller.node or resource is TRASHED_VOLUMES):
             access = access._replace(fields=tuple(sorted(selection.fields.equalities().items())))
         require(self.authorizer, caller, access)
@@ -249,6 +248,12 @@ class ApiContext:
             if admitter.concerns(resource):
                 return admitter
         return None
+
+
+def access_to(verb: str, resource: Resource, namespace: str, name: str, subresource: str = "") -> Access:
+    """Return the permission that a request needs. A Namespace is in its own scope, so a RoleBinding can grant it."""
+    scope = namespace if resource.namespaced else name if resource is NAMESPACES else ""
+    return Access(verb, resource.group, resource.plural, scope, name, subresource)
 
 
 def cause_of(options: pb.WriteOptions, caller: Caller) -> Cause:

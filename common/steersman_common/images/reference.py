@@ -89,5 +89,10 @@ def parse(text: str) -> Reference:
     return Reference(domain, path, tag or ("" if digest else "latest"), digest)
 
 
+def short_digest(digest: str) -> str:
+    """Abbreviate a digest to 12 hexadecimal digits, as in `steer image list`."""
+    return digest.removeprefix("sha256:")[:12]
+
+
 def _invalid(text: str, why: str) -> ImageNameError:
     return ImageNameError(f"couldn't parse image name {text!r}: {why}")

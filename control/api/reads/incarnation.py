@@ -8,7 +8,7 @@ namespace. A role for the whole cluster applied to the earlier namespace too, an
 from __future__ import annotations
 
 from control.api.authorization import Access
-from control.api.context import ApiContext
+from control.api.context import ApiContext, access_to
 from control.ca.identity import Caller
 from control.registry import Resource
 from control.registry.kinds.core import NAMESPACES
@@ -18,7 +18,7 @@ def first_visible_revision(
     context: ApiContext, caller: Caller, verb: str, resource: Resource, namespace: str, name: str = ""
 ) -> int:
     """Return the oldest revision that an authorized read may show, or 0 if there is no limit."""
-    scope = namespace if resource.namespaced else name if resource is NAMESPACES else ""
+    scope = access_to(verb, resource, namespace, name).namespace
     current = context.store.peek(NAMESPACES.key("", scope)) if scope else None
     if current is None:
         return 0

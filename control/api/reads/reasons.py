@@ -18,7 +18,7 @@ import msgspec
 from control.api import audit
 from control.api.authorization import Access, denied
 from control.api.cluster import backup_schedule
-from control.api.context import ApiContext
+from control.api.context import ApiContext, access_to
 from control.api.errors import as_api_errors
 from control.api.reads.agents import AgentLink
 from control.api.reads.history import HistoryReader
@@ -27,21 +27,29 @@ from control.api.reads.keptlogs import KeptLogReader, KeptLogsForWhy
 from control.api.reads.logtails import log_tail
 from control.api.reads.objects import check_namespace
 from control.ca.identity import Caller
+from control.images.history import kept as kept_images
+from control.images.names import ImageNames
+from control.images.scopes import Scope
+from control.images.tags import find_tag
+from control.images.usage import ImageUsage
 from control.insight import changes, healthreport, trace
 from control.insight.changes import Change
+from control.insight.inloop import in_loop
 from control.insight.point_in_time import PointInTime
 from control.insight.undo import effects
 from control.insight.why.answer import overview, questions
 from control.insight.why.clues import story
 from control.insight.why.cluster.inspector import Inspector
 from control.insight.why.cluster.source import LoopSource, StateSource
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import Tag, View
 from control.registry import Resource
 from control.registry.kinds.metrics import CLAIM_METRICS
 from control.transport.duplex import OpenStream
 from steersman.answers import Answer, LogReference
 from steersman.errors import ApiError, bad_request, not_found
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.images import namespaces
+from steersman_common.images.reference import Reference
 from steersman_common.nodes.inspections import Url
 
 R = TypeVar("R")
@@ -140,8 +148,7 @@ class ReasonReader:
         """Explain whether a caller may perform a verb, or why a request was refused."""
         message = request.refusal
         if not message:
-            scope = request.namespace if resource.namespaced else ""
-            access = Access(request.verb, resource.group, resource.plural, scope, request.name)
+            access = access_to(request.verb, resource, request.namespace, request.name)
             refusal = self._context.authorizer.refusal(caller, access)
             message = denied(caller, access, refusal).message if refusal is not None else ""
         view = await self.view(caller.behind or caller)  # with --as, the reader is the user who impersonates
@@ -225,8 +232,7 @@ class ReasonReader:
         audited: set[Access] = set()
 
         def is_allowed(verb: str, resource: Resource, namespace: str, name: str) -> bool:
-            scope = namespace if resource.namespaced else ""
-            access = Access(verb, resource.group, resource.plural, scope, name)
+            access = access_to(verb, resource, namespace, name)
             if context.authorizer.refusal(caller, access) is not None:
                 return False
             # Audit only Secrets: one answer reads hundreds of other objects, which would flood the audit log.
@@ -263,7 +269,22 @@ class ReasonReader:
         if present:
             view.tls_time = (context.credentials_clock or context.clock).now()
             view.undo_effects = partial(effects.of_undo, view)
+            view.find_tag = lambda namespace, name: in_loop(loop, partial(self._tag, namespace, name, caller))
         return view
+
+    def _tag(self, namespace: str, name: Reference, caller: Caller) -> Tag | None:
+        """Return the tag that a namespace's pods use, if the caller may read that namespace's images."""
+        context = self._context
+        if (
+            context.authorizer.refusal(caller, Access("get", namespaces.GROUP, namespaces.RESOURCE, namespace))
+            is not None
+        ):
+            return None
+        image = find_tag(ImageNames(context.store), Scope(namespace, context.namespace_uid(namespace)), name)
+        if image is None:
+            return None
+        kept = kept_images(image, context.clock.now(), ImageUsage(context.store).by_workload_or_revision)
+        return Tag(image, [entry.digest for entry in kept])
 
     async def _claim_usage(self, namespace: str, name: str, caller: Caller) -> dict[str, Any] | None:
         """Return a claim's metrics, if there are any and the caller may read them."""

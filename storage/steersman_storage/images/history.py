@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 import msgspec
 
 from steersman.errors import ApiError
-from steersman_common.images.reference import Reference
+from steersman_common.images.reference import Reference, short_digest
 from steersman_common.text.shell import shell_command
-
-SHORT_DIGEST: Final = 12  # hexadecimal digits, as in `steer image list`
 
 
 class ReplacedImage(msgspec.Struct, frozen=True):
@@ -64,14 +60,11 @@ class TagHistory(msgspec.Struct, frozen=True, rename="camel"):
         if not self.kept:
             return "The registry keeps no earlier image of this tag: build or load that version again"
         pushed = {entry.digest: entry.pushed for entry in reversed(self.history)}
-        choices = ", ".join(f"{short(digest)} (pushed {pushed[digest]})" for digest in self.kept)
+        choices = ", ".join(f"{short_digest(digest)} (pushed {pushed[digest]})" for digest in self.kept)
         return f"--to accepts these earlier images: {choices}"
 
     def command(self, name: Reference, digest: str) -> str:
         """Return the command that points the tag back to an image."""
-        return shell_command("steer image rollback {} --to {}", name.familiar, short(digest), namespace=self.namespace)
-
-
-def short(digest: str) -> str:
-    """Abbreviate a digest."""
-    return digest.removeprefix("sha256:")[:SHORT_DIGEST]
+        return shell_command(
+            "steer image rollback {} --to {}", name.familiar, short_digest(digest), namespace=self.namespace
+        )

@@ -40,3 +40,14 @@ async def test_since_a_time_before_the_cluster_existed_lists_all_changes(tmp_pat
         assert why.status == 200, why.json
         assert "1 change" in why.json["answer"]
         assert (await rest.get(f"/why{path}/a?at=30m")).status == 410
+
+
+async def test_the_user_of_one_namespace_can_ask_about_that_namespace(cluster, rest, place):
+    binding = {
+        "metadata": {"name": "alice"},
+        "subjects": [{"kind": "User", "name": "alice"}],
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "view"},
+    }
+    await rest.made(f"/apis/rbac.authorization.k8s.io/v1{place.removeprefix('/api/v1')}/rolebindings", binding)
+    why = await cluster.rest(user="alice").until(f"/why{place}", lambda answer: answer.status == 200)
+    assert why.json["state"] == "fine", why.json["answer"]

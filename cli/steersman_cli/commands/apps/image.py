@@ -29,9 +29,9 @@ from steersman_cli.images.building.publishing import Publisher
 from steersman_cli.images.dockerfile.request import Request
 from steersman_common.images import namespaces
 from steersman_common.images.platforms import Platform
-from steersman_common.images.reference import ImageNameError, Reference, parse
+from steersman_common.images.reference import ImageNameError, Reference, parse, short_digest
 from steersman_common.text.shell import shell_command
-from steersman_storage.images import archives, history, transfer
+from steersman_storage.images import archives, transfer
 from steersman_storage.images.cluster_registry import ClusterRegistry, StoredImage
 from steersman_storage.images.room import ScratchRoom
 
@@ -269,7 +269,7 @@ def _row(stored: StoredImage) -> list[str]:
     return [
         name,
         stored.tag,
-        history.short(stored.digest),
+        short_digest(stored.digest),
         "missing" if stored.missing else f"{stored.size / 1e6:.1f} MB",
         stored.pushed,
         stored.by,
@@ -351,11 +351,11 @@ def roll_back_image(session: Session, name: Reference, wanted: str, output: str)
         registry.roll_back(name, digest)
         _warn_if_hidden(registry, [name])
     if digest == tag.digest:
-        outcome = f"already points to {history.short(digest)}"
+        outcome = f"already points to {short_digest(digest)}"
         if tag.kept and not wanted:
             _print_progress(f"The tag was rolled back before. {tag.describe_kept()}")
     else:
-        outcome = f"rolled back to {history.short(digest)}"
+        outcome = f"rolled back to {short_digest(digest)}"
     _print_result([name], outcome, output)
     _print_progress("Running containers keep their image. To replace them: steer rollout restart TYPE/NAME")
 

@@ -152,35 +152,18 @@ def why(
         return [(answer, await last_lines(api, answer.object.namespace, answer.log) if has_log and answer.log else [])]
 
     answers = session.run(work)
-    is_about_object = what and what[0] not in VERBS and not (files or options["at"])
-    image_notes = _changed_tags(session, answers[0][0]) if is_about_object else []
     if output in DATA_FORMATS:
         documents: Any = [answer.to_dict() for answer, _ in answers]
-        for note in image_notes:
-            documents[0]["details"] = [*documents[0].get("details", ()), Detail(kind="change", text=note).to_dict()]
         print_data(output, documents if files else documents[0])
         return 0
     if fix:
-        _print_image_notes(image_notes)
         _fix(session, answers[0][0], yes=yes)
         if wait:
             _report_outcome(session, answers[0][0], work, timeout)
         return 0
     for answer, lines in answers:
         print_answer(answer, lines)
-    _print_image_notes(image_notes)
     return 0
-
-
-def _changed_tags(session: Session, answer: Answer) -> list[str]:
-    from steersman_cli.commands.workloads import changed_tags  # noqa: PLC0415 - loads the registry's client
-
-    return session.run(lambda api: changed_tags.for_answer(session, api, answer))
-
-
-def _print_image_notes(notes: Sequence[str]) -> None:
-    for note in notes:
-        print_line("Image:".ljust(len(INDENT)) + printable(note))
 
 
 def _list_records(session: Session, since: str, output: str) -> None:

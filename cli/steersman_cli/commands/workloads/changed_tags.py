@@ -1,4 +1,4 @@
-"""Tells the users of `rollout undo`, `undo` and `why` that a workload's image tag has changed.
+"""Tells the users of `rollout undo` and `undo` that a workload's image tag has changed.
 
 A pod template names a tag, and a node always starts the tag's current image. Restoring a template therefore does not
 restore its image. Users who may not read a namespace's images are told nothing about them.
@@ -7,11 +7,9 @@ restore its image. Users who may not read a namespace's images are told nothing 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
 from contextlib import suppress
 
 from steersman._client.rollouts import WORKLOADS
-from steersman.answers import Answer
 from steersman.client import AsyncClient
 from steersman.config import ConfigError
 from steersman.document import Document
@@ -21,11 +19,11 @@ from steersman_cli.framework.session import Session
 from steersman_cli.images import reach
 from steersman_cli.revisions import current_revision, revision_of_template, revisions
 from steersman_common.images import namespaces
-from steersman_common.images.reference import ImageNameError, Reference
+from steersman_common.images.reference import ImageNameError, Reference, short_digest
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
 from steersman_storage.images.cluster_registry import ClusterRegistry
-from steersman_storage.images.history import TagHistory, short
+from steersman_storage.images.history import TagHistory
 
 
 async def since(session: Session, workload: Document, time: str) -> list[str]:
@@ -39,7 +37,7 @@ async def since(session: Session, workload: Document, time: str) -> list[str]:
         if (digest := tag.digest_at(time)) != tag.digest:
             warnings.append(
                 f"the tag {name.familiar} has changed since this version of {_label(workload)}, so new containers run "
-                f"the image {short(tag.digest)}, not {short(digest)}. {_advice(workload, name, tag, digest)}"
+                f"the image {short_digest(tag.digest)}, not {short_digest(digest)}. {_advice(workload, name, tag, digest)}"
             )
     return warnings
 
@@ -71,37 +69,6 @@ async def after_failed_rollback(session: Session, client: AsyncClient, workload:
     history = await revisions(client, typed)
     current = history.get(current_revision(typed, history))
     return await since(session, workload, current.created) if current else []
-
-
-async def for_answer(session: Session, client: AsyncClient, answer: Answer) -> list[str]:
-    """Return a note for each recently replaced image of the object that `why` explains, or of the pod that it quotes."""
-    about = answer.object
-    if about.kind in reach.WORKLOADS and about.api_version in ("v1", "apps/v1", "batch/v1"):
-        kind, name = f"{about.api_version}/{about.kind}", about.name
-    elif answer.log is not None:
-        kind, name = "v1/Pod", answer.log.pod
-    else:
-        return []
-    with suppress(ApiError):  # the answer must stand
-        workload = await client.get(kind, name, about.namespace, timeout=session.timeout)
-        histories = await asyncio.to_thread(_histories, session, workload)
-        return list(_recent_changes(workload, histories, is_fine=answer.state == "fine"))
-    return []
-
-
-def _recent_changes(workload: Document, histories: dict[Reference, TagHistory], *, is_fine: bool) -> Iterator[str]:
-    for name, tag in histories.items():
-        if not tag.history:
-            continue
-        previous = tag.history[0]
-        change = f"the tag {name.familiar} was {'pointed back' if tag.is_rollback else 'changed'} by {tag.by}"
-        change += f" at {previous.replaced}"
-        is_newer = previous.replaced >= workload["metadata"]["creationTimestamp"]
-        if tag.is_rollback:
-            if is_newer and tag.kept and not is_fine:
-                yield f"{change}. Containers that started before that still run the image {short(previous.digest)}"
-        elif (is_newer and tag.kept) or (not is_fine and (is_newer or tag.kept)):
-            yield f"{change}. {_advice(workload, name, tag, previous.digest)}"
 
 
 def _advice(workload: Document, name: Reference, tag: TagHistory, digest: str) -> str:

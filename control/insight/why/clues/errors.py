@@ -4,6 +4,10 @@ No line can be known to be the reason for an exit, so the answer always has an e
 last errors, and its last entries. A program exits *with an error* only if it has marked the line as one, or the line is
 an exception, and it has logged nothing since but that it shuts down. Otherwise the answer quotes its last words.
 
+Of several errors in a row, the first is quoted. A line that only introduces a traceback or names a failed step gives way
+to the error with the reason. If the program went on between two errors that both give a reason, either may have ended
+it, and neither is quoted as the cause.
+
 The last errors are also checked against the cluster. There, a line without a level counts if it has the words of an
 error, because a fact must confirm it anyway. Errors that a healthy replica logs too explain nothing.
 
@@ -16,7 +20,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Sequence
-from itertools import dropwhile, takewhile
+from itertools import dropwhile, pairwise, takewhile
 from typing import Final, NamedTuple
 
 from control.insight.why.clues import graph
@@ -90,6 +94,7 @@ class Reading(NamedTuple):
         is_telling: that error can explain a failure, because the program did not get over it.
         is_repeated: the log has that error more than once, apart from its numbers.
         final_errors: the number of errors with which the program has exited, by its own marks.
+        is_ambiguous: shortly before those, it has marked another error, which it may or may not have survived.
         last_words: its last message.
         excerpt: its first error, its last errors and its last messages, the oldest first.
     """
@@ -98,6 +103,7 @@ class Reading(NamedTuple):
     is_telling: bool = False
     is_repeated: bool = False
     final_errors: int = 0
+    is_ambiguous: bool = False
     last_words: str = ""
     excerpt: Sequence[str] = ()
 
@@ -120,8 +126,12 @@ def read(
         if _shape(entry) in routine:
             entry.level = Level.NORMAL
     burst = _last_burst(log)
+    earlier = _shortly_before(log, burst) if has_exited else []
+    if earlier and all(_is_vague(entry) for entry in burst):
+        burst = [*earlier, *burst]
+        earlier = []
     ranked = _ranked(burst)[:MAX_ERRORS]
-    reading = Reading(last_words=log[-1].message, excerpt=_excerpt(log, ranked[:1]))
+    reading = Reading(last_words=log[-1].message, excerpt=_excerpt(log, [*earlier[:1], *ranked[:1]]))
     if not burst:
         return reading
     later = list(takewhile(lambda entry: entry is not burst[-1], reversed(log)))[::-1]
@@ -132,11 +142,13 @@ def read(
     may_be_older = all(entry.level is Level.PLAIN for entry in later)
     is_final = _is_shutdown(later) or (may_be_older and burst[-1].level is Level.FATAL)
     is_last = is_final or (may_be_older and len(later) == 1)
+    final_errors = _count_marked(burst, ranked[0]) if has_exited and is_final else 0
     return reading._replace(
         errors=[entry.message for entry in ranked],
         is_telling=is_last if has_exited else is_repeated or not later,
         is_repeated=is_repeated,
-        final_errors=_count_marked(burst, ranked[0]) if has_exited and is_final else 0,
+        final_errors=final_errors,
+        is_ambiguous=bool(final_errors and earlier),
     )
 
 
@@ -160,19 +172,52 @@ def _last_burst(log: Sequence[Entry]) -> list[Entry]:
     return burst[::-1]
 
 
+def _shortly_before(log: Sequence[Entry], burst: Sequence[Entry]) -> list[Entry]:
+    """Return the other marked errors that came shortly before a burst, the oldest first."""
+    if not burst:
+        return []
+    before = list(takewhile(lambda entry: entry is not burst[0], log))
+    counts = Counter(map(_shape, log))
+    repeated = set(map(_shape, burst))
+    return [
+        entry
+        for entry in before[-RECENT_ENTRIES:]
+        if entry.level >= Level.ERROR and _shape(entry) not in repeated
+        if not (_is_ending(entry) or _is_retried(entry, counts))
+    ]
+
+
+def _is_vague(entry: Entry) -> bool:
+    """Whether an error says no more than that a step has failed, or that the program ends."""
+    if entry.level is Level.EXCEPTION:
+        return entry.message.endswith(" failed") and not subjects(entry.message)
+    return bool(_STEP.match(entry.message) and not subjects(entry.message)) or _is_ending(entry)
+
+
+def _is_retried(entry: Entry, counts: Counter[str]) -> bool:
+    """Whether an entry is one of several failed attempts to connect, which may have worked in the end."""
+    return counts[_shape(entry)] > 1 and is_about_connection(entry.message)
+
+
 def _ranked(burst: Sequence[Entry]) -> list[Entry]:
-    """Return the different errors. An exception comes first, and otherwise the earliest error that the program marked."""
+    """Return the different errors, starting with the earliest one that the program marked and that gives a reason."""
     counts = Counter(map(_shape, burst))
+    headings = {id(entry) for entry, following in pairwise(burst) if _introduces(entry, following)}
 
     def weight(entry: Entry) -> tuple[bool, ...]:
-        is_retried = counts[_shape(entry)] > 1 and is_about_connection(entry.message)  # it may have worked in the end
-        is_vague = is_retried or bool(_STEP.match(entry.message)) or _is_ending(entry)
-        return not entry.is_wrapper, entry.level is Level.EXCEPTION, entry.level >= Level.ERROR, not is_vague
+        has_reason = not (_is_vague(entry) or _is_retried(entry, counts))
+        stands_alone = not (entry.is_wrapper or id(entry) in headings)
+        return stands_alone, entry.level >= Level.ERROR, has_reason
 
     distinct: dict[str, Entry] = {}
     for entry in sorted(burst, key=weight, reverse=True):  # stable, so the first of equals wins
         distinct.setdefault(_shape(entry), entry)
     return list(distinct.values())
+
+
+def _introduces(entry: Entry, following: Entry) -> bool:
+    """Whether an entry is the line with which a program logs the exception after it."""
+    return entry.level is not Level.EXCEPTION and following.level is Level.EXCEPTION and not _is_vague(following)
 
 
 def _count_marked(burst: Sequence[Entry], chosen: Entry) -> int:

@@ -61,7 +61,8 @@ class Edit(NamedTuple):
         )
 
 
-def _newest(writes: Sequence[PastWrite]) -> Sequence[PastWrite]:
+def newest(writes: Sequence[PastWrite]) -> Sequence[PastWrite]:
+    """Return as many of an object's writes as an answer may decode."""
     sizes = accumulate(len(write.kv.value) for write in writes[:MAX_WRITES])
     return writes[: max(2, sum(size <= MAX_BYTES for size in sizes))]
 
@@ -69,7 +70,7 @@ def _newest(writes: Sequence[PastWrite]) -> Sequence[PastWrite]:
 @per_view
 def edits(view: View, key: Key) -> list[Edit]:
     """Return an object's edits, newest first. A recreated object is compared with its predecessor."""
-    return list(_edits(view, key, _newest(view.writes(*key))))
+    return list(_edits(view, key, newest(view.writes(*key))))
 
 
 def _edits(view: View, key: Key, writes: Sequence[PastWrite]) -> Iterator[Edit]:
@@ -121,7 +122,7 @@ def _has_effect(key: Key, path: str) -> bool:
 def onset(view: View, key: Key) -> PastWrite | None:
     """Return the write since which an object is unhealthy. None if it is healthy, or reports no health."""
     first = None
-    for write in _newest(view.current_writes(*key)):
+    for write in newest(view.current_writes(*key)):
         healthy = _is_healthy(msgspec.json.decode(write.kv.value))
         if healthy:
             break
@@ -173,6 +174,13 @@ def _job_failure_time(view: View, key: Key) -> dt.datetime | None:
     return time_of(failure.last_transition_time) if failure is not None else None
 
 
+def last_revision_before(view: View, key: Key, write: PastWrite) -> int:
+    """Return the revision just before a write, or before an object's deletion if it was deleted then."""
+    earlier = [version for version in view.writes(*key) if version.kv.mod_revision < write.kv.mod_revision]
+    is_deleted = bool(earlier) and earlier[0].deleted
+    return (story.deletion_request(earlier) if is_deleted else write).kv.mod_revision - 1
+
+
 def _health_before(view: View, key: Key, write: PastWrite) -> Health | None:
     """Judge an object just before a write. If it was deleted then, as before a restore, judge its last state."""
     earlier = [version for version in view.writes(*key) if version.kv.mod_revision < write.kv.mod_revision]
@@ -195,7 +203,7 @@ def _health(view: View, key: Key) -> Health | None:
 def has_worked_since(view: View, workload: Key, edit: Edit) -> bool:
     """Whether all pods of a workload were up to date and ready for a while, after an edit."""
     until = view.now
-    for write in _newest(view.current_writes(*workload)):
+    for write in newest(view.current_writes(*workload)):
         if write.kv.mod_revision <= edit.revision:
             break
         if not _is_complete(write):
@@ -236,7 +244,7 @@ def unready_periods(view: View, node: str) -> list[Unreadiness]:
     periods = []
     began: dt.datetime | None = None
     previous = message = ""
-    for write in reversed(_newest(view.current_writes(*graph.key(view, "Node", "", node)))):
+    for write in reversed(newest(view.current_writes(*graph.key(view, "Node", "", node)))):
         ready = Node.decode(write.kv.value).condition("Ready")
         if ready is None or ready.status == previous:
             continue
@@ -251,7 +259,7 @@ def unready_periods(view: View, node: str) -> list[Unreadiness]:
 @per_view
 def last_reboot(view: View, node: str) -> dt.datetime | None:
     """Return when a node first reported its current boot ID, if the history has an earlier one."""
-    writes = _newest(view.current_writes(*graph.key(view, "Node", "", node)))
+    writes = newest(view.current_writes(*graph.key(view, "Node", "", node)))
     statuses = ((write.time, msgspec.json.decode(write.kv.value).get("status", {})) for write in writes)
     boots = ((time, status.get("nodeInfo", {}).get("bootID")) for time, status in statuses)
     return next((time for (time, boot), (_, earlier) in pairwise(boots) if earlier and boot != earlier), None)

@@ -15,6 +15,7 @@ from typing import Any, Concatenate, NamedTuple, ParamSpec, TypeVar, cast, overl
 
 import msgspec
 
+from control.images.names import NamedImage
 from control.insight.health.cluster import MARKERS, Cluster, last_seen
 from control.insight.why.cluster.inspector import Inspector
 from control.insight.why.cluster.source import PAGE, RevisionFilter, Source, Written
@@ -28,6 +29,7 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.selectors import Selector
 from steersman.types import Event, KubeObject
+from steersman_common.images.reference import Reference
 from steersman_common.pods.keptlogs import KeptLog, KeptPod, KeptPods, Owner
 from steersman_common.text.durations import human_duration
 
@@ -46,6 +48,13 @@ class UndoEffects(NamedTuple):
     reverted: Sequence[str]
     recreated: Sequence[str]
     deleted: Sequence[str]
+
+
+class Tag(NamedTuple):
+    """A tag's record in the cluster's registry, and the digests to which it can be pointed back."""
+
+    image: NamedImage
+    kept: Sequence[str]
 
 
 class KeptLogs:
@@ -77,6 +86,7 @@ class View:
         self.request_log: Callable[[str, LogReference], object] = lambda *_: None  # starts a read, and does not wait
         self.kept_logs = KeptLogs()
         self.undo_effects: Callable[[int], UndoEffects | None] = lambda _revision: None  # None: do not advise it
+        self.find_tag: Callable[[str, Reference], Tag | None] = lambda _namespace, _name: None  # None: unknown
         self._measure = measure
         self.is_present = measure is not None  # the past cannot be measured
         self.revision = source.revision

@@ -12,13 +12,13 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from control.insight.why.cause import Cause, with_quote
-from control.insight.why.clues import errors, graph, mentions, places, story, timeline, undoing
+from control.insight.why.clues import errors, graph, mentions, places, runs, story, timeline, undoing
 from control.insight.why.clues.graph import Key
 from control.insight.why.clues.timeline import Edit
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field, Grade, context, label, several
 from control.insight.why.fixes import Advice, Fix, Purpose, Remedy, in_namespace, reworded
-from control.insight.why.investigate import reasoning, replicas
+from control.insight.why.investigate import reasoning, replicas, tags
 from control.insight.why.investigate.reasoning import Report
 from control.insight.why.investigate.suspects import Suspects
 from control.insight.why.observe.applications import dependencies
@@ -171,7 +171,9 @@ def _with_report(problem: Explanation, report: Report) -> Explanation:
     cause = problem.cause
     has_exited = problem.exit_code is not None and cause.code != "start-error"
     if problem.is_symptom and said and has_exited and not problem.may_be_cause:
-        if report.final_errors:
+        if report.is_ambiguous:
+            cause = cause.wrapped("{cause} after several errors")
+        elif report.final_errors:
             cause = with_quote(cause.wrapped("{cause} after logging"), report.telling or said[0], NOT_KNOWN)
         else:
             cause = with_quote(cause.wrapped("{cause}, and its last words are"), report.last_words, NOT_KNOWN)
@@ -200,8 +202,12 @@ def _with_evidence(view: View, subject: Key, problem: Explanation, faults: Seque
     details = [Detail(kind="setting", text=text) for text in places.described(settings, container)]
     clues = [_Clue("context", fault.cause) for fault in faults]
     for edit in suspects.likely[:1]:
-        cause = Cause("recent-change", "{age} ago, {change}", age=view.age(edit.write.time), change=edit.finding().text)
-        clues.append(_Clue("change", cause))
+        clues.append(_Clue("change", _recent_change(view, edit.finding())))
+    rebuild = tags.suspect(view, pod, container) if pod is not None and suspects.is_open else None
+    if rebuild is not None:
+        findings.append(rebuild.finding())
+        if not suspects.likely:
+            clues.append(_Clue("change", _recent_change(view, rebuild.finding())))
     if replica is not None and replica.differences:
         difference = Cause(
             "differs-from-replica",
@@ -212,7 +218,10 @@ def _with_evidence(view: View, subject: Key, problem: Explanation, faults: Seque
         findings.append(Finding(text=str(difference)))
         if problem.is_symptom and not suspects.likely:
             clues.append(_Clue("context", difference))
-    remedy = _remedy(view, problem, suspects.likely, faults if problem.is_symptom else (), replica and replica.pod)
+    leads = faults if problem.is_symptom else ()
+    remedy = _remedy(view, holder, problem, suspects.likely, leads, replica and replica.pod)
+    if rebuild is not None and not (suspects.likely or leads) and _is_vague(problem) and problem.grade is Grade.WRONG:
+        remedy = rebuild.advice()
     has_last_error = problem.exit_code is not None and any(detail.kind == "log" for detail in problem.details)
     if problem.is_symptom and clues and (faults or not has_last_error):  # a quotation says more than a suspicion
         details.insert(0, context(problem.cause))
@@ -228,6 +237,15 @@ def _with_evidence(view: View, subject: Key, problem: Explanation, faults: Seque
         details=tuple(dict.fromkeys((*problem.details, *details))),
         findings=(*findings, *problem.findings),
     )
+
+
+def _recent_change(view: View, change: Finding) -> Cause:
+    return Cause("recent-change", "{age} ago, {change}", age=view.age(change.time), change=change.text)
+
+
+def _is_vague(problem: Explanation) -> bool:
+    """Whether a problem has no remedy that is known to help."""
+    return problem.is_symptom or (isinstance(problem.remedy, Advice) and problem.remedy.purpose is Purpose.READ_LOG)
 
 
 def _new_template(replica: replicas.Replica) -> Cause:
@@ -276,18 +294,28 @@ def pods_behind(view: View, subject: Key) -> list[Pod]:
 
 
 def _remedy(
-    view: View, problem: Explanation, suspects: Sequence[Edit], leads: Sequence[Explanation], replica: Pod | None
+    view: View,
+    failing: Key,
+    problem: Explanation,
+    suspects: Sequence[Edit],
+    leads: Sequence[Explanation],
+    replica: Pod | None,
 ) -> Remedy:
-    """Choose the remedy. An unknown cause gets a patch only if a running pod shows that the result works."""
+    """Choose the remedy. An unknown cause gets a patch only if a running pod shows that the result works.
+
+    A suspect is reverted only if the workload ran without failing before it.
+    """
     remedy = problem.remedy
     if leads:
         remedy = leads[0].remedy
         return replace(remedy, patch=None, repairs={}) if isinstance(remedy, Fix) else remedy
-    is_vague = problem.is_symptom or (isinstance(remedy, Advice) and remedy.purpose is Purpose.READ_LOG)
+    is_vague = _is_vague(problem)
     is_open = is_vague or (isinstance(remedy, Fix) and not (remedy.patch or remedy.repairs or remedy.command))
     if not (is_open and suspects and suspects[0].verb != "created" and problem.grade is Grade.WRONG):
         return remedy
     edit = suspects[0]
+    if not runs.worked_before(view, failing, edit.write):
+        return remedy
     target = label(edit.key.resource.kind, edit.key.name)
     owner = replica and replica.metadata.controller
     if (
@@ -352,7 +380,7 @@ def _changes_since(view: View, subject: Key, revision: int) -> Explanation:
         state = f"has been unhealthy for {view.age(began.time)}"
         cause = Cause("recent-change", "before that, {change}", change=suspect.finding().text)
         problem = Explanation(grade=Grade.WRONG, state=state, cause=cause, findings=findings, is_symptom=True)
-        return replace(problem, remedy=_remedy(view, problem, [suspect], (), None))
+        return replace(problem, remedy=_remedy(view, subject, problem, [suspect], (), None))
     state = "has not changed, and neither have its dependencies or the policies of its namespace"
     if edits:
         author = story.writer(edits[0].write.cause.actor)

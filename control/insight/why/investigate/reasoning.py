@@ -66,6 +66,10 @@ class Report:
         return self.reading.final_errors if self.reading else 0
 
     @property
+    def is_ambiguous(self) -> bool:
+        return self.reading is not None and self.reading.is_ambiguous
+
+    @property
     def details(self) -> tuple[Detail, ...]:
         """The excerpt of a run that has ended, or the errors of a running program."""
         if self.reading is not None and has_ended(self.pod, self.log):
@@ -219,6 +223,8 @@ def own_error(report: Report, problem: Explanation) -> Explanation | None:
     if is_start_error or len(line.split()) < MIN_ERROR_WORDS:
         return None
     title = f"{'' if report.container in report.pod.spec.containers else 'init '}container {report.log.container}"
+    if report.is_ambiguous:
+        return _unexplained_exit(report, problem, title)
     if report.final_errors == 1:
         cause = Cause("program-error", "{container} exits with the error", container=title)
     elif report.final_errors:
@@ -242,7 +248,7 @@ def own_error(report: Report, problem: Explanation) -> Explanation | None:
 
 
 def _unexplained_exit(report: Report, problem: Explanation, title: str) -> Explanation:
-    """Withdraw a presumed cause, because the program ends with a complaint that it has not marked as an error."""
+    """Withdraw a presumed cause, because the program ends with a complaint that is not known to be its reason."""
     problem = replace(problem, may_be_cause=False)
     if problem.exit_code != 0:
         return problem

@@ -27,7 +27,10 @@ MAX_FIELDS: Final = 20  # of one edit
 
 
 class Suspects:
-    """`likely` has the changes that may have caused a problem, the most likely first. `others` has the rest."""
+    """`likely` has the changes that may have caused a problem, the most likely first. `others` has the rest.
+
+    `is_open` says that any change may be behind the problem.
+    """
 
     def __init__(self, view: View, subject: Key, problem: Explanation, places: Sequence[Place] = ()) -> None:
         failing = graph.key(view, "Pod", problem.pod.namespace, problem.pod.name) if problem.pod else subject
@@ -35,7 +38,7 @@ class Suspects:
         self._now = view.now
         self._problem = problem
         self._places = places
-        self._is_open = problem.is_symptom or problem.cause.code == "program-error"  # any change may be behind an error
+        self.is_open = problem.is_symptom or problem.cause.code == "program-error"
         self._onset = timeline.onset(view, failing)
         self._said = errors.words(" ".join((*problem.cause.terms(), problem.error)))
         self._workload, _ = graph.template_of(view, failing)
@@ -104,7 +107,7 @@ class Suspects:
                 return False
         is_concerned = kind in self._said and kind not in graph.WORKLOADS and edit.verb == "deleted"
         if edit.key != self._workload:
-            return self._is_open or is_concerned
+            return self.is_open or is_concerned
         # One setting decides these causes, and the edit has not touched it.
         is_elsewhere = bool(self._places) and problem.cause.code in CODES_OF_ONE_SETTING
-        return self._is_open or (self._onset is not None and not is_elsewhere)
+        return self.is_open or (self._onset is not None and not is_elsewhere)

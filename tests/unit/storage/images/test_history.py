@@ -65,12 +65,3 @@ async def test_a_change_is_reported_even_if_the_earlier_image_is_gone(monkeypatc
     (warning,) = await warnings(monkeypatch, replace(REBUILT, kept=()), day(4))
     assert "has changed" in warning
     assert "image rollback" not in warning
-
-
-@pytest.mark.parametrize(
-    ("tag", "created", "is_fine", "is_advised"),
-    [(REBUILT, 2, True, True), (REBUILT, 6, True, False), (REBUILT, 6, False, True), (ROLLED_BACK, 2, False, False)],
-)
-def test_why_advises_a_rollback_only_if_the_rebuild_can_matter(tag, created, is_fine, is_advised):
-    notes = changed_tags._recent_changes(deployment(created=day(created)), {WEB: tag}, is_fine=is_fine)
-    assert any("image rollback" in note for note in notes) == is_advised

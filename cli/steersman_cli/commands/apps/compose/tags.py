@@ -16,10 +16,9 @@ from steersman_cli.commands.apps.compose.invocation import Invocation, say
 from steersman_cli.compose.conversion.convert import image_of
 from steersman_cli.compose.releases import _images, _pinning, _states
 from steersman_cli.framework.output import print_warnings
-from steersman_common.images.reference import parse
+from steersman_common.images.reference import parse, short_digest
 from steersman_common.pods import compose
 from steersman_common.text.shell import shell_command
-from steersman_storage.images.history import short
 
 
 @contextmanager
@@ -77,7 +76,7 @@ def _point_back(
             except ApiError as error:
                 print_warnings([f"cannot point {image} back: {error.message}. {_advice(image, digest)}"])
             else:
-                say(f"image/{image} points to {short(digest)} again")
+                say(f"image/{image} points to {short_digest(digest)} again")
 
 
 def _digests(invocation: Invocation) -> dict[str, str]:
@@ -85,4 +84,6 @@ def _digests(invocation: Invocation) -> dict[str, str]:
 
 
 def _advice(image: str, digest: str) -> str:
-    return f"To point the tag back, run `{shell_command('steer image rollback {} --to {}', image, short(digest))}`"
+    return (
+        f"To point the tag back, run `{shell_command('steer image rollback {} --to {}', image, short_digest(digest))}`"
+    )

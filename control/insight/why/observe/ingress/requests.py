@@ -7,10 +7,12 @@ from dataclasses import replace
 from typing import Final
 from urllib.parse import urljoin
 
+from msgspec.structs import replace as changed
+
 from control.ingress.nginx.values import PREFIX
 from control.insight.why.cause import Cause
 from control.insight.why.cluster.view import View
-from control.insight.why.explanation import Explanation, Grade, listed, note, wrong
+from control.insight.why.explanation import Explanation, Grade, listed, note, presumed, wrong
 from control.insight.why.fixes import Remedy, advise_check
 from control.insight.why.observe.ingress import certificates
 from control.insight.why.observe.network.services import endpoints, is_asleep
@@ -18,7 +20,7 @@ from control.transport.questions import Unchecked
 from steersman.answers import Finding
 from steersman.types import Pod, Service
 from steersman.types.proxy import ASLEEP, STOPPED, Route
-from steersman_common.nodes.inspections import Response, Routing, Url
+from steersman_common.nodes.inspections import DEFAULT_PORTS, Response, Routing, Url
 
 UNREACHABLE: Final = "is unreachable"
 MAX_REQUESTS: Final = 3  # per URL; each request goes through a different node
@@ -125,7 +127,8 @@ class Request:
                 self.steps.append(reply.finding(step))
                 continue
             self.steps.append(Finding(text=f"{step} through node {node}: {_summary(reply)}"))
-            if reply.status not in tolerated and (fault := judge(self.url, route, reply)):
+            fault = self._redirect_loop(route, reply) or judge(self.url, route, reply)
+            if fault is not None and reply.status not in tolerated:
                 faults[node] = fault
             else:
                 self.status = reply.status
@@ -135,6 +138,29 @@ class Request:
                 remedy = f"other nodes get a response, so check each pod, and the network of node {next(iter(faults))}"
                 fault = replace(fault, state=f"fails at {listed(faults)}", remedy=remedy)
             yield fault
+
+    def _redirect_loop(self, route: Route, response: Response) -> Explanation | None:
+        """Explain a redirect to the same URL, or to its HTTP form if the proxy sends that back to HTTPS."""
+        if not (response.location and 300 <= response.status < 400):
+            return None
+        try:
+            target = Url.parse(urljoin(str(self.url), response.location))
+        except ValueError:
+            return None
+        if target != self.url:
+            if target != changed(self.url, scheme="http", port=DEFAULT_PORTS["http"]):
+                return None
+            plain = Request(self._view, target, self._gateway).route
+            if plain is None or self.url.scheme != "https" or not upgrades(target, plain):
+                return None
+        cause = Cause(
+            "redirect-loop",
+            "the application behind Service {services} redirects to {target}",
+            services=listed(backend.service.partition("/")[2] for backend in route.backends),
+            target="the same URL" if target == self.url else "HTTP, and the proxy redirects back to HTTPS",
+        )
+        remedy = "make it trust the header X-Forwarded-Proto. If it serves TLS itself, set backend-protocol: HTTPS"
+        return presumed(f"returns {response.status}", cause, remedy)
 
     def _obstacle(self, route: Route) -> Unchecked | None:
         """Why no request may be sent along a route."""
@@ -154,6 +180,14 @@ class Request:
         if route.hold and route.workload != STOPPED and not has_endpoints(self._view, route):
             return Unchecked("a request would wait for a ready pod")
         return None
+
+
+def upgrades(url: Url, route: Route) -> bool:
+    """Whether a route only redirects from HTTP to HTTPS."""
+    redirect = route.redirect
+    if redirect is None or (url.scheme, redirect.scheme) != ("http", "https"):
+        return False
+    return redirect.host in ("", url.host) and not (redirect.path or redirect.location) and redirect.prefix is None
 
 
 def has_endpoints(view: View, route: Route) -> bool:
@@ -232,13 +266,6 @@ def judge(url: Url, route: Route, response: Response) -> Explanation | None:
             reason=reason,
         )
         return fault(cause, remedy)
-    if response.location and urljoin(str(url), response.location) == str(url) and 300 <= status < 400:
-        cause = Cause(
-            "redirect-loop",
-            "the application behind Service {services} redirects to the same URL",
-            services=services,
-        )
-        return fault(cause, "make it trust the header X-Forwarded-Proto", Grade.WAITING)
     if status >= 500 and route.external_auth is not None:
         cause = Cause(
             "server-error",

@@ -20,7 +20,7 @@ from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Grade, label, listed, symptom, warnings, wrong
 from control.insight.why.fixes import Fix
 from control.insight.why.observe.ingress import certificates, gateways, held, ingresses, takenports
-from control.insight.why.observe.ingress.requests import UNREACHABLE, Request, has_endpoints
+from control.insight.why.observe.ingress.requests import UNREACHABLE, Request, has_endpoints, upgrades
 from control.insight.why.observe.network import connections, services
 from control.insight.why.ranking import by_severity
 from steersman.answers import Finding
@@ -67,7 +67,7 @@ def follow(view: View, url: Url, namespace: str) -> tuple[Document | None, list[
             if fault.order
         ]
         faults = [orders[0] if orders and certificates.is_invalid(fault) else fault for fault in faults]
-    if route.redirect is not None and not faults and _upgrades(url, route):
+    if route.redirect is not None and not faults and upgrades(url, route):
         secure = changed(url, scheme="https", port=route.redirect.port or DEFAULT_PORTS["https"])
         target, (first, *others) = follow(view, secure, namespace)
         return target, [first.behind(f"redirects to {secure}, which {first.state}"), *others]
@@ -99,14 +99,6 @@ def _taken_port(view: View, owner: Document, url: Url) -> list[Explanation]:
     else:
         faults += gateways.taken_port_faults(view, owner, url)
     return faults[:1]
-
-
-def _upgrades(url: Url, route: Route) -> bool:
-    """Whether a route only redirects from HTTP to HTTPS."""
-    redirect = route.redirect
-    if redirect is None or (url.scheme, redirect.scheme) != ("http", "https"):
-        return False
-    return redirect.host in ("", url.host) and not (redirect.path or redirect.location) and redirect.prefix is None
 
 
 def _backend_faults(

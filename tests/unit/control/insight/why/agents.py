@@ -26,8 +26,12 @@ class Agents:
     def ask(self, questions: Sequence[tuple[str, Question]]) -> list[bytes | Unchecked]:
         self.asked += [question for _, question in questions]
         self.round_trips += 1
-        replies = (self.replies.get(type(question)) for _, question in questions)
+        replies = (self._reply(question) for _, question in questions)
         return [Unchecked("the agent is too old") if reply is None else msgspec.json.encode(reply) for reply in replies]
+
+    def _reply(self, question: Question) -> Any:
+        reply = self.replies.get(type(question))
+        return reply(question) if callable(reply) else reply
 
     def ready_nodes(self) -> list[str]:
         return ["node-1"]

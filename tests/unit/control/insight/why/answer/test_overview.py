@@ -252,3 +252,10 @@ def test_each_object_is_judged_once(monkeypatch: pytest.MonkeyPatch) -> None:
     world.put(pod("web", crashed(1)))
     overview.answer(world.view(), "default", lambda: False)
     assert judged.count("web") == 1
+
+
+@pytest.mark.parametrize(("forbidden", "start"), [(set(), "Namespace shpo does not exist"), ({"namespaces"}, "Found")])
+def test_a_namespace_is_called_missing_only_if_that_is_known(forbidden: set[str], start: str) -> None:
+    world = Scene()
+    world.forbidden = forbidden
+    assert overview.answer(world.view(), "shpo", lambda: False).answer.startswith(start)

@@ -33,6 +33,7 @@ def after_change(*same_command, before=(), afterwards=()):
     world = Scene()
     for document in (manifest("ConfigMap", "app", data={"MODE": "plain"}), *before):
         world.put(document)
+    world.put(pod(ready=True, container=READS_SETTINGS), "node:node-1")
     world.later(60)
     change = world.put(manifest("ConfigMap", "app", data={"MODE": "turbo"}))
     for document in same_command:

@@ -47,12 +47,28 @@ PARTS = [
         "F0101 12:00:00.123456       1 main.go:45] no plan gold",
         "\x1b[31mERROR\x1b[0m no plan gold\nINFO stopping\nINFO closed the pool\nERROR exited with code 1",
         "Unhandled exception. System.AggregateException: One failed.\n ---> Shop.Gone: no plan gold\n   at Shop.Main()",
-        "12:00:00 FATAL cannot reach the collector\n12:00:01 INFO loading plans\n12:00:02 ERROR no plan gold",
+        f"12:00:00 ERROR the worker has raised an exception\n{TRACEBACK}",
+        f"12:00:00 ERROR no plan gold\n12:00:00 ERROR the worker has raised\n{TRACEBACK.replace('plan', 'peer')}",
+        "12:00:00 ERROR no plan gold\nRuntimeError: startup failed",
+        "12:00:00 ERROR cannot find 'gold' so no plan gold\n12:00:00 ERROR the list of plans is empty",
+        "12:00:00 ERROR the worker has raised an exception\nImportError: cannot import no plan gold",
+        "12:00:00 ERROR no plan gold\n12:00:01 INFO releasing the lock\n12:00:02 FATAL startup failed",
+        f"{TRACEBACK}\n12:00:01 INFO worker 7 is gone\n12:00:02 ERROR worker failed to boot",
+        "12:00:00 ERROR no metrics server\n" + "12:00:01 INFO working\n" * 8 + "12:00:02 ERROR no plan gold",
     ],
 )
 def test_the_decisive_error_is_the_cause(log):
     answer = failing(log).why("Pod", "web")
     assert (answer.code, "no plan gold" in answer.cause) == ("program-error", True), answer.cause
+
+
+@pytest.mark.parametrize("last", ["12:00:02 ERROR no plan gold", TRACEBACK])
+def test_no_error_is_quoted_if_either_may_have_ended_the_program(last):
+    answer = failing(f"12:00:00 ERROR /etc/plans is empty\n12:00:01 INFO loading plans\n{last}").why("Pod", "web")
+    assert answer.undecided
+    assert answer.cause.endswith("exits with code 1 after several errors")
+    excerpt = [detail.text for detail in answer.details if detail.kind == "log"]
+    assert (excerpt[0], excerpt[-1].endswith("no plan gold")) == ("/etc/plans is empty", True)
 
 
 def test_an_error_that_the_program_has_survived_is_not_quoted_as_its_end():

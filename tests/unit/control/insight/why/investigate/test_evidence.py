@@ -75,6 +75,7 @@ def rollout(on="node-1", **container):
     world.put(node())
     owner = {**OWNER, "name": "web-1", "uid": deployed(world, "app:1", 1)}
     world.put(pod("old", ready=True, labels=WEB, owner=owner, container={"image": "app:1", **container}), AGENT)
+    world.later(30)
     world.change("Deployment", "web", spec=spec("app:2", 1))
     newer = world.view().get("ReplicaSet", "default", "web-1") | {"spec": spec("app:2", 1)}
     identity = {"name": "web-2", "uid": "new"}

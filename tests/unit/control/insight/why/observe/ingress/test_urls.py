@@ -7,9 +7,10 @@ from msgspec.structs import replace
 
 from control.insight.why.answer import overview
 from control.insight.why.cluster.inspector import Inspector
+from steersman.types.proxy import Redirect
 from steersman_common.nodes.inspections import FindRoute, Response, Routing, SendRequest, Url
 from tests.unit.control.insight.why.observe.ingress.asking import ask
-from tests.unit.control.insight.why.situations import DAY, ROUTING, site, with_certificate
+from tests.unit.control.insight.why.situations import DAY, ROUTE, ROUTING, site, with_certificate
 from tests.unit.control.insight.why.world import START, texts
 
 
@@ -97,3 +98,29 @@ def test_a_passive_question_checks_the_route_and_sends_no_request() -> None:
 def test_a_url_that_the_proxy_would_read_differently_is_refused(url: str) -> None:
     with pytest.raises(ValueError, match=r"write it as|remove the|Port"):
         Url.parse(url)
+
+
+@pytest.mark.parametrize("location", ["/cart", "https://shop.example/cart", "https://shop.example:443/cart"])
+def test_a_redirect_to_the_same_url_is_a_problem(location: str) -> None:
+    world = site()
+    world.agents.replies[SendRequest] = Response(307, location=location)
+    for answer in (ask(world), world.why("Ingress", "shop")):
+        assert (answer.state, answer.code, answer.undecided) == ("wrong", "redirect-loop", False)
+    (problem,) = overview.answer(world.view(), "default", lambda: False).problems
+    assert (problem.code, problem.severity) == ("redirect-loop", "critical")
+
+
+@pytest.mark.parametrize(("redirect", "state"), [(Redirect(scheme="https"), "wrong"), (None, "fine")])
+def test_a_redirect_to_http_is_a_loop_if_the_proxy_redirects_back(redirect: Redirect | None, state: str) -> None:
+    world = site()
+    plain = replace(ROUTING, tls=False, route=replace(ROUTE, redirect=redirect))
+    world.agents.replies[FindRoute] = lambda question: ROUTING if question.url.scheme == "https" else plain
+    world.agents.replies[SendRequest] = Response(301, location="http://shop.example/cart")
+    assert ask(world).state == state
+
+
+@pytest.mark.parametrize("location", ["/login", "https://login.example/cart", "http://["])
+def test_another_redirect_is_a_response(location: str) -> None:
+    world = site()
+    world.agents.replies[SendRequest] = Response(302, location=location)
+    assert ask(world).state == "fine"
