@@ -118,6 +118,8 @@ def explain(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, 
 def _not_scraped(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, state: str) -> Explanation:
     """Tell a missing annotation from a pod that is still starting, and from a Prometheus that ignores annotations."""
     cause = quoted("pod-not-scraped", failed.message)
+    if not (view.may_list(Pod, autoscaler.namespace) and view.may_list(Service, autoscaler.namespace)):
+        return wrong(state, cause, "check that Prometheus scrapes the pods that have the metric")
     target = autoscaler.spec.scale_target_ref
     document = view.get(kind_of(target), autoscaler.namespace, target.name)
     # The source of an Object or External metric can be any pod.

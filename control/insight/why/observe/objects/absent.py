@@ -141,7 +141,9 @@ def _from_objects(view: View, resource: Resource, namespace: str, name: str) -> 
     existing_names = [obj["metadata"]["name"] for obj in view.list(kind, namespace)]
     similar_names = get_close_matches(name, existing_names, 3, 0.6)
     remedy = f"did you mean {listed(similar_names, 3, 'or')}?" if similar_names else ""
-    findings = [Finding(text=f"{resource.plural}{scope}: {listed(existing_names, 10)}")]
+    findings = []
+    if view.may_list(kind, namespace):
+        findings.append(Finding(text=f"{resource.plural}{scope}: {listed(existing_names, 10)}"))
     if not similar_names:
         others = [
             label(other.singular, name)

@@ -23,7 +23,7 @@ from control.insight.why.explanation import (
     warnings,
     wrong,
 )
-from control.insight.why.fixes import Reason, advise, advise_check, reworded
+from control.insight.why.fixes import Reason, Remedy, advise, advise_check, reworded
 from control.insight.why.observe.nodes import deadnodes
 from control.insight.why.observe.objects import missing
 from control.insight.why.observe.storage import capacity, copies, provisioning
@@ -189,10 +189,12 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         repeat = "if the command that moves it was interrupted, repeat that command. The data is kept"
         yield wrong("has no volume at the moment", cause, repeat)
     elif claim.status.phase == "Lost":
-        cause = Cause(
-            "volume-deleted", "{object} was deleted", object=Ref("PersistentVolume", "", claim.spec.volume_name)
-        )
-        remedy = provisioning.or_restore("create a new claim", claim.namespace, claim.name)
+        volume = Ref("PersistentVolume", "", claim.spec.volume_name)
+        cause = Cause("volume-deleted", "{object} was deleted", object=volume)
+        remedy: Remedy = provisioning.or_restore("create a new claim", claim.namespace, claim.name)
+        if not view.is_missing(PersistentVolume, "", journal_name(volume.name)):
+            cause = cause.wrapped("{cause}, or is being moved (you may not read PersistentVolumes)")
+            remedy = reworded(remedy, "ask an administrator whether it is being moved. If not, {}")
         yield _with_copy(view, claim, wrong("has lost its volume", cause, remedy), cause)
     elif refusal := decide(UseClaim(claim)):
         is_up_to_owner = awaits_acceptance(claim.to_dict())

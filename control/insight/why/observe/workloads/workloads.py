@@ -119,15 +119,18 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
     if ready >= desired:
         yield Explanation(grade=Grade.FINE, state=f"has {desired} of {several(desired, 'pod')} ready")
     elif refused is None and not obstacles and not (isinstance(workload, Deployment) and workload.spec.paused):
-        count = sum(not pod.deleting for pod in workload_pods)
-        cause = Cause("awaiting-controller", "its controller has created {pods} so far", pods=several(count, "pod"))
-        yield replace(
-            waiting(
-                state,
-                cause,
-            ),
-            is_symptom=True,
-        )
+        yield replace(waiting(state, _created_pods(view, workload, workload_pods)), is_symptom=True)
+
+
+def _created_pods(view: View, workload: KubeObject, members: Sequence[Pod]) -> Cause:
+    """Count a workload's pods, unless the caller may not list them."""
+    namespace = workload.namespace
+    if not view.may_list(Pod, namespace):
+        return Cause("hidden", "you may not list pods in namespace {namespace}", namespace=namespace)
+    if isinstance(workload, Deployment) and not view.may_list("ReplicaSet", namespace):
+        return Cause("hidden", "you may not list ReplicaSets in namespace {namespace}", namespace=namespace)
+    count = sum(not pod.deleting for pod in members)
+    return Cause("awaiting-controller", "its controller has created {pods} so far", pods=several(count, "pod"))
 
 
 def _with_wait(
@@ -218,7 +221,8 @@ def examine_daemon_set(view: View, workload: DaemonSet) -> Iterator[Explanation]
     ready = status.number_ready
     nodes = view.list(Node)
     state = f"has {ready} of {several(desired, 'pod')} ready"
-    eligible = Finding(text=f"nodes that match its node selector, affinity and tolerations: {desired} of {len(nodes)}")
+    total = f" of {len(nodes)}" if view.may_list(Node, "") else ""
+    eligible = Finding(text=f"nodes that match its node selector, affinity and tolerations: {desired}{total}")
     refused = refusal(view, workload, state)
     if refused is not None and (refused.grade is Grade.WRONG or ready < desired):
         yield refused
