@@ -52,7 +52,7 @@ async def test_a_log_outlives_the_term(route: None, log: Any, plane: Any, host: 
     await write(host, "two\n")
     assert (await anext(log)).data == b"two\n"
     await log.aclose()
-    await until(lambda: not control._streams._draining and not plane.sessions.bridges.nodes)
+    await until(lambda: not control._streams._draining and not plane.sessions.bridges._bridges)
 
 
 async def test_a_deleted_node_loses_its_streams(log: Any, plane: Any) -> None:

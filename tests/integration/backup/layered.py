@@ -215,7 +215,8 @@ class Volume:
         """Restore a backup into a new directory volume."""
         number = 2 + len(list(self.host.parent.glob("pvc-*")))
         target = self.host.document(number, watched=True, capacity=self.document["spec"]["capacity"])
-        assert await self.host.restore(target, self.read(backup_id)) == ""
+        refusal = await self.host.restore(target, self.read(backup_id))
+        assert not refusal, refusal
         return Path(target["spec"]["local"]["path"])
 
     def restored_by_hand(self, backup_id: str) -> Path:

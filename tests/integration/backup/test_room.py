@@ -63,7 +63,7 @@ async def test_the_trash_of_a_silent_node_is_found_on_the_disk(tmp_path: Path, m
     monkeypatch.setattr(room, "list_trash", AsyncMock(return_value=trash))
     monkeypatch.setattr(room.nodepages, "read", AsyncMock(return_value=(0, "the node is not connected")))
     monkeypatch.setattr("os.statvfs", lambda _: Mock(f_blocks=100, f_bavail=16, f_frsize=MIB, f_files=0, f_fsid=1))
-    with pytest.raises(NoSpaceError, match="Start or upgrade the agent of node-1"):
+    with pytest.raises(NoSpaceError, match="Start the agent of node-1"):
         await room.guarded(cluster(), Restic(str(tmp_path / "repository")))
 
 

@@ -44,9 +44,9 @@ async def export(host: TransferHost, document: Document) -> tuple[bytes, Lineage
 
 async def restore(host: TransferHost, document: Document, archive: bytes, saved: Lineage) -> str:
     """Returns the name of the replaced data."""
-    start = Start(mode=Start.IMPORT_OVERWRITE, volumes=[json.dumps(document).encode()], lineage=saved.text)
+    start = Start(mode=Start.IMPORT_OVERWRITE, volumes=[json.dumps(document).encode()], lineage=saved.text, hold=True)
     end = Frame(volume_end=pb.VolumeEnd(sha256=hashlib.sha256(archive).hexdigest()))
-    await host.streams.serve(start, peer := Peer([Frame(stdin=archive), end]))
+    await host.streams.serve(start, peer := Peer([Frame(stdin=archive), end, end]))
     return peer.sent[-2].volume_end.replaced
 
 

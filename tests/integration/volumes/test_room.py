@@ -58,7 +58,7 @@ class Transfer:
         self.sent: list[Frame] = []
         self._frames = asyncio.Queue[Frame]()
         streams = VolumeStreams(Assignments(), host.notes, "nowhere", host.trash, host.room)
-        start = Start(mode=mode, volumes=[json.dumps(volume.to_dict()).encode()], **options)
+        start = Start(mode=mode, volumes=[json.dumps(volume.to_dict()).encode()], hold=True, **options)
         self._task = asyncio.create_task(streams.serve(start, self))
 
     async def send(self, frame: Frame) -> None:
@@ -69,7 +69,7 @@ class Transfer:
     async def receive(self) -> Frame:
         return await self._frames.get()
 
-    def upload(self, archive: bytes, *, ends: int = 1) -> Transfer:
+    def upload(self, archive: bytes, *, ends: int = 2) -> Transfer:
         for offset in range(0, len(archive), archives.CHUNK):
             self._frames.put_nowait(Frame(stdin=archive[offset : offset + archives.CHUNK]))
         for _ in range(ends):
@@ -195,15 +195,15 @@ async def test_an_overwrite_leaves_room_for_the_data_that_it_replaces(host: Host
     host.trashed.clear()
     volume = host.volume(NAME, "directory")
     host.file_in(volume).write_text("newer")
-    transfer = Transfer(host, volume, "IMPORT_OVERWRITE", spare_bytes=1, hold=True)
-    assert NO_SPACE in await transfer.upload(archive_of([55 * MIB]), ends=2).refusal()
+    transfer = Transfer(host, volume, "IMPORT_OVERWRITE", spare_bytes=1)
+    assert NO_SPACE in await transfer.upload(archive_of([55 * MIB])).refusal()
     assert host.file_in(volume).read_text() == "newer"
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("ends", [0, 1], ids=["unpacking", "waiting to swap"])
 async def test_a_stalled_restore_gives_way_to_a_pod_before_the_trash_does(host: Host, ends: int) -> None:
-    transfer = Transfer(host, host.volume(NAME, "directory"), "IMPORT", hold=True)
+    transfer = Transfer(host, host.volume(NAME, "directory"), "IMPORT")
     transfer.upload(archive_of([30 * MIB]), ends=ends)
     await until(lambda: free(host.parent) < 51 * MIB and len(transfer.sent) > ends, "the data is written")
     host.leave_free(5)

@@ -107,7 +107,9 @@ async def test_data_is_replaced_only_when_asked_by_a_whole_archive_and_without_p
     shell(host.mount(document), "echo newer >rows; touch extra")
 
     assert "already has data" in await host.restore(document, archive)
-    cut_off = await host.call(Start.IMPORT_OVERWRITE, document, Frame(stdin=archive[:1536]), Frame(close_stdin=True))
+    cut_off = await host.call(
+        Start.IMPORT_OVERWRITE, document, Frame(stdin=archive[:1536]), Frame(close_stdin=True), hold=True
+    )
     assert "incomplete" in cut_off[-1].refused.message
     volumes = [{"name": "v", "persistentVolumeClaim": {"claimName": "data-1"}}]
     host.assignments.pods["shop/db"] = Pod.from_dict(

@@ -112,4 +112,6 @@ class TransferHost:
     ) -> str:
         """Returns the refusal, or ""."""
         end = Frame(volume_end=pb.VolumeEnd(sha256=hashlib.sha256(archive).hexdigest()))
-        return (await self.call(mode, document, Frame(stdin=archive), end, **options))[-1].refused.message
+        return (await self.call(mode, document, Frame(stdin=archive), end, end, hold=True, **options))[
+            -1
+        ].refused.message

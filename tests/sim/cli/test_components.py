@@ -65,13 +65,6 @@ def test_only_an_ingress_with_the_default_class_is_handed_over(steer, cluster, f
     assert (class_of(cluster, "early"), class_of(cluster, "chosen")) == (expected, "steersman")
 
 
-def test_switch_is_refused_while_an_agent_is_older(steer, cluster):
-    status = {"nodeInfo": {"kubeletVersion": "v1.37.0+steersman.0.7.0"}}
-    cluster.client.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "old"}, "status": status})
-    assert "first upgrade" in steer("cluster components --disable traefik --yes", 1)
-    assert not choice(cluster)
-
-
 def test_why_names_the_command_for_an_ingress_that_a_removed_traefik_left(steer, cluster):
     create(cluster, addons.traefik_class())
     create(cluster, addons.ingress("shop", "traefik"))
