@@ -62,7 +62,7 @@ class Reports:
         if history is None:
             raise ApiError("MethodNotAllowed", "this cluster's store does not keep history: there is nothing to report")
         try:
-            after = (await HistoryReader(context).at(since or DEFAULT_SINCE)).revision
+            after = (await HistoryReader(context).at(since or DEFAULT_SINCE, or_start=True)).revision
         except ApiError as error:
             if since or error.reason != "Expired":
                 raise

@@ -22,8 +22,9 @@ def named(configmap):
 
 
 async def reported(client: AsyncClient, file: Path) -> Replay:
+    """Ask for more time than the cluster has existed."""
     with gzip.open(file, "wb") as stream:
-        async for part in client.transport.stream("Simulation", "Report", pb.ReportRequest()):
+        async for part in client.transport.stream("Simulation", "Report", pb.ReportRequest(since="30m")):
             stream.write(part.data)
     return Replay(file)
 
