@@ -171,8 +171,13 @@ async def status(client: AsyncClient) -> Status | None:
     if "grafana" in parts and "grafana" in deployments:
         secret = await client.get("secrets", "grafana", NAMESPACE)
         password = base64.b64decode(secret["data"]["password"]).decode()
-        url = f"https://{publication.host_of(ingress)}" if ingress else await _url(client, parts["grafana"].node)
-        current = replace(current, url=url, password=password)
+        url = await _url(client, parts["grafana"].node)
+        if ingress and parts["grafana"].ready:
+            if url:
+                remedy = "To end that, run `steer monitoring install --service-type ClusterIP`"
+                warnings += (f"Grafana also takes its password in clear text, at {url}. {remedy}",)
+            url = f"https://{publication.host_of(ingress)}"
+        current = replace(current, url=url, password=password, warnings=warnings)
     return await _with_receivers(client, current, settings)
 
 

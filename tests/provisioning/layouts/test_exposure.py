@@ -109,11 +109,13 @@ def test_a_grafana_with_a_public_service_is_found_and_https_replaces_it(layout: 
     without_ca = layout.attempt(layout.control, f"steer monitoring install --host {GRAFANA_HOST}")
     assert without_ca.returncode == 1
     assert "--acme-email" in without_ca.stdout
+    assert "Grafana: https://" not in without_ca.stdout
     await_login(layout, GRAFANA_HOST)
     eventually(lambda: not layout.open_ports(PUBLIC, 3000), "the load balancer is gone")
     assert faults(layout) == []
 
     layout.on(layout.control, OWN_CERTIFICATE)
     assert f"Grafana: https://{GRAFANA_HOST} " in layout.steer("monitoring install")
-    layout.steer("monitoring install --host none")
+    assert "in clear text" in layout.attempt(layout.control, "steer monitoring install --service-type NodePort").stdout
+    layout.steer("monitoring install --host none --service-type ClusterIP")
     await_page(layout, f"-w %{{http_code}} --resolve {GRAFANA_HOST}:443:{PUBLIC} https://{GRAFANA_HOST}/", "404")
