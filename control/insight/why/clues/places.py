@@ -58,6 +58,8 @@ def _parts(view: View, holder: Key, field: Field) -> Iterator[Place]:
         else graph.settings(view, key)
     )
     value = values.get(path)
+    if not graph.last_state(view, key):
+        return iter(())  # a field of a hidden object is unknown, not unset
     parts = [part for part in graph.limited(walk(value, path)) if is_chosen(*part)][:MAX_PARTS]
     if path.endswith(("command", "args")) or not parts:
         parts = (

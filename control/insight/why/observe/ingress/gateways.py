@@ -17,7 +17,7 @@ from control.insight.health.gateways import GATEWAY, Listener
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.cluster.view import View, cluster_of
-from control.insight.why.explanation import Explanation, Grade, finding_of, note, waiting, wrong
+from control.insight.why.explanation import Explanation, Grade, as_clause, finding_of, note, waiting, wrong
 from control.insight.why.fixes import Fix
 from control.insight.why.observe.custom import anything
 from control.insight.why.observe.ingress import certificates, held, requests, takenports
@@ -216,9 +216,11 @@ def _shares_on_purpose(gateway: Document) -> bool:
 def _missing_address(gateway: Document) -> Iterator[Explanation]:
     if condition := rules.address_failure(gateway):
         ref = Ref("Gateway", gateway["metadata"]["namespace"], gateway["metadata"]["name"])
-        message = condition.get("message", "")
+        message, _, advice = condition.get("message", "").partition(". ")
         cause = Cause("gateway-address-unusable", "{object} reports: {message}", object=ref, message=message)
-        remedy = "check the Gateway's addresses, and the address pool (docs/reference/gateway-api.md)"
+        remedy = (
+            as_clause(advice) or "check the Gateway's addresses, and the address pool (docs/reference/gateway-api.md)"
+        )
         yield wrong("has no usable address", cause, remedy)
 
 

@@ -109,3 +109,19 @@ async def test_why_names_the_service_that_has_a_listeners_port(cluster):  # noqa
             "wrong",
             "Service nginx has port 80 at 192.0.2.1, and gets the requests",
         )
+
+
+async def test_the_fix_of_a_pending_gateway_is_its_controllers_advice(cluster):  # noqa: F811
+    await cluster.define(next(one for one in definitions() if one["spec"]["names"]["kind"] == "Gateway"))
+    spec = {"gatewayClassName": "other", "listeners": [LISTENER]}
+    metadata = {"name": "edge", "namespace": "default"}
+    await cluster.client.create({"apiVersion": f"{GROUP}/v1", "kind": "Gateway", "metadata": metadata, "spec": spec})
+    message = "no node has the address 192.0.2.9. To use the nodes' addresses, remove it"
+    pending = {**condition("Programmed", "False"), "reason": "AddressNotUsable", "message": message}
+    waiting = {**pending, "reason": "Pending"}
+    listener = {"name": "http", "attachedRoutes": 0, "supportedKinds": [], "conditions": [waiting]}
+    status = {"conditions": [pending], "listeners": [listener]}
+    await cluster.client.patch("gateways", "edge", {"status": status}, "default", subresource="status")
+    answer = await cluster.client.why("gateways", "edge", "default")
+    assert answer.cause.endswith("no node has the address 192.0.2.9")
+    assert answer.fix == "to use the nodes' addresses, remove it"

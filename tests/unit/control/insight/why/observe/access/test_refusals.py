@@ -4,7 +4,7 @@ import pytest
 
 from control.insight.why.observe.access import refusals
 from tests.unit.control.insight.why.situations import deployed
-from tests.unit.control.insight.why.world import Scene
+from tests.unit.control.insight.why.world import Scene, texts
 
 NAMES = ("webhook", "denied", "immutable", "found")
 MESSAGES = {
@@ -37,3 +37,13 @@ def test_a_missing_account_is_not_blamed_for_a_message_that_only_contains_its_na
     message = 'pods "robot" is forbidden: pod rejected: RuntimeClass "robot" not found'
     world.event("ReplicaSet", "web-1", "FailedCreate", message)
     assert "ServiceAccount" not in world.why("Deployment", "web").cause
+
+
+def test_the_label_of_a_hidden_namespace_is_not_shown_as_unset():
+    world = Scene()
+    deployed(world)
+    message = 'pods "a" is forbidden: violates PodSecurity "baseline:latest": privileged (container "web")'
+    world.event("ReplicaSet", "web-1", "FailedCreate", message)
+    assert "<none>" in texts(world.why("Deployment", "web"))
+    world.forbidden.add("namespaces")
+    assert "<none>" not in texts(world.why("Deployment", "web"))
