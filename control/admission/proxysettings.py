@@ -32,10 +32,10 @@ def validate(request: Request, _view: View) -> ApiError | None:
     for host in listed(annotations.get(RESERVED_HOSTS, "")):
         if DOMAIN.fullmatch(host):
             continue
-        problem = f"annotation {RESERVED_HOSTS}: {host!r} is ignored: write a host like shop.example or *.shop.example"
+        item, remedy = f"annotation {RESERVED_HOSTS}: {host!r}", "write a host like shop.example or *.shop.example"
         if request.old is not None and host not in listed(annotations_of(request.old).get(RESERVED_HOSTS, "")):
-            return request.forbidden(problem)
-        request.warnings.append(problem)  # a restore must be able to create the namespace
+            return request.forbidden(f"{item} is invalid: {remedy}")
+        request.warnings.append(f"{item} is ignored: {remedy}")  # a restore must be able to create the namespace
     for key, example in ((ALLOWED_CIDRS, "127.0.0.1/32"), (ALLOWED_SOURCES, "10.8.0.0/24")):
         for cidr in listed(annotations.get(key, "")):
             try:
