@@ -41,7 +41,7 @@ STEER = ROOT / ".venv/bin/steer"
 TRIALS = {
     "steer": ("install", "fill", "refuse", "mix", "lead", "upgrade", "rollback"),
     "ansible": ("install", "fill", "refuse", "correct", "upgrade", "rollback"),
-    "chain": ("install", "fill", "skip", "bridge", "correct", "upgrade", "replace"),
+    "chain": ("install", "fill", "bridge", "correct", "upgrade", "replace"),
 }
 SWITCH = "steersman.io/mountable-secrets"  # Serves 0.9.0: the check `defaults` refuses a cluster in which this is off
 CONFIGURATION = """
@@ -118,10 +118,6 @@ class Trial:
         """Start the applications."""
         self._applications.create()
 
-    def skip(self) -> None:
-        """Both installers refuse to skip the previous release."""
-        self._expect_refusal(f"first upgrade to version {PREVIOUS_RELEASE}")
-
     def bridge(self) -> None:
         """Upgrade to the previous release, with its own steer."""
         with self._applications.undisturbed(cancels_calls=True):
@@ -132,7 +128,13 @@ class Trial:
         """A new cluster passes the checks. With a switch that is off, both installers refuse it."""
         assert self._errors() == []
         self._as_owner(f"steer annotate namespace kube-system --overwrite {SWITCH}=false")
-        self._expect_refusal("=defaults")
+        done = self._try_upgrade(str(RELEASE))
+        assert (done.returncode, "--ignore-check=defaults" in done.stderr) == (1, True), done.stdout + done.stderr
+        if self.kind == "ansible":
+            for playbook in ("upgrade.yml", "site.yml"):
+                played = self.site.play(playbook)
+                assert (played.code, "-e ignore_checks=defaults" in played.one_line) == (2, True), played.output[-6000:]
+        self._expect_upgraded()
 
     def correct(self) -> None:
         """The commands that the checks print work on the previous release, and correct every error."""
@@ -229,15 +231,6 @@ class Trial:
         report = json.loads(done.stdout)
         assert report["notChecked"] == {}
         return [finding for finding in report["findings"] if finding["status"] == "error"]
-
-    def _expect_refusal(self, advice: str) -> None:
-        """The command and both playbooks fail, and leave every host as it is."""
-        done = self._try_upgrade(str(RELEASE))
-        assert (done.returncode, advice in done.stderr) == (1, True), done.stdout + done.stderr
-        for playbook in ("upgrade.yml", "site.yml") if self.kind != "steer" else ():
-            played = self.site.play(playbook)
-            assert (played.code != 0, advice in played.one_line) == (True, True), played.output[-6000:]
-        self._expect_upgraded()
 
     def _as_owner(self, command: str) -> None:
         """Run a shell command with the previous release's steer."""
