@@ -119,9 +119,10 @@ class Trial:
         self._applications.create()
 
     def bridge(self) -> None:
-        """Upgrade to the previous release, with its own steer."""
+        """Upgrade to the previous release, with its own playbook."""
+        previous = released(PREVIOUS_RELEASE)
         with self._applications.undisturbed(cancels_calls=True):
-            self._upgrade(str(released(PREVIOUS_RELEASE) / ARCHIVE), steer=self._previous_steer)
+            self.site.must_play(str(previous / "ansible/upgrade.yml"), steersman_release=str(previous / ARCHIVE))
         self._expect_upgraded(*self.hosts, to=PREVIOUS_RELEASE)
 
     def refuse(self) -> None:
