@@ -26,9 +26,13 @@
       ansible.builtin.set_fact:
         common_upgrade_facts: |
           {{ common_examined.stdout }}
+          {% if 'control' in group_names %}
           control_flags=--load-balancer-addresses={{ steersman_load_balancer_addresses | replace(' ', '') }}
           control_flags={{ control_flags | default([]) | join(' ') }}
+          {% endif %}
+          {% if 'nodes' in group_names %}
           node_flags={{ steersman_node_flags | join(' ') }}
+          {% endif %}
 
     - name: Check that the versions may run together, and that no application would break
       ansible.builtin.command:
