@@ -45,13 +45,18 @@ RETIRED_SWITCHES: Final = (
     "steersman.io/wait-for-lost-nodes",
     "steersman.io/wait-for-unsupported-features",
 )
+BOOLEANS: Final = (
+    ALLOW_CLEAR_TEXT,
+    API_OVER_IPV6,
+    externaladdresses.ENABLED,
+    nodebalancer.ENABLED,
+    proxyhealth.ENABLED,
+    surges.ENABLED,
+)
 ALL: Final = frozenset(
     (
         *DEFAULTS,
-        ALLOW_CLEAR_TEXT,
-        API_OVER_IPV6,
-        nodebalancer.ENABLED,
-        proxyhealth.ENABLED,
+        *BOOLEANS,
         *switches.CHOICES.values(),
         *switches.DETECTIONS.values(),
         CREATED_BY_VERSION,
@@ -63,6 +68,17 @@ ALL: Final = frozenset(
 def is_enabled(system: KubeObject | None, setting: str) -> bool:
     """Whether a setting is "true", by itself or by default. Nothing is enabled while kube-system is unknown."""
     return system is not None and system.metadata.annotations.get(setting, DEFAULTS.get(setting)) == "true"
+
+
+def problem(setting: str, value: str) -> str | None:
+    """Return why a switch or a choice cannot have this value. Admission checks the durations and the quotas."""
+    if setting in RETIRED_SWITCHES and value != "true":
+        return 'must be "true", because this behaviour can no longer be turned off'
+    if setting in BOOLEANS and value not in ("true", "false"):
+        return 'must be "true" or "false"'
+    if setting in switches.CHOICES.values() and value not in (switches.ENABLED, switches.DISABLED):
+        return f'must be "{switches.ENABLED}" or "{switches.DISABLED}"'
+    return None
 
 
 # Serves 0.9.0: it reads a missing annotation as off.

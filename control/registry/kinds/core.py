@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from control.registry import formats, metadata
 from control.registry.documents import overwrite
-from control.registry.fielderrors import ErrorList, at
+from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds import services
 from control.registry.kinds.pods import defaults, ephemeral, lifecycle, printing, resize, updates, validation
 from control.registry.kinds.pods import status as pod_status
@@ -21,7 +21,8 @@ from control.registry.kinds.pods.resources import validate_amount
 from control.registry.kinds.pods.warnings import of_pod
 from control.registry.resources import Column, Resource
 from control.registry.tables import NONE, UNKNOWN, created
-from steersman.document import Document
+from steersman.document import Document, annotations_of
+from steersman_common import settings
 from steersman_common.nodes import conditionfields
 from steersman_common.wellknown import NAMESPACE_NAME_LABEL, ROLE_LABEL
 
@@ -51,6 +52,9 @@ def _validate_namespace(document: Document, errors: ErrorList) -> None:
     with errors.stricter():
         for name in document.get("spec", {}).get("finalizers", ()):
             errors.format("spec.finalizers", name, formats.qualified_name(name) or metadata.unqualified_finalizer(name))
+        if document.get("metadata", {}).get("name") == "kube-system":
+            for key, value in annotations_of(document).items():
+                errors.format(keyed("metadata.annotations", key), value, settings.problem(key, value))
 
 
 def finalize_namespace(document: Document, old: Document, errors: ErrorList) -> None:
