@@ -10,11 +10,12 @@ from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.types import Namespace
+from steersman.types import Namespace, Pod
 from steersman.types.storage import PersistentVolumeClaim
-from steersman_common.notfound import or_none
+from steersman_common.notfound import ignoring, or_none
 from steersman_common.text.durations import days_as_hours, parse_duration
 from steersman_common.text.shell import shell_command
+from steersman_common.volumes.data import claim_users
 from steersman_common.volumes.listing import Volume
 from steersman_common.volumes.trash import (
     ERASING,
@@ -78,6 +79,23 @@ async def check_no_live_claim(client: AsyncClient, name: str, namespace: str) ->
             f'"{name}" is both an existing claim and a deleted claim. To erase the data of the deleted claim, specify '
             "its volume's name from `steer volume list`"
         )
+
+
+async def check_not_terminating(client: AsyncClient, name: str, namespace: str) -> None:
+    """Raises VolumeError if a name, which the trash lacks, means a Terminating claim or its volume."""
+    prefix, _, short_name = name.rpartition("/")
+    claims = await client.list(PersistentVolumeClaim, prefix or namespace)
+    claim = next((each for each in claims if each.deleting and short_name in (each.name, each.spec.volume_name)), None)
+    if claim is None or not claim.spec.volume_name:
+        return
+    message = f"the claim {claim.key} is still Terminating and has its data, so there is nothing to restore yet."
+    with ignoring("Forbidden"):
+        if pods := claim_users(await client.list(Pod, claim.namespace), claim.name):
+            message += (
+                f" It stays until the pod {pods[0].name} has stopped. Before you stop that pod, check with "
+                "`steer volume trash` that the trash is on."
+            )
+    raise VolumeError(f"{message} Repeat this command when the claim is gone")
 
 
 async def already_restored(client: AsyncClient, name: str, namespace: str, claim_name: str) -> Volume | None:

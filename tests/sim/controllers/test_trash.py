@@ -106,6 +106,18 @@ async def test_a_deleted_volume_comes_back_only_for_a_claim_that_names_it(world:
     assert await states(world) == []
 
 
+async def test_a_restore_says_that_the_claim_is_still_terminating(world: Any) -> None:
+    name = await bound_volume(world)
+    await trash.check_not_terminating(world.client, "data", "shop")
+    pod = pod_with_volume("web")
+    pod["metadata"]["namespace"], pod["spec"]["nodeName"] = "shop", "n1"
+    await world.client.create(pod)
+    await delete(world)
+    for asked, current in (("data", "shop"), ("shop/data", "default"), (name, "shop")):
+        with pytest.raises(VolumeError, match=r"still Terminating.* the pod web has stopped"):
+            await trash.check_not_terminating(world.client, asked, current)
+
+
 @pytest.mark.parametrize(
     ("of_cluster", "of_class", "expected"),
     [(None, None, [TRASHED]), ("0", None, []), ("0", "1h", [TRASHED]), ("72h", "0", [])],

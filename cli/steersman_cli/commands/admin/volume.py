@@ -223,6 +223,7 @@ def restore(session: Session, name: str, claim: str, output: str) -> None:
             if done := await trash.already_restored(client, source, namespace, claim):
                 await datacheck.await_confirmation(client, *done.claim.split("/"))
                 return done, done.claim
+            await trash.check_not_terminating(client, source, session.namespace)
         selected = trash.select(trashed, source, session.namespace)
         key = await trash.restore(client, selected, session.namespace if session.explicit_namespace else "", claim)
         if problem := await datacheck.node_problem(client, selected):
