@@ -130,9 +130,11 @@ class Checks:
                     await forget_start(client, report)
                 return report
 
+        if versions.Build.parse(target) >= versions.Build.parse(current):
+            return []
         names = downgrade.lost_features(current, target)
         try:
-            report = asyncio.run(run()) if names else Report()
+            report = asyncio.run(run())
         except Exception as error:  # a faulty release must not prevent its own rollback
             report = Report(not_checked={f"the checks failed with {error!r}": names})
         lines = list(map(printable, report.lines(limit=sys.maxsize)))

@@ -170,5 +170,8 @@ async def forget_start(client: AsyncClient, report: Report) -> None:
     try:
         await client.patch("namespaces", "kube-system", {"metadata": {"annotations": {STARTED: None}}})
     except ApiError as error:
-        reason = f"cannot remove {STARTED} from kube-system, so the checks may not stop the next upgrade: {error}"
+        reason = (
+            f"cannot record the upgrade's end ({error}). For a day, errors of the checks would not stop another "
+            f"upgrade. After the rollback, run `steer annotate namespace kube-system {STARTED}-`"
+        )
         report.not_checked[reason] = ["start"]

@@ -46,6 +46,15 @@ def test_a_rollback_ends_the_upgrade_in_progress():
     client.patch.assert_awaited_once_with("namespaces", "kube-system", {"metadata": {"annotations": {STARTED: None}}})
 
 
+def test_a_rollback_that_cannot_end_the_upgrade_prints_the_command(monkeypatch):
+    monkeypatch.setattr(downgrade, "CHECKS", {})  # a release may need none
+    client = AsyncMock()
+    client.__aenter__.return_value = client
+    client.patch.side_effect = unavailable("no leader")
+    [line] = Checks(lambda: client, [], []).before_rollback(VERSION, PREVIOUS_RELEASE)
+    assert line.endswith(f"`steer annotate namespace kube-system {STARTED}-`")
+
+
 def test_a_rollback_continues_while_the_api_is_down():
     client = AsyncMock()
     api = client.__aenter__.return_value
