@@ -19,6 +19,10 @@ from steersman_common.network.ipfamilies import is_private
 from steersman_common.text.shell import shell_command
 
 PRIVATE_SINCE: Final = versions.Build.parse("0.8.0")  # the first release that installs hosts with private ports
+UNEXAMINED: Final = (
+    "any host that was not examined, if it was installed by 0.7.0 or older and has a firewall. A lab needs no change. "
+    "To examine installed hosts, run `steer cluster upgrade --dry-run --ssh 'ssh {address}'`"
+)
 
 
 def private_ports(cluster: Cluster) -> Iterator[Affected]:
@@ -27,8 +31,9 @@ def private_ports(cluster: Cluster) -> Iterator[Affected]:
     has_health_check = annotations.get(proxyhealth.ENABLED) == "true"
     addresses = {node.name: node.internal_ip for node in cluster.nodes if has_health_check} | cluster.members
     private = {name for name, address in addresses.items() if is_private(address)}
-    if versions.Build.parse(annotations.get(CREATED_BY_VERSION, "")) < PRIVATE_SINCE:
-        yield from cluster.unexamined(private, "it was installed by 0.7.0 or older and has a firewall")
+    may_be_open = versions.Build.parse(annotations.get(CREATED_BY_VERSION, "")) < PRIVATE_SINCE
+    if may_be_open and private - cluster.hosts.keys():
+        yield Affected(UNEXAMINED)  # only a warning, so that an upgrade without --ssh can begin
     for name, facts in cluster.facts(private & cluster.hosts.keys()):
         if not {PRIVATE, PUBLIC} & set(facts.values("node_file")):
             yield from _undecided(name, facts, has_health_check=has_health_check)

@@ -8,15 +8,24 @@ from typing import Final
 from installer.upgradecheck.state import Affected, Cluster
 from steersman.client import AsyncClient
 from steersman.document import annotations_of
+from steersman_common.images.namespaces import DEFAULT_QUOTA, DEFAULT_SHARE
 from steersman_common.network import externaladdresses
-from steersman_common.settings import DEFAULTS, RETIRED_SWITCHES, spelled_out
+from steersman_common.pods import surges
+from steersman_common.settings import RETIRED_SWITCHES, spelled_out
 from steersman_common.text.shell import shell_command
+from steersman_common.volumes import trash
 
-# The switches whose name in `steer cluster defaults` differs from their annotation's.
-_COMMAND_NAMES: Final = {
+# The switches whose name in the previous release's forecast differs from their annotation's.
+_FORECAST_NAMES: Final = {
     "check-source-addresses": "source-address-check",
     "default-apparmor-profile": "apparmor-profile",
     "fixed-open-files-limit": "open-files-limit",
+}
+# The defaults that stop no application, each with its effect and the value that turns it off.
+_HARMLESS_DEFAULTS: Final = {
+    trash.PERIOD: (f"the trash turns on, so a deleted volume keeps its disk space for {trash.DEFAULT_PERIOD}", "0"),
+    DEFAULT_QUOTA: (f"the image quota turns on, so a namespace can fill only {DEFAULT_SHARE} of the registry", "100%"),
+    surges.ENABLED: ("fast-scale-up turns on, so autoscalers add pods within seconds of a rise in CPU usage", "false"),
 }
 
 
@@ -30,28 +39,32 @@ def stored(cluster: Cluster) -> Mapping[str, str] | None:
 def unadopted(annotations: Mapping[str, str]) -> dict[str, str]:
     """Return the annotations that an upgrade implies, and that can affect applications."""
     missing = spelled_out(annotations)
-    return {key: value for key, value in missing.items() if key not in DEFAULTS or key == externaladdresses.ENABLED}
+    return {key: value for key, value in missing.items() if key not in _HARMLESS_DEFAULTS}
 
 
 def defaults(cluster: Cluster) -> Iterator[Affected]:
-    """Find the switches that are off, and that the upgrade would turn on."""
+    """Find the switches and settings that are off, and that the upgrade would turn on."""
     if (annotations := stored(cluster)) is None:
         return
-    for key in unadopted(annotations):
+    for key in spelled_out(annotations):
         name = key.partition("/")[2]
-        name = _COMMAND_NAMES.get(name, name)
-        adopt = shell_command("steer cluster defaults --adopt {}", name)
-        if key in annotations:
-            removal = shell_command("steer annotate namespace kube-system {}", f"{key}-")
-            yield Affected(f"{name} is turned off: {removal} && {adopt}", breaks=True)
-        elif key in RETIRED_SWITCHES:
-            yield Affected(f"{name}: {adopt}", breaks=True)
+        name = _FORECAST_NAMES.get(name, name)
+        if key in RETIRED_SWITCHES:
+            yield Affected(f"{name} can no longer be off: {_annotate(key, 'true')}", breaks=True)
+        elif key == externaladdresses.ENABLED:
+            choice = f"`{_annotate(key, 'true')}`, or to keep it off, `{_annotate(key, 'false')}`"
+            yield Affected(f"{name} needs your choice: {choice}", breaks=True)
         else:
-            refusal = shell_command("steer annotate namespace kube-system {}", f"{key}=false")
-            yield Affected(f"{name}: `{adopt}`, or to keep it off, `{refusal}`", breaks=True)
+            effect, off = _HARMLESS_DEFAULTS[key]
+            yield Affected(f"{effect}. To keep it off: {_annotate(key, off)}")
 
 
 async def missing_settings(client: AsyncClient) -> AsyncIterator[str]:
     """Find the behaviour that a rollback would turn off, because somebody has removed or changed its annotation."""
     for key, value in spelled_out(annotations_of(await client.get("namespaces", "kube-system"))).items():
-        yield shell_command("steer annotate namespace kube-system --overwrite {}", f"{key}={value}")
+        yield _annotate(key, value)
+
+
+def _annotate(key: str, value: str) -> str:
+    """Return a command that sets an annotation with the `steer` of either release."""
+    return shell_command("steer annotate namespace kube-system --overwrite {}", f"{key}={value}")

@@ -74,11 +74,6 @@ class Cluster:
             else:
                 yield name, self.hosts[name]
 
-    def unexamined(self, names: Collection[str], condition: str) -> Iterator[Affected]:
-        """Warn about the hosts without facts, so that a check that can only warn is complete without --ssh."""
-        if not self.hosts.keys() >= set(names):
-            yield Affected(f"any host that was not examined, if {condition}. To find out, use --dry-run with --ssh")
-
     def member_flags(self) -> Iterator[Flags]:
         for name, facts in self.facts(self.members):
             if (flags := facts.flags("control")) is None:

@@ -52,17 +52,17 @@ class Check(NamedTuple):
 CHECKS: Final[tuple[Check, ...]] = (
     Check(
         settings.defaults,
-        "These switches are gone, and every cluster behaves as if they were on. This cluster has not adopted them",
-        "with the steer of 0.9.0, such as /opt/steersman/current/bin/steer on a control host, run `steer cluster "
-        "defaults`, correct the objects that it lists, and run these commands. Each prints what it affects. Restart your "
-        "workloads after you adopt kubelet-rules",
+        "Every cluster now has the defaults of a new one. This cluster lacks these, and the upgrade would turn them on",
+        "a switch can break an application, so first read the forecast of 0.9.0, and correct the objects that it lists "
+        "(docs/operating/upgrade.md#adopt-the-defaults-of-090). Then run the commands. After kubelet-rules, restart "
+        "your workloads",
         serves="0.9.0",
     ),
     Check(
         privateports.private_ports,
         "A private host opens the cluster's ports only to private sources. These hosts open them to everyone",
-        "run one of the commands on each host. Before you close the ports, add a firewall rule for each client, node "
-        "or load balancer with a public address",
+        "on each host that is named, run one of its commands. Before you close the ports, add a firewall rule for each "
+        "client, node or load balancer with a public address",
         serves="0.9.0",
     ),
     Check(
@@ -99,14 +99,14 @@ CHECKS: Final[tuple[Check, ...]] = (
         exposure.clear_text_pod_traffic,
         "Pod traffic between public addresses must be encrypted, unless you accept clear text",
         f"{nat.ENCRYPT}. With Ansible, add that flag to control_flags. To accept clear text instead, run "
-        f"`steer annotate namespace kube-system {ALLOW_CLEAR_TEXT}=true`",
+        f"`steer annotate namespace kube-system --overwrite {ALLOW_CLEAR_TEXT}=true`",
         serves="0.9.0",
     ),
     Check(
         exposure.public_grafana,
         "Grafana asks for its password over plain HTTP at a public address, which is no longer the default",
         f"close it with `{exposure.CLOSE_GRAFANA}`. `steer monitoring status` then prints how to reach it. To keep it "
-        f"public, run `steer annotate service grafana -n steersman-monitoring {ALLOW_CLEAR_TEXT}=true`",
+        f"public, run `steer annotate service grafana -n steersman-monitoring --overwrite {ALLOW_CLEAR_TEXT}=true`",
         serves="0.9.0",
     ),
     Check(

@@ -21,6 +21,7 @@ from tests.unit.installer.clusters import affected, cluster_of, old_cluster
 
 EXTERNAL, SOURCES = "steersman.io/external-addresses", "steersman.io/check-source-addresses"
 ADOPTED = dict.fromkeys(RETIRED_SWITCHES, "true") | {EXTERNAL: "false"}
+ANNOTATE = "steer annotate namespace kube-system --overwrite"
 
 
 def system(annotations):
@@ -35,16 +36,28 @@ def texts(name, cluster):
 
 
 def test_each_missing_switch_stops_the_upgrade():
-    assert not affected("defaults", old_cluster(system(ADOPTED)))
-    found = texts("defaults", old_cluster(system({})))
-    assert [breaks for _, breaks in found] == [True] * 16
-    assert ("apparmor-profile: steer cluster defaults --adopt apparmor-profile", True) in found
+    assert not affected("defaults", old_cluster(system(DEFAULTS | ADOPTED)))
+    errors = [text for text, breaks in texts("defaults", old_cluster(system({}))) if breaks]
+    assert len(errors) == 16
+    assert f"source-address-check can no longer be off: {ANNOTATE} {SOURCES}=true" in errors
+    assert [text for text in errors if "can no longer" not in text] == [
+        f"external-addresses needs your choice: `{ANNOTATE} {EXTERNAL}=true`, or to keep it off, `{ANNOTATE} {EXTERNAL}=false`"
+    ]
 
 
-def test_a_switch_that_is_false_is_removed_before_it_is_adopted():
-    [(text, breaks)] = texts("defaults", old_cluster(system(ADOPTED | {SOURCES: "false"})))
+def test_a_switch_that_is_false_stops_the_upgrade():
+    [(text, breaks)] = texts("defaults", old_cluster(system(DEFAULTS | ADOPTED | {SOURCES: "false"})))
     assert breaks
-    assert text.endswith(f"kube-system {SOURCES}- && steer cluster defaults --adopt source-address-check")
+    assert text.endswith(f"{ANNOTATE} {SOURCES}=true")
+
+
+def test_the_settings_that_turn_on_are_warnings():
+    found = texts("defaults", old_cluster(system(ADOPTED)))
+    assert [(text.partition(" turns on")[0], breaks) for text, breaks in found] == [
+        ("fast-scale-up", False),
+        ("the image quota", False),
+        ("the trash", False),
+    ]
 
 
 async def test_an_ignored_check_writes_the_annotations_when_the_upgrade_starts(monkeypatch):
