@@ -24,6 +24,7 @@ from functools import cached_property
 from pathlib import Path
 
 from installer.system import NEEDRESTART_HOOK
+from installer.upgradecheck.report import STARTED
 from lab.balancer import enter_network
 from lab.topology import STATE_ROOT, Host
 from steersman import Client
@@ -39,7 +40,7 @@ ARCHIVE = RELEASE.relative_to(ROOT)
 STEER = ROOT / ".venv/bin/steer"
 # The steps of each trial.
 TRIALS = {
-    "steer": ("install", "fill", "refuse", "mix", "lead", "upgrade", "rollback"),
+    "steer": ("install", "fill", "refuse", "mix", "lead", "upgrade", "rollback", "refuse"),
     "ansible": ("install", "fill", "refuse", "correct", "upgrade", "rollback"),
     "chain": ("install", "fill", "bridge", "correct", "upgrade", "replace"),
 }
@@ -76,6 +77,9 @@ class Trial:
         self.version = OLDEST if kind == "chain" else PREVIOUS_RELEASE
         self.checkout = released(self.version)
         self.archive = self.checkout / ARCHIVE
+        # These are built now, because the steps run in a network without a package index.
+        self.previous = released(PREVIOUS_RELEASE)
+        self.upgrading_steer = released_steer(RELEASES[PREVIOUS_RELEASE]) if kind == "chain" else STEER
         name = f"upgrade-{kind}"
         self.site = site = Site(3, 1, STATE_ROOT / name / "home", name)
         self.first, self.hosts = site.topology.controls[0], (*site.topology.controls, *site.topology.workers)
@@ -120,13 +124,13 @@ class Trial:
 
     def bridge(self) -> None:
         """Upgrade to the previous release, with its own playbook."""
-        previous = released(PREVIOUS_RELEASE)
+        playbook = self.previous / "ansible/upgrade.yml"
         with self._applications.undisturbed(cancels_calls=True):
-            self.site.must_play(str(previous / "ansible/upgrade.yml"), steersman_release=str(previous / ARCHIVE))
+            self.site.must_play(str(playbook), steersman_release=str(self.previous / ARCHIVE))
         self._expect_upgraded(*self.hosts, to=PREVIOUS_RELEASE)
 
     def refuse(self) -> None:
-        """A new cluster passes the checks. With a switch that is off, both installers refuse it."""
+        """A new or rolled-back cluster passes the checks. With a switch that is off, both installers refuse it."""
         assert self._errors() == []
         self._as_owner(f"steer annotate namespace kube-system --overwrite {SWITCH}=false")
         done = self._try_upgrade(str(RELEASE))
@@ -138,7 +142,7 @@ class Trial:
         self._expect_upgraded()
 
     def correct(self) -> None:
-        """The commands that the checks print work on the previous release, and correct every error."""
+        """The commands that the checks print work as printed on the previous release, and correct every error."""
         with self._applications.undisturbed():
             errors = self._errors()
             assert "defaults" in [error["check"] for error in errors]
@@ -175,8 +179,8 @@ class Trial:
         with self._applications.undisturbed():
             if self.kind == "ansible":
                 self.site.must_play("upgrade.yml")
-            else:  # the previous release's steer hands over to the one in the archive
-                self._upgrade(str(RELEASE), steer=self._previous_steer if self.kind == "chain" else STEER)
+            else:  # in the chain, the previous release's steer hands over to the one in the archive
+                self._upgrade(str(RELEASE), steer=self.upgrading_steer)
             self.site.on(self.nodes[-1], f"/etc/{NEEDRESTART_HOOK}")
         self.site.on(self.nodes[-1], f"rm {DROP_INS}/slow.conf")
         assert "agent-restarted-at" not in self.site.steer("get", "nodes", "-ojson")
@@ -191,6 +195,8 @@ class Trial:
             else:
                 self._upgrade("--rollback")
         self._expect_upgraded()
+        settings = self._applications.client.get("namespaces", "kube-system")["metadata"]["annotations"]
+        assert not settings.get(STARTED, "").startswith(f"{VERSION} "), "the checks would not stop the next upgrade"
         before, after = json.loads((self.site.home / "configuration.json").read_text()), self._configuration()
         if self.kind == "ansible":  # which applies the inventory, and restores no files
             assert "--pod-max-pids" not in "".join(after)
@@ -213,10 +219,6 @@ class Trial:
     def _applications(self) -> Applications:
         return Applications(self.site, Client.connect(path=self.site.secrets / "config.yaml"), self.nodes)
 
-    @cached_property
-    def _previous_steer(self) -> Path:
-        return released_steer(RELEASES[PREVIOUS_RELEASE])
-
     def _try_upgrade(self, *arguments: str, steer: Path = STEER) -> subprocess.CompletedProcess[str]:
         command = (str(steer), "--config", str(self.site.secrets / "config.yaml"), "cluster", "upgrade")
         return self.site.run(*command, *arguments, "--ssh", self.ssh, timeout=PLAY_S)
@@ -234,8 +236,8 @@ class Trial:
         return [finding for finding in report["findings"] if finding["status"] == "error"]
 
     def _as_owner(self, command: str) -> None:
-        """Run a shell command with the previous release's steer."""
-        path = f"PATH={self._previous_steer.parent}:{os.environ['PATH']}"
+        """Run a shell command with this checkout's steer, which prints the checks' commands."""
+        path = f"PATH={STEER.parent}:{os.environ['PATH']}"
         done = self.site.run("env", path, f"STEERSMAN_CONFIG={self.site.secrets / 'config.yaml'}", "sh", "-ec", command)
         assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
 
