@@ -1,4 +1,6 @@
-"""Saves, reads and verifies snapshot files of a cluster's state.
+"""Saves a snapshot of a cluster's state to a file.
+
+Only `save` and its error are public. The functions that read and verify a file serve `steer` and the members.
 
 Layout, integers little-endian: magic, then frames of kind (1 byte), length u32, CRC-32 of the payload u32, payload.
 
