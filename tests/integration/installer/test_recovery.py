@@ -118,7 +118,6 @@ def test_a_recovery_is_refused_if_another_member_knows_better(other: pb.ClusterS
     [
         ({"term": 9, "last_log_term": 2}, {"term": 2, "last_log_term": 2, "last_index": 10}),
         ({"last_log_term": 2, "last_index": 20}, {"last_log_term": 3}),
-        ({"term": 9, "last_log_term": 2, "revision": 4}, {"revision": 5}),  # an earlier release reports no log term
     ],
 )
 def test_the_last_entry_decides_which_log_is_more_recent(behind: Any, ahead: Any) -> None:

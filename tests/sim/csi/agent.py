@@ -31,6 +31,7 @@ from steersman_common.kubelet.sources import ConfigError
 from steersman_common.notfound import or_none
 from steersman_common.process.cancellation import cancel_all
 from tests.sim.csi.driver import NAME, Killed, NodePlugin, Storage
+from tests.unit.control.sessions.plane import unpacked
 
 
 async def next_turn(_seconds: float) -> None:
@@ -179,7 +180,7 @@ class Agent:
 
     async def receive_changes(self) -> None:
         while (message := self._feed.take()) is not None:
-            self._assignments.apply(message.changes)
+            self._assignments.apply(unpacked(message).changes)
 
     async def receive_acks(self) -> None:
         """As in a session, the acknowledgement of volumes in use does not overtake earlier changes."""
