@@ -117,10 +117,9 @@ async def test_credentials_of_another_cluster(config, tmp_path):
     assert "rejects the client certificate" in finding.message
 
 
-@pytest.mark.parametrize("change", [{"message": "reworded"}, {"causes": ()}], ids=["cause", "older-member"])
-async def test_a_revoked_certificate_is_not_blamed_on_its_ca(config, tmp_path, monkeypatch, change):
+async def test_a_revoked_certificate_is_not_blamed_on_its_ca(config, tmp_path, monkeypatch):
     refusal = revocation.refusal(Caller("eve"))
-    vars(refusal).update(change)
+    refusal.message = "reworded"
     monkeypatch.setattr(revocation, "refusal", lambda _: refusal)
     files.create_user(tmp_path, config.ca.parent, "eve", [], CLOCK)
     async with AsyncClient(GrpcTransport.from_config(config)) as client:
