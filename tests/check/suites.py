@@ -162,6 +162,14 @@ _SUITES = (
         may_retry=False,
     ),
     Suite(
+        "shipping",
+        Tier.ALL,
+        "Two users ship good, bad, simultaneous and killed releases of nginx, Django and PostgreSQL under load",
+        (f"{_JOURNEY} --seed 1 --releases 20",),
+        needs=("root", "postgresql"),
+        may_retry=False,
+    ),
+    Suite(
         "volumes",
         Tier.ALL,
         "Volumes while agents, nodes and disks fail",

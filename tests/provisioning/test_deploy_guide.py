@@ -8,29 +8,28 @@ from pathlib import Path
 
 import pytest
 
-from lab.images import busybox_image
 from lab.topology import SWITCH_ADDRESS
 from tests.e2e.compose.comparison import write_archive
-from tests.e2e.raised import eventually
+from tests.e2e.compose.exampleimages import EXAMPLE, stand_ins
 from tests.provisioning.commands import STEER, give
 from tests.provisioning.plays import COMMAND_S, Site
 from tests.support.manual import DEPLOY_GUIDE, Block, blocks
 from tests.support.reader import BLOCK_SCRIPT
 from tests.world.pebble import pebble, write_server_files
 
-pytestmark = [pytest.mark.suite("compose"), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.suite("compose"), pytest.mark.needs("postgresql"), pytest.mark.timeout(1200)]
 HOSTS = (1, 0)
-# The server has no internet. This `steer` gives a new cluster the test's CA, and the image that Docker Hub would have.
+# The server has no internet. This `steer` gives a new cluster the test's CA, and the images that Docker Hub would have.
 STEER_SCRIPT = """\
 #!/bin/sh -e
 [ "$1 $2" = "cluster init" ] || exec {steer} "$@"
 {steer} "$@" --acme-directory {directory} --acme-ca-file /opt/acme-ca.crt
-{steer} image load /opt/busybox.tar
+{steer} image load /opt/images.tar
 """
 TERMINAL = "export PATH=/opt/reader:$PATH CURL_CA_BUNDLE=/opt/root.crt"
 
 
-def follow(site: Site, block: Block) -> bool:
+def follow(site: Site, block: Block) -> None:
     script = f"printf %s {shlex.quote(block.text)} >{block.argument}" if block.rule == "file" else block.text
     command = site.lab.ssh(site.topology.controls[0], shlex.join(["bash", "-c", BLOCK_SCRIPT.format(text=script)]))
     done = subprocess.run(command, capture_output=True, text=True, timeout=COMMAND_S, check=False)
@@ -38,7 +37,11 @@ def follow(site: Site, block: Block) -> bool:
     print(block.place, script, output, sep="\n")
     assert done.returncode == (1 if block.rule == "fails" else 0), block.place
     assert block.rule == "file" or block.argument in output, block.place
-    return True
+
+
+def test_the_guide_shows_the_files_of_the_example() -> None:
+    shown = {block.argument: block.text for block in blocks(DEPLOY_GUIDE) if block.rule == "file"}
+    assert shown == {"compose.yaml": (EXAMPLE / "compose.yaml").read_text()}
 
 
 def test_the_guide_goes_from_an_empty_server_to_https_and_a_rollback(site: Site, tmp_path: Path) -> None:
@@ -47,18 +50,16 @@ def test_the_guide_goes_from_an_empty_server_to_https_and_a_rollback(site: Site,
     site.on(host, "rm /opt/package/VERSION")  # now it is a virtual environment like pip's
     site.on(host, "mount --mkdir -t tmpfs images /var/lib/containers")  # buildah cannot use the host's overlay root
     server_pem, ca_file = write_server_files(tmp_path, SWITCH_ADDRESS)
-    write_archive(tmp_path / "busybox.tar", {"busybox": busybox_image()})
+    write_archive(tmp_path / "images.tar", stand_ins())
     options = {"listen": SWITCH_ADDRESS, "validate_at": (host.address, 80), "lifetime_s": 86400}
     with pebble(tmp_path, (server_pem, server_pem), command=lambda argv: site.lab.inside(*argv), **options) as ca:
         url = f"https://{SWITCH_ADDRESS}:{ca.management_port}/roots/0"
         give(site, host, "root.crt", site.run("curl", "--noproxy", "*", "--cacert", str(ca_file), url).stdout.encode())
         give(site, host, "acme-ca.crt", ca_file.read_bytes())
-        give(site, host, "busybox.tar", (tmp_path / "busybox.tar").read_bytes())
+        give(site, host, "images.tar", (tmp_path / "images.tar").read_bytes())
         script = STEER_SCRIPT.format(steer=STEER, directory=f"https://{SWITCH_ADDRESS}:{ca.port}/dir")
         site.on(host, f"install -D {give(site, host, 'steer', script.encode())} /opt/reader/steer")
         site.on(host, f"echo '{TERMINAL}' >~/.terminal; echo {host.address} app.example.com >>/etc/hosts")
         for block in blocks(DEPLOY_GUIDE):
-            if block.rule == "until":
-                eventually(lambda block=block: follow(site, block), block.place, every=1)
-            elif block.is_run or block.rule == "file":
+            if block.is_run or block.rule == "file":
                 follow(site, block)

@@ -9,13 +9,15 @@ from tests.e2e.journey import excuses, messages, plan, verdict
 from tests.e2e.journey.plan import Step
 from tests.e2e.journey.record import (
     Disruption,
+    Job,
     Kind,
     Loss,
     Notice,
+    Period,
     Placement,
+    Promise,
     Reading,
     Record,
-    Refusal,
     Request,
     StepRun,
 )
@@ -68,12 +70,43 @@ def test_a_fault_excuses_only_the_applications_on_its_host(kind):
 
 
 @pytest.mark.parametrize(
-    ("time", "answer", "harms"),
-    [(90, "7", []), (900, "6", []), (900, "7", ["a bad release served"])],
+    ("time", "answer", "is_harm"),
+    [
+        (90, "proxy=1 image=7", False),
+        (99.5, "proxy=1 image=7", False),
+        (101, "proxy=1 image=7", True),
+        (101, "proxy=1 image=6", False),
+        (101, "proxy=7 image=6", True),
+    ],
 )
-def test_a_refused_release_must_never_serve_again(time, answer, harms):
+def test_no_part_of_a_refused_release_may_serve_or_take_a_job_again(time, answer, is_harm):
+    old = frozenset({"proxy=1", "image=6"})
+    promises = [Promise(50, old | {"proxy=7", "image=7"}), Promise(100, old)]
     request = Request("shop", "c", time, time + 1, answer=answer)
-    assert kinds(journey(requests=[request], refusals=[Refusal("shop", "7", 100)])) == harms
+    record = journey(requests=[request], jobs={Job(time, answer)}, promises=promises)
+    assert kinds(record) == (["the wrong release served", "the wrong release took a job"] if is_harm else [])
+
+
+@pytest.mark.parametrize(
+    ("ended", "faults", "harms"),
+    [
+        (115, [], []),
+        (125, [], ["two migrations at once"]),
+        (inf, [], ["migration cut short"]),
+        (inf, [disruption(Kind.DRAINED)], []),
+    ],
+)
+def test_a_migration_must_end_before_the_next_one_begins(ended, faults, harms):
+    migrations = {1: Period(110, ended=ended), 2: Period(120, ended=130)}
+    assert kinds(journey(*faults, migrations=migrations)) == harms
+
+
+def test_a_drain_excuses_the_shop_if_any_of_its_pods_was_on_that_node():
+    record = journey(disruption(Kind.DRAINED), requests=[failure("shop", 110)])
+    record.placements += [Placement(0, "shop", "b"), Placement(0, "shop-servers", "c")]
+    assert kinds(record) == ["failed request"]
+    record.placements.append(Placement(0, "shop-servers", "a", ended=105))
+    assert kinds(record) == []
 
 
 @pytest.mark.parametrize("kind", [Kind.SILENT, Kind.NO_MEMBERS])

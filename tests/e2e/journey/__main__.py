@@ -1,8 +1,8 @@
 """An owner's journey: a cluster with everything turned on, through what owners do and suffer, judged from outside.
 
 Three members and three nodes run monitoring with a receiver and a heartbeat, scheduled backups, and the applications of
-`applications.py` under a few requests a second. The dashboard is open. Each round runs several of the steps in `steps/`
-at the same time, and prefers pairs of steps that have not met yet. `verdict.py` lists the harms.
+`applications.py` and `shop/` under a few requests a second. The dashboard is open. Each round runs several of the steps in
+`steps/` at the same time, and prefers pairs of steps that have not met yet. `verdict.py` lists the harms.
 
 Alerts have their real intervals, because their times are among the promises. Those of the autoscalers' windows, the
 backups, the CronJob and node pressure are shortened.
@@ -14,6 +14,11 @@ build/journey. As root:
     python -m tests.e2e.journey --seed 7 --minutes 30 --installed   # on three hosts that are each a member and a node
     python -m tests.e2e.journey --seed 8 --tried build/journey/*/pairs.json   # prefer the pairs that are left
     python -m tests.e2e.journey --seed 7 --steps short_cut+burst drain        # two rounds of these steps
+
+With `--releases`, a small cluster runs only the Compose project of `shop/`, without monitoring and backups. Its users ship
+one release after the other, and nodes are drained and switched off meanwhile:
+
+    python -m tests.e2e.journey --seed 7 --releases 100
 
 To judge another commit, check that out in a second clone, and put these tests over its own: `git checkout BRANCH -- tests`.
 """
@@ -30,6 +35,7 @@ import sys
 import time
 from pathlib import Path
 
+from tests.e2e.compose import exampleimages
 from tests.e2e.journey import steps  # noqa: F401 - registers them
 from tests.e2e.journey.cluster import InstalledCluster, LabCluster
 from tests.e2e.journey.plan import STEPS, pairs_of, possible_pairs
@@ -55,6 +61,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, required=True)
     parser.add_argument("--minutes", type=float, default=30, help="how long new rounds begin")
     parser.add_argument("--installed", action="store_true", help="use installed hosts instead of a lab")
+    parser.add_argument("--releases", type=int, default=0, metavar="N", help="run only the shop, for so many releases")
     parser.add_argument("--steps", type=round_of, nargs="+", default=[], metavar="STEP+STEP", help="only these rounds")
     parser.add_argument("--tried", type=Path, nargs="+", default=[], metavar="FILE", help="earlier runs' pairs.json")
     parser.add_argument("--on-switch", nargs=2, help=argparse.SUPPRESS)  # the hosts' name, and the journey's directory
@@ -70,7 +77,10 @@ def start_hosts(arguments: argparse.Namespace) -> int:
     directory = ROOT / "build" / "journey" / f"{time.strftime('%Y%m%d-%H%M%S')}-{arguments.seed}-{kind}"
     directory.mkdir(parents=True)
     print(f"timeline and logs: {directory}", flush=True)
-    with (InstalledCluster if arguments.installed else LabCluster).hosts(directory) as topology:
+    exampleimages.download()
+    with (InstalledCluster if arguments.installed else LabCluster).hosts(
+        directory, is_small=bool(arguments.releases)
+    ) as topology:
         command = ["nsenter", f"--net=/run/netns/{topology.switch}", "setpriv", "--pdeathsig", "KILL"]
         command += [sys.executable, "-m", MODULE, *sys.argv[1:], "--on-switch", topology.name, str(directory)]
         with subprocess.Popen(command, process_group=0, stdin=subprocess.DEVNULL) as journey:
@@ -88,7 +98,8 @@ def run_on_switch(arguments: argparse.Namespace) -> int:
     cluster = (InstalledCluster if arguments.installed else LabCluster)(name, Path(directory))
     try:
         cluster.open()
-        return 0 if travel(cluster, Options(arguments.seed, arguments.minutes, arguments.steps, tried)) else 1
+        options = Options(arguments.seed, arguments.minutes, arguments.steps, tried, arguments.releases)
+        return 0 if travel(cluster, options) else 1
     finally:
         cluster.close()
 

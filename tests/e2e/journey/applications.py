@@ -18,8 +18,8 @@ from tests.e2e.monitored.applications import RESOURCES, document, host_of, ingre
 
 IMAGE: Final = "registry.lab/journey/applications:1"
 HTTP_PORT: Final = 8080
-PUBLISHED_PORTS: Final = {FRONT.name: 8082, SHOP.name: 8083}
-CLAIMS: Final = {LEDGER: "ledger/data-ledger-0", NOTES: "notebook/data"}
+PUBLISHED_PORTS: Final = {FRONT.name: 8082}
+CLAIMS: Final = {LEDGER: "ledger/data-ledger-0", NOTES: "notebook/data", SHOP: "shop/db"}
 WEB_REPLICAS: Final = 2
 REQUESTS_PER_POD: Final = 2  # a second
 SERVE: Final = f"trap exit TERM; httpd -f -p {HTTP_PORT} -h /tmp/www & wait"

@@ -126,8 +126,9 @@ class LabCluster(Cluster):
 
     @staticmethod
     @contextmanager
-    def hosts(directory: Path) -> Iterator[Topology]:
-        with raised("o", 3, 3, directory, "--offline", *FLAGS, store="embedded") as lab:
+    def hosts(directory: Path, *, is_small: bool) -> Iterator[Topology]:
+        members, nodes = (1, 2) if is_small else (3, 3)
+        with raised("o", members, nodes, directory, "--offline", *FLAGS, store="embedded") as lab:
             try:
                 yield lab.topology
             finally:
@@ -155,7 +156,8 @@ class InstalledCluster(Cluster):
 
     @staticmethod
     @contextmanager
-    def hosts(directory: Path) -> Iterator[Topology]:
+    def hosts(directory: Path, *, is_small: bool) -> Iterator[Topology]:
+        """Three is the smallest number of hosts that survives the loss of one."""
         build_release()
         clear_abandoned()
         site = _site(own_name("o"), directory)

@@ -26,7 +26,17 @@ from collections.abc import Collection, Iterator
 from statistics import fmean
 from typing import Final, NamedTuple
 
-from tests.e2e.journey.record import APPLICATIONS, HOLD_S, Application, Disruption, Kind, Placement, Record, Request
+from tests.e2e.journey.record import (
+    APPLICATIONS,
+    HOLD_S,
+    Application,
+    Disruption,
+    Kind,
+    Placement,
+    Record,
+    Request,
+    parts_of,
+)
 
 FAILOVER_S: Final = 15  # operating/recover.md: NotReady after 10 seconds, and replaced 5 seconds later
 METRIC_S: Final = 30 + 15  # until an autoscaler acts: half a minute, from the first scrape that has a request
@@ -76,6 +86,10 @@ def unexcused(record: Record) -> Iterator[Request]:
 
 
 def excuses(record: Record, app: Application) -> list[Excuse]:
+    return [excuse for part in parts_of(app) for excuse in _excuses_of_part(record, part)]
+
+
+def _excuses_of_part(record: Record, app: Application) -> list[Excuse]:
     periods = []
     for began, due, cause in _interruptions(record, app):
         ended = due + app.start_s + slack(record, due)
@@ -156,7 +170,9 @@ def _used_stale_routes(record: Record, request: Request, periods: list[Excuse]) 
             continue
         if any(excuse.began <= request.ended and silence.began <= excuse.ended for excuse in periods):
             return True
-        nodes = record.nodes_of(request.app, silence.began, request.ended)
+        nodes = set()
+        for part in parts_of(APPLICATIONS[request.app]):
+            nodes |= record.nodes_of(part.name, silence.began, request.ended)
         for change in record.disruptions:
             is_change = change.subject == request.app or (change.kind is Kind.DRAINED and change.subject in nodes)
             if is_change and change.overlaps(silence.began, request.ended):

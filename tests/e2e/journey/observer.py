@@ -17,7 +17,7 @@ from steersman.types import Pod
 from tests.e2e.journey.cluster import Cluster
 from tests.e2e.journey.excuses import OBSERVATION_S
 from tests.e2e.journey.messages import MONITORING_NAMESPACE
-from tests.e2e.journey.record import APPLICATIONS, MONITORING, STANDBY, Notice, Placement, Record
+from tests.e2e.journey.record import APPLICATIONS, MONITORING, SHOP, SHOP_SERVERS, STANDBY, Notice, Placement, Record
 from tests.e2e.monitored.receiver import Message, Receiver
 
 DASHBOARD_S: Final = 30  # how often the dashboard's overview asks for the problems
@@ -117,6 +117,8 @@ def _application(pod: Pod) -> str:
     name = pod.name.partition("-")[0]
     if pod.namespace == MONITORING_NAMESPACE and name in (MONITORING, STANDBY):
         return name
+    if pod.namespace == SHOP.namespace:
+        return {"db": SHOP.name, "migrate": ""}.get(name, SHOP_SERVERS.name)
     return name if name in APPLICATIONS and APPLICATIONS[name].namespace == pod.namespace else ""
 
 

@@ -6,7 +6,7 @@ from typing import Final
 
 from lab import registry_images
 from tests.e2e.datahistories import classes
-from tests.e2e.journey import applications, shop
+from tests.e2e.journey import applications
 from tests.e2e.journey.cluster import Cluster
 from tests.e2e.journey.record import NOTES
 from tests.e2e.journey.visitors import Visitor
@@ -27,7 +27,6 @@ def turn_everything_on(cluster: Cluster, receiver: Receiver) -> None:
         cluster.apply(*objects, namespace=namespace)
     cluster.steer("compose", "-f", str(applications.compose_file(cluster.directory, 1)), "up", "--detach")
     cluster.apply(applications.notes_certificate(), namespace=NOTES.namespace)
-    cluster.steer("compose", "-f", str(shop.compose_file(cluster.directory, "1")), "up", "--detach")
     urls = ("--notify", receiver.url, "--heartbeat-url", receiver.heartbeat_url)
     cluster.steer("monitoring", "install", "--storage", "256Mi", "--service-type", "ClusterIP", *urls)
     schedule_backups(cluster)

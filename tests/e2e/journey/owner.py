@@ -20,6 +20,7 @@ from tests.e2e.journey import excuses, messages
 from tests.e2e.journey.cluster import Cluster
 from tests.e2e.journey.observer import Observer
 from tests.e2e.journey.record import Application, Disruption, Kind, Record
+from tests.e2e.journey.shop.project import Shop
 from tests.e2e.journey.visitors import Visitor
 from tests.e2e.monitored.receiver import Receiver
 from tests.e2e.timelines import Harm, line
@@ -44,6 +45,7 @@ class Journey:
     receiver: Receiver
     observer: Observer
     visitors: dict[str, Visitor]
+    shop: Shop
     interrupted: threading.Event = field(default_factory=threading.Event)
     versions: Iterator[int] = field(default_factory=lambda: count(2))
 
@@ -95,7 +97,7 @@ class Owner:
     def wait_for_message(self, disruption: Disruption, at_least_s: float = 0) -> None:
         """Let a disruption last until the owner hears of it, or should have. The verdict judges the messages."""
         self.pause(at_least_s)
-        while time.time() <= messages.due(self.record, disruption):
+        while self.record.is_monitored and time.time() <= messages.due(self.record, disruption):
             if messages.is_reported(self.record, disruption, time.time()):
                 return
             self.pause(POLL_S)
@@ -142,7 +144,7 @@ class Owner:
 
     # --- promises ---
 
-    def expect(self, what: str, condition: Callable[[], T], within_s: float) -> T | None:
+    def expect(self, what: str, condition: Callable[[], T], within_s: float, poll_s: float = POLL_S) -> T | None:
         """Wait until a condition's answer is true, and return it. It is a harm if that takes too long."""
         began = time.time()
         while True:
@@ -156,7 +158,7 @@ class Owner:
             if time.time() > excuses.deadline(self.record, began, within_s, self._own):
                 self.harm("not in time", what, f"last answer: {problem}")
                 return None
-            self.pause(POLL_S)
+            self.pause(poll_s)
 
     def expect_served(self, app: Application, within_s: float = 0, answer: str = "") -> bool:
         """Wait until an application's visitor is served. The application's own start is added to the time."""
@@ -174,7 +176,10 @@ class Owner:
 
     def any_node(self, *apps: str) -> str:
         """The node of one of these applications, or sometimes any node."""
-        return self.random.choice([*map(self.node_of, apps), self.random.choice(self.cluster.nodes)])
+        present = {placement.app for placement in self.record.placements}
+        return self.random.choice(
+            [*(self.node_of(app) for app in apps if app in present), self.random.choice(self.cluster.nodes)]
+        )
 
     def lead_visitors_away(self, node: str) -> None:
         for visitor in self.journey.visitors.values():

@@ -22,6 +22,17 @@ PRUNES: Final = "prunes"
 EVERYTHING: Final = "everything"  # the step has a round for itself
 STEPS_PER_ROUND: Final = 5
 CANDIDATES: Final = 50  # random rounds, of which the one with the most new pairs is taken
+# The steps of a journey that has only the shop, and their weights.
+SHOP_STEPS: Final = {
+    "shop_release": 3,
+    "bad_shop_release": 6,
+    "changed_setting": 2,
+    "shop_rollback": 2,
+    "two_releases": 3,
+    "killed_release": 3,
+}
+NODE_STEPS: Final = ("drain", "power_cut")
+NODE_STEP_CHANCE: Final = 0.1
 
 Pair = tuple[str, str]  # in alphabetical order
 Function = Callable[["Owner"], None]
@@ -68,6 +79,12 @@ def next_round(steps: Mapping[str, Step], tried: Collection[Pair], draw: Random)
     if len(candidates[0]) == 1:  # a step that needs everything is in no pair, and would never win
         return candidates[0]
     return max(candidates, key=lambda names: len(pairs_of(names).difference(tried)))
+
+
+def next_release_round(draw: Random) -> list[str]:
+    """One step of the shop, and sometimes one that takes a node away."""
+    (name,) = draw.choices(list(SHOP_STEPS), list(SHOP_STEPS.values()))
+    return [name, draw.choice(NODE_STEPS)] if draw.random() < NODE_STEP_CHANCE else [name]
 
 
 def _random_round(steps: Mapping[str, Step], draw: Random) -> list[str]:

@@ -33,8 +33,13 @@ NOTES: Final = Application("notes", "notebook", has_volume=True)
 FRONT: Final = Application("front", "notebook", start_s=15)
 SITE: Final = Application("site", "site", scales_to_zero=True)
 WEB: Final = Application("web", "web", is_redundant=True)
-SHOP: Final = Application("shop", "shop", start_s=5)
+SHOP: Final = Application("shop", "shop", start_s=15, has_volume=True)  # its placements are those of its database
+SHOP_SERVERS: Final = Application("shop-servers", "shop", start_s=15)  # the shop's other pods
 APPLICATIONS: Final = {application.name: application for application in (LEDGER, NOTES, FRONT, SITE, WEB, SHOP)}
+
+
+def parts_of(app: Application) -> tuple[Application, ...]:
+    return (SHOP, SHOP_SERVERS) if app is SHOP else (app,)
 
 
 class Kind(StrEnum):
@@ -120,12 +125,18 @@ class Loss(NamedTuple):
     until: float
 
 
-class Refusal(NamedTuple):
-    """A release that must not answer any request that begins after `since`."""
+class Promise(NamedTuple):
+    """Until the next promise, the shop's pages and jobs may name only these parts of releases, such as "image=7"."""
 
-    app: str
-    version: str
     since: float
+    parts: frozenset[str]
+
+
+class Job(NamedTuple):
+    """The shop's worker has taken a job from the queue. `worker` names the parts of its release."""
+
+    taken: float
+    worker: str
 
 
 class Notice(NamedTuple):
@@ -159,12 +170,15 @@ class Record:
     requests: list[Request] = field(default_factory=list)
     readings: list[Reading] = field(default_factory=list)
     losses: list[Loss] = field(default_factory=list)
-    refusals: list[Refusal] = field(default_factory=list)
+    promises: list[Promise] = field(default_factory=list)
+    jobs: set[Job] = field(default_factory=set)
+    migrations: dict[int, Period] = field(default_factory=dict)  # of the shop, by the release's number
     notices: list[Notice] = field(default_factory=list)
     heartbeats: list[float] = field(default_factory=list)
     slowness: list[tuple[float, float]] = field(default_factory=list)
     harms: list[Harm] = field(default_factory=list)
     log: list[Entry] = field(default_factory=list)
+    is_monitored: bool = True
 
     def of_hosts(self, began: float = -inf, ended: float = inf) -> list[Disruption]:
         """The disruptions of hosts in a period, oldest first."""
@@ -173,7 +187,7 @@ class Record:
     def homes(self, app: str) -> list[Placement]:
         """An application's placements. Between two pods, one with a volume depends on the nodes of both."""
         placements = [each for each in self.placements if each.app == app]
-        if app == STANDBY or (app in APPLICATIONS and not APPLICATIONS[app].has_volume):
+        if app in (STANDBY, SHOP_SERVERS.name) or (app in APPLICATIONS and not APPLICATIONS[app].has_volume):
             return placements
         begins = [-inf, *(each.ended for each in placements)]
         ends = [*(each.began for each in placements[1:]), inf]

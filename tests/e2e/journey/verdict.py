@@ -3,7 +3,9 @@
 These are harms:
 
 - A request failed, and `excuses.py` has no excuse for it.
-- A visitor got the page of a bad release, or of one that was refused or rolled back.
+- A visitor got the page of a bad release.
+- A release of the shop served a page or took a job after it was replaced, refused or rolled back.
+- A migration of the shop was cut short on a healthy cluster, or ran beside another.
 - An acknowledged row is missing, and no recovery has stated that loss. A row's time is that of its acknowledgement.
 - The messages break a rule of `messages.py`.
 - A step found one: a stored file is lost, a command failed on a healthy cluster, or what the manual promises did not
@@ -13,11 +15,14 @@ These are harms:
 from __future__ import annotations
 
 import re
+from bisect import bisect
 from collections.abc import Iterator
+from itertools import pairwise
+from math import inf
 from typing import Final, NamedTuple
 
 from tests.e2e.journey import excuses, messages
-from tests.e2e.journey.record import BAD_VERSION, Record, Request
+from tests.e2e.journey.record import BAD_VERSION, SHOP, Record
 from tests.e2e.timelines import Harm
 
 
@@ -33,10 +38,12 @@ KNOWN_FAULTS: Final[tuple[KnownFault, ...]] = ()
 
 
 def harms(record: Record) -> list[Harm]:
-    found = [*record.harms, *messages.harms(record), *_lost_rows(record)]
+    found = [*record.harms, *_lost_rows(record), *_wrong_releases(record), *_harmed_migrations(record)]
+    if record.is_monitored:
+        found += messages.harms(record)
     found += [Harm(request.began, "failed request", request.app) for request in excuses.unexcused(record)]
     for request in record.requests:
-        if request.answer == BAD_VERSION or _was_refused(record, request):
+        if request.answer == BAD_VERSION:
             found.append(Harm(request.began, "a bad release served", request.app))
     return sorted(found)
 
@@ -50,9 +57,27 @@ def known_reason(record: Record, harm: Harm, known: tuple[KnownFault, ...] = KNO
     return ""
 
 
-def _was_refused(record: Record, request: Request) -> bool:
-    release = (request.app, request.answer)
-    return any((each.app, each.version) == release and each.since < request.began for each in record.refusals)
+def _wrong_releases(record: Record) -> Iterator[Harm]:
+    times = [promise.since for promise in record.promises]
+
+    def strangers(answer: str, began: float, ended: float) -> list[str]:
+        promises = record.promises[max(bisect(times, began) - 1, 0) : bisect(times, ended)]
+        return [part for part in answer.split() if promises and not any(part in each.parts for each in promises)]
+
+    for request in record.requests:
+        if request.app == SHOP.name and (parts := strangers(request.answer, request.began, request.ended)):
+            yield Harm(request.began, "the wrong release served", " ".join(parts))
+    for taken, worker in record.jobs:
+        if parts := strangers(worker, taken, taken):
+            yield Harm(taken, "the wrong release took a job", " ".join(parts))
+
+
+def _harmed_migrations(record: Record) -> Iterator[Harm]:
+    by_start = sorted(record.migrations.items(), key=lambda item: item[1].began)
+    for (number, migration), (_, following) in pairwise(by_start):
+        if migration.ended > following.began and not excuses.command_may_fail(record, migration.began, following.began):
+            kind = "migration cut short" if migration.ended == inf else "two migrations at once"
+            yield Harm(migration.began, kind, f"release {number}")
 
 
 def _lost_rows(record: Record) -> Iterator[Harm]:

@@ -5,12 +5,14 @@ A visitor keeps to one node's address, and leaves it only when that node is down
 
 from __future__ import annotations
 
+import json
 import subprocess
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from itertools import count
+from math import inf
 from typing import Final
 
 from lab.registry_images import in_thread
@@ -18,12 +20,25 @@ from steersman.types import Service
 from tests.e2e.datahistories import database
 from tests.e2e.journey.applications import PUBLISHED_PORTS
 from tests.e2e.journey.cluster import Cluster
-from tests.e2e.journey.record import APPLICATIONS, HOLD_S, LEDGER, NOTES, SITE, Application, Reading, Record, Request
+from tests.e2e.journey.record import (
+    HOLD_S,
+    LEDGER,
+    NOTES,
+    SHOP,
+    SITE,
+    Application,
+    Job,
+    Period,
+    Reading,
+    Record,
+    Request,
+)
 from tests.e2e.monitored.applications import host_of
 from tests.e2e.monitored.traffic import fetch
 
 PAUSE_S: Final = 1.0
 WRITE_PAUSE_S: Final = 2.0
+ORDER_PAUSE_S: Final = 0.2
 TIMEOUT_S: Final = 10
 WRITE_TIMEOUT_S: Final = 30  # a write waits while a backup copies its volume
 
@@ -56,8 +71,12 @@ class Visitor:
             answer = self._ask(entry, row)
         except OSError as error:
             return Request(self.app.name, entry, began, time.time(), error=str(error), row=row)
-        error = f"wrong answer {answer[:40]!r}" if row and answer != str(row) else ""
-        return Request(self.app.name, entry, began, time.time(), error, "" if row else answer, row)
+        error = ""
+        if row:
+            acknowledged, _, answer = answer.partition(" ")
+            if acknowledged != str(row):
+                error, answer = f"wrong answer {acknowledged[:40]!r}", ""
+        return Request(self.app.name, entry, began, time.time(), error, answer, row)
 
     def read_rows(self) -> Reading:
         """Read a database's rows, and record them. Raises OSError."""
@@ -81,6 +100,31 @@ class Visitor:
         return fetch(address, self._port, path, host=host_of(self.app.name), timeout_s=timeout_s, hold_s=hold_s).strip()
 
 
+class ShopVisitor(Visitor):
+    """Orders often enough to notice a gap of a fraction of a second. Its pages also name the release."""
+
+    def __init__(self, cluster: Cluster, record: Record, app: Application) -> None:
+        super().__init__(cluster, record, app)
+        self.pause_s = ORDER_PAUSE_S
+        self._work_read_at = 0.0
+
+    def read_work(self) -> None:
+        """Record the jobs and migrations that the database knows. Raises OSError."""
+        began = time.time()
+        work = json.loads(self._fetch(self.entry, f"/work/{max(self._work_read_at - TIMEOUT_S, 0):.0f}"))
+        self._work_read_at = began
+        self._record.jobs.update(Job(*job) for job in work["jobs"])
+        for image, started, ended in work["migrations"]:
+            self._record.migrations[image] = Period(started, ended=ended or inf)
+
+    def _ask(self, entry: str, row: int) -> str:
+        return self._fetch(entry, f"/order/{row}" if row else "/rows")
+
+    def _fetch(self, entry: str, path: str) -> str:
+        address = self._cluster.topology.host(entry).address
+        return fetch(address, self._port, path, host=host_of(SHOP.name), timeout_s=WRITE_TIMEOUT_S)
+
+
 @contextmanager
 def visiting(visitors: list[Visitor]) -> Iterator[None]:
     stop = threading.Event()
@@ -93,13 +137,13 @@ def visiting(visitors: list[Visitor]) -> Iterator[None]:
             thread.result()
 
 
-def visitors_of(cluster: Cluster, record: Record) -> dict[str, Visitor]:
-    return {name: Visitor(cluster, record, app) for name, app in APPLICATIONS.items()}
+def visitors_of(cluster: Cluster, record: Record, apps: Iterable[Application]) -> dict[str, Visitor]:
+    return {app.name: (ShopVisitor if app is SHOP else Visitor)(cluster, record, app) for app in apps}
 
 
 def _port(cluster: Cluster, app: Application) -> int:
     """The port at which every node serves an application."""
-    if app is NOTES:
+    if app in (NOTES, SHOP):
         return 443
     if app is not LEDGER and app.name not in PUBLISHED_PORTS:
         return 80

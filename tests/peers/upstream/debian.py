@@ -6,6 +6,7 @@ import re
 import shutil
 import subprocess
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
@@ -31,11 +32,11 @@ PROGRAM_DIRECTORIES: Final = ("usr/bin", "usr/sbin", "bin", "sbin")
 class Debian:
     """The unpacked packages, in front of those that this machine has installed."""
 
-    def __init__(self, directory: Path) -> None:
-        self._root = directory / "+".join(PACKAGES)
+    def __init__(self, directory: Path, packages: Sequence[str] = PACKAGES) -> None:
+        self._root = directory / "+".join(packages)
         if not self._root.exists():
             directory.mkdir(parents=True, exist_ok=True)
-            _unpack(self._root)
+            _unpack(self._root, packages)
 
     def find(self, name: str) -> Path:
         path = ":".join(str(root / directory) for root in (self._root, Path("/")) for directory in PROGRAM_DIRECTORIES)
@@ -60,12 +61,10 @@ class Debian:
         return files
 
 
-def _unpack(root: Path) -> None:
+def _unpack(root: Path, wanted: Sequence[str]) -> None:
     """Unpack the packages, and those of their dependencies that this machine lacks."""
-    plan = subprocess.check_output(
-        ["apt-get", "install", "--simulate", "--no-install-recommends", *PACKAGES], text=True
-    )
-    packages = {*PACKAGES, *re.findall(r"^Inst (\S+)", plan, re.MULTILINE)}
+    plan = subprocess.check_output(["apt-get", "install", "--simulate", "--no-install-recommends", *wanted], text=True)
+    packages = {*wanted, *re.findall(r"^Inst (\S+)", plan, re.MULTILINE)}
     with tempfile.TemporaryDirectory(dir=root.parent) as downloads:
         subprocess.run(
             ["apt-get", "-qq", "-o", "APT::Sandbox::User=root", "download", *packages], cwd=downloads, check=True

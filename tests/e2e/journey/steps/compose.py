@@ -1,94 +1,176 @@
-"""Releases of the shop, which has `failure_action: rollback`. Only one that crashes may fail a request.
-
-The verdict knows each refused release for the rest of the journey, so later reboots and drains test it too.
-"""
+"""Releases of the shop. `../shop/__init__.py` has the promises."""
 
 from __future__ import annotations
 
+import re
+import signal
+import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from typing import Final
 
-from tests.e2e.journey import shop
-from tests.e2e.journey.owner import RETRY_S, Owner
+from tests.e2e.journey.owner import Owner
 from tests.e2e.journey.plan import step
-from tests.e2e.journey.record import SHOP, Kind, Refusal
-from tests.e2e.journey.shop import Flaw
+from tests.e2e.journey.record import SHOP, Kind
+from tests.e2e.journey.shop import census, releases, shipping
+from tests.e2e.journey.shop.project import User
+from tests.e2e.journey.shop.releases import FOUND_WITHOUT_MONITOR, HARMLESS_FLAWS, Flaw, Release
+from tests.e2e.journey.shop.shipping import any_user, changing, new_release, settle, ship
+from tests.e2e.raised import STEER
+
+LOCK_S: Final = 30  # reference/compose.md: the lock of a killed command
+KEPT_RECORDS: Final = 10
+PROGRESS: Final = re.compile(r"[a-z]+/\S+ ")  # a line of `up` about one of its steps
+PROGRESS_LINES: Final = 10  # about so many has a release
 
 
-def _compose(owner: Owner, *arguments: str) -> tuple[str, ...]:
-    return "compose", "-f", str(owner.cluster.directory / "shop.yaml"), *arguments
+def _good_release(owner: Owner) -> None:
+    ship(owner, any_user(owner), new_release(owner))
 
 
-def _up(owner: Owner, version: str, flaw: Flaw | None = None) -> tuple[str, ...]:
-    shop.compose_file(owner.cluster.directory, version, flaw)
-    return _compose(owner, "up", "--wait", "--wait-timeout", "120")
-
-
-def _running_version(owner: Owner) -> str:
-    owner.expect_served(SHOP)
-    return [each.answer for each in owner.record.requests if each.app == SHOP.name and not each.error][-1]
-
-
-def _ship_in_vain(owner: Owner, version: str, flaw: Flaw) -> None:
-    """An `up` that a fault may have interrupted is repeated, as the guide says."""
-    while True:
-        began = time.time()
-        done = owner.attempt(*_up(owner, version, flaw))
-        if not done.returncode:
-            owner.give_up("a bad release was accepted", flaw.name)
-        output = done.stdout + done.stderr
-        if f"compose logs {shop.MIGRATION}" in output:
-            output += owner.attempt(*_compose(owner, "logs", shop.MIGRATION)).stdout
-        if shop.log_line(version) in output:
-            if not owner.record.of_hosts(began):
-                return
-        elif not owner.may_fail(began):
-            owner.harm("no log of the failed container", flaw.name)
-            return
-        owner.pause(RETRY_S)
-
-
-def _expect_still(owner: Owner, version: str) -> None:
-    """A new container must have the earlier release too, although the file still has the refused one."""
-    owner.expect_served(SHOP, answer=version)
-    if owner.random.random() < 0.5:
-        with owner.disrupting(Kind.STOPPED, SHOP.name):
-            owner.steer(*_compose(owner, "restart", SHOP.name))
-        owner.expect_served(SHOP, answer=version)
-
-
-def _release_that_never_serves(owner: Owner, flaw: Flaw) -> None:
-    earlier, version = _running_version(owner), str(next(owner.journey.versions))
-    owner.record.refusals.append(Refusal(SHOP.name, version, time.time()))
-    with owner.disrupting(Kind.BAD_RELEASE, SHOP.name):
-        _ship_in_vain(owner, version, flaw)
-        if flaw is Flaw.MIGRATION_FAILS:  # it would stay among the cluster's problems
-            owner.steer("delete", "job", shop.MIGRATION, "-n", SHOP.namespace, "--ignore-not-found")
-    _expect_still(owner, earlier)
+def _clear_failure(owner: Owner) -> None:
+    """A failed release stays among the cluster's problems, and its Job among the alerts, until the next one."""
+    if owner.record.is_monitored:
+        _good_release(owner)
 
 
 @step(SHOP.name, delay_s=45)
 def shop_release(owner: Owner) -> None:
-    version = str(next(owner.journey.versions))
-    with owner.disrupting(Kind.CHANGED, SHOP.name):
-        owner.steer(*_up(owner, version))
-    owner.expect_served(SHOP, answer=version)
+    with changing(owner):
+        _good_release(owner)
+
+
+@step(SHOP.name, delay_s=45)
+def changed_setting(owner: Owner) -> None:
+    """The user's checkout may have any older code, which must stay there."""
+    with changing(owner):
+        release = releases.with_new_setting(owner.journey.shop.current, next(owner.journey.versions))
+        ship(owner, any_user(owner), release)
 
 
 @step(SHOP.name)
-def failing_migration(owner: Owner) -> None:
-    _release_that_never_serves(owner, Flaw.MIGRATION_FAILS)
+def bad_shop_release(owner: Owner) -> None:
+    with changing(owner, Kind.BAD_RELEASE):
+        release = new_release(owner, owner.random.choice(list(Flaw)))
+        if release.flaw in FOUND_WITHOUT_MONITOR and owner.random.random() < 0.4:
+            release = replace(release, rolls_back=False)
+        ship(owner, any_user(owner), release)
+        _clear_failure(owner)
 
 
 @step(SHOP.name)
-def failing_health_check(owner: Owner) -> None:
-    _release_that_never_serves(owner, Flaw.IS_UNHEALTHY)
+def shop_rollback(owner: Owner) -> None:
+    shop = owner.journey.shop
+    with changing(owner):
+        if len(shop.history) < 2 or shop.current.number - shop.history[-2].number > KEPT_RECORDS // 2:
+            _good_release(owner)
+        shop.unsettled.append(shop.history.pop())
+        _roll_back(owner)
+
+
+def _roll_back(owner: Owner) -> None:
+    """A second rollback would go further back, so one that a fault has interrupted is followed by a release."""
+    began = time.time()
+    owner.journey.shop.promise(owner.record)
+    if not owner.attempt(*any_user(owner).compose("rollback")).returncode:
+        settle(owner)
+        shipping.expect_only_current(owner)
+    elif owner.may_fail(began):
+        _good_release(owner)
+        del owner.journey.shop.history[:-1]
+    else:
+        owner.give_up("command failed", "steer compose rollback")
 
 
 @step(SHOP.name)
-def crashing_release(owner: Owner) -> None:
-    """The release becomes healthy, serves, and exits while `up` still watches it."""
-    earlier, version = _running_version(owner), str(next(owner.journey.versions))
-    with owner.disrupting(Kind.BAD_RELEASE, SHOP.name), owner.disrupting(Kind.STOPPED, SHOP.name):
-        _ship_in_vain(owner, version, Flaw.CRASHES)
-    owner.record.refusals.append(Refusal(SHOP.name, version, time.time()))
-    _expect_still(owner, earlier)
+def two_releases(owner: Owner) -> None:
+    """Both users ship at about the same time. The one that succeeds last must serve."""
+    shop = owner.journey.shop
+    flaws = owner.random.sample([None, None, None, owner.random.choice(HARMLESS_FLAWS)], 2)
+    both = [replace(new_release(owner, flaw), migration_s=owner.random.randrange(6)) for flaw in flaws]
+    delays = (0, owner.random.uniform(0, 10))
+
+    def run(user: User, release: Release, delay_s: float) -> bool:
+        owner.pause(delay_s)
+        began = time.time()
+        done = owner.attempt(*shipping.announce(owner, user, release))
+        shipping.check_exit_code(owner, release, done, began)
+        if not done.returncode:
+            shop.history.append(release)
+        elif shipping.PRINTED_ROLLBACK.search(done.stderr) and owner.may_fail(began):
+            return False
+        settle(owner, *(other for other in shop.unsettled if other is not release))
+        return True
+
+    with changing(owner, Kind.BAD_RELEASE if any(flaws) else Kind.CHANGED):
+        with ThreadPoolExecutor() as pool:
+            are_settled = list(pool.map(run, owner.random.sample(shop.users, 2), both, delays))
+        if not all(are_settled):
+            _good_release(owner)
+        shipping.expect_only_current(owner)
+        for release in set(both).intersection(shop.history):
+            shipping.expect_migrated(owner, release)
+        if any(flaws):
+            _clear_failure(owner)
+
+
+@step(SHOP.name)
+def killed_release(owner: Owner) -> None:
+    """`up` is killed at one of its steps. The next command is a rollback, a good release or a bad one."""
+    shop = owner.journey.shop
+    release = new_release(owner, owner.random.choice([None, None, owner.random.choice(HARMLESS_FLAWS)]))
+    release = replace(release, migration_s=owner.random.choice([0, 0, LOCK_S + 15]))
+    with changing(owner, Kind.BAD_RELEASE):
+        _kill(owner, shipping.announce(owner, any_user(owner), release))
+        running = census.containers(owner.cluster)
+        may_be_accepted = set(release.containers) <= set(running)
+        if may_be_accepted or owner.random.random() < 0.4:
+            if _is_interrupted(owner):
+                _roll_back(owner)
+                _clear_failure(owner)
+                return
+            if may_be_accepted:
+                shop.history.append(release)
+                _good_release(owner)  # the killed one may have left its orphans
+                return
+            if any(f"image={release.image} " in container for container in running):
+                owner.give_up("a killed release is not shown", str(release))
+        flaw = owner.random.choice([None, owner.random.choice(HARMLESS_FLAWS)])
+        ship(owner, any_user(owner), new_release(owner, flaw))
+        if flaw:
+            _clear_failure(owner)
+
+
+def _kill(owner: Owner, arguments: tuple[str, ...]) -> None:
+    """Run `up` until its next kill point. All points are used before any is used again."""
+    points = owner.journey.shop.kill_points
+    if not points:
+        points += owner.random.sample(range(PROGRESS_LINES), PROGRESS_LINES)
+    remaining = points.pop()
+    sent = owner.random.choice([signal.SIGKILL, signal.SIGKILL, signal.SIGTERM, signal.SIGINT])
+    command = ["env", "--default-signal", STEER, *arguments]
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+    with subprocess.Popen(command, env=owner.cluster.environment, **pipes) as up:
+        lines = []
+        for line in up.stdout:
+            lines.append(line)
+            remaining -= bool(PROGRESS.match(line))
+            if remaining <= 0:
+                break
+        up.send_signal(sent)
+        last_line = lines[-1].strip()
+        if sent != signal.SIGKILL:  # otherwise a builder may hold the pipe
+            lines.append(up.stdout.read())
+    owner.say(f"{sent.name} after {last_line!r}: exit {up.returncode}", "".join(lines))
+
+
+def _is_interrupted(owner: Owner) -> bool:
+    """Whether the newest release is shown as interrupted, once its lock has run out."""
+
+    def newest_state() -> str | None:
+        listed = owner.data(*any_user(owner).compose("releases"))["releases"]
+        state = max(listed, key=lambda each: each["number"])["state"]
+        return None if state == "pending" else state
+
+    return owner.expect("the killed release is no longer pending", newest_state, LOCK_S) == "interrupted"

@@ -15,7 +15,7 @@ from tests.e2e.journey.cluster import PRESSURE_PERIOD_S
 from tests.e2e.journey.excuses import BOOT_S
 from tests.e2e.journey.owner import Owner
 from tests.e2e.journey.plan import CORDONS, HOSTS, step
-from tests.e2e.journey.record import FRONT, LEDGER, MONITORING, NOTES, SITE, WEB, Disruption, Kind
+from tests.e2e.journey.record import FRONT, LEDGER, MONITORING, NOTES, SHOP, SHOP_SERVERS, SITE, WEB, Disruption, Kind
 from tests.e2e.monitored.applications import host_of
 from tests.e2e.monitored.traffic import fetch
 
@@ -32,7 +32,11 @@ def expect_back(owner: Owner, *nodes: str, within_s: float = BOOT_S) -> None:
             taints = [taint.key for taint in node.spec.taints if not taint.key.endswith("/unschedulable")]
             assert node.ready, f"{name} is not Ready"
             assert not taints, f"{name} has {taints}"
-            fetch(owner.cluster.topology.host(name).address, 80, "/", host=host_of(WEB.name), timeout_s=3)
+            address = owner.cluster.topology.host(name).address
+            if WEB.name in owner.journey.visitors:
+                fetch(address, 80, "/", host=host_of(WEB.name), timeout_s=3)
+            else:
+                fetch(address, 443, "/health", host=host_of(SHOP.name), timeout_s=3)
         return True
 
     if owner.expect(f"{', '.join(nodes)} back", are_back, within_s):
@@ -104,9 +108,9 @@ def unplug(owner: Owner) -> None:
 @step(HOSTS)
 def power_cut(owner: Owner) -> None:
     """In a lab, a member may share the node's fuse."""
-    node = owner.any_node(LEDGER.name, NOTES.name, SITE.name, MONITORING)
+    node = owner.any_node(LEDGER.name, NOTES.name, SITE.name, SHOP_SERVERS.name, MONITORING)
     hosts = [node]
-    if node not in owner.cluster.members and owner.random.random() < 0.5:
+    if node not in owner.cluster.members and len(owner.cluster.members) > 1 and owner.random.random() < 0.5:
         hosts.append(owner.random.choice(owner.cluster.members))
     with switched_off(owner, *hosts) as disruption:
         _last(owner, disruption)

@@ -8,14 +8,14 @@ from contextlib import contextmanager
 
 from tests.e2e.journey.owner import Owner
 from tests.e2e.journey.plan import CORDONS, HOSTS, step
-from tests.e2e.journey.record import FRONT, LEDGER, MONITORING, SITE, WEB, Kind
+from tests.e2e.journey.record import FRONT, LEDGER, MONITORING, SHOP_SERVERS, SITE, WEB, Kind
 from tests.e2e.journey.steps.faults import expect_back, switched_off
 
 
 @contextmanager
 def _drained(owner: Owner) -> Iterator[str]:
     """During another step's fault, a drain may not finish. The owner then gives it up."""
-    node = owner.any_node(WEB.name, LEDGER.name, FRONT.name, SITE.name, MONITORING)
+    node = owner.any_node(WEB.name, LEDGER.name, FRONT.name, SITE.name, SHOP_SERVERS.name, MONITORING)
     with owner.disrupting(Kind.DRAINED, node):
         began = time.time()
         done = owner.attempt("drain", node, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout", "2m")

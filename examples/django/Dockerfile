@@ -1,0 +1,6 @@
+FROM python:3.13-alpine
+WORKDIR /app
+COPY requirements.txt .
+RUN pip install -r requirements.txt
+ENV DJANGO_SETTINGS_MODULE=shop.settings
+COPY shop shop

@@ -1,0 +1,1 @@
+"""A shop that stores orders in PostgreSQL, and queues them in Redis for its worker."""
