@@ -377,6 +377,13 @@ _SUITES = (
         needs=_JOURNEY_NEEDS,
     ),
     Suite(
+        "long-shipping",
+        Tier.SOAK,
+        "Generated Compose releases while nodes are drained and switched off, in a lab and on installed hosts",
+        (f"{_JOURNEY} --releases 100 --seed {SEED}", f"{_JOURNEY} --releases 25 --seed {SEED} --installed"),
+        needs=("root", "postgresql"),
+    ),
+    Suite(
         "data-histories",
         Tier.SOAK,
         "Generated histories of the commands that handle data",

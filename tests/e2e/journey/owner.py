@@ -110,7 +110,7 @@ class Owner:
         done = self.cluster.run(*arguments)
         output = (done.stdout + done.stderr)[-OUTPUT_CHARACTERS:]
         self.say(f"steer {shlex.join(arguments)}: exit {done.returncode} after {time.time() - began:.0f} s", output)
-        if "Traceback" in done.stderr:
+        if "\nTraceback" in f"\n{done.stderr}":  # a quoted log is indented
             self.harm("command crashed", " ".join(arguments[:2]))
         return done
 
