@@ -24,7 +24,9 @@ UP = "steer compose up --build --wait"
 PRINTED_RESTART = re.compile(r"steer compose [^`\n]*restart[^`\n]*")
 
 
-def test_a_project_keeps_its_orders_through_a_takeover_and_a_rollback_of_the_cluster(site: Site, tmp_path: Path) -> None:
+def test_a_project_keeps_its_orders_through_a_takeover_and_a_rollback_of_the_cluster(
+    site: Site, tmp_path: Path
+) -> None:
     (host,) = site.topology.controls
     curl = f"curl -fsSk -m 20 --noproxy '*' --resolve app.example.com:443:{host.address} https://app.example.com"
 

@@ -37,6 +37,10 @@ EVICTION: Final = Thresholds((DISK_MIB << 20) // 10)  # the default share. As an
 PRESSURE_PERIOD_S: Final = 10
 FLAGS: Final = (EVICTION.flag, f"--node-flag=--eviction-pressure-transition-period={PRESSURE_PERIOD_S}s")
 PASSWORD: Final = "only a test"
+# The images that the journey builds go with its hosts.
+BUILDER_STORAGE: Final = (
+    '[storage]\ndriver = "overlay"\ngraphroot = "{directory}/images"\nrunroot = "{directory}/run"\n'
+)
 
 
 class Cluster(Lab, ABC):
@@ -56,6 +60,8 @@ class Cluster(Lab, ABC):
         memory = self.topology.directory / "disks"
         memory.mkdir()
         subprocess.run(["mount", "-t", "tmpfs", "tmpfs", memory], check=True)
+        (memory / "builder.conf").write_text(BUILDER_STORAGE.format(directory=memory / "builder"))
+        self.environment["CONTAINERS_STORAGE_CONF"] = str(memory / "builder.conf")
         for node in self.nodes:
             self.power_off(node)
             self.disks[node] = Disk(memory / node, EVICTION, DISK_MIB)

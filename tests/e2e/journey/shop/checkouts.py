@@ -42,8 +42,6 @@ def _write_source(directory: Path, release: Release) -> None:
     shutil.rmtree(directory / "shop", ignore_errors=True)
     for source in (EXAMPLE, OVERLAY):
         shutil.copytree(source, directory, dirs_exist_ok=True, ignore=shutil.ignore_patterns("__pycache__"))
-    dockerfile = directory / "Dockerfile"
-    dockerfile.write_text(dockerfile.read_text().replace("RUN ", "# RUN "))
     (directory / "shop/image").write_text(str(release.image))
     (directory / "shop/flaw").write_text(release.flaw or "")
     (directory / f"shop/migrations/release_{release.image}.py").write_text(
@@ -77,7 +75,12 @@ def _project(release: Release) -> Document:
         needed = service.get("depends_on", {})
         service["depends_on"] = {release.name_of(other): condition for other, condition in needed.items()}
         if service["image"] == web["image"]:
-            service["environment"] |= {"SETTINGS": str(release.number), "REDIS_HOST": release.name_of("redis")}
+            service["working_dir"] = "/app"
+            service["environment"] |= {
+                "DJANGO_SETTINGS_MODULE": "shop.settings",
+                "SETTINGS": str(release.number),
+                "REDIS_HOST": release.name_of("redis"),
+            }
         if update := service.get("deploy", {}).get("update_config"):
             is_watched = release.flaw in (Flaw.WEB_CRASHES_LATER, Flaw.WORKER_CRASHES)
             update["monitor"] = LONG_MONITOR if is_watched else MONITOR

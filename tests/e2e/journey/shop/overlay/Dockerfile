@@ -1,0 +1,3 @@
+# Each instruction costs a layer, so the settings are in the Compose file.
+FROM python:3.13-alpine
+COPY shop /app/shop
