@@ -71,7 +71,7 @@ def parse() -> argparse.Namespace:
 def start_hosts(arguments: argparse.Namespace) -> int:
     """Run the journey in a second process, so that all its threads and commands are in the switch's namespace."""
     disk = shutil.disk_usage("/var/lib")
-    if disk.free < MIN_FREE_SHARE * disk.total:
+    if not arguments.releases and disk.free < MIN_FREE_SHARE * disk.total:
         sys.exit(f"the disk of /var/lib would raise alerts: free {MIN_FREE_SHARE:.0%} of it")
     kind = "installed" if arguments.installed else "lab"
     directory = ROOT / "build" / "journey" / f"{time.strftime('%Y%m%d-%H%M%S')}-{arguments.seed}-{kind}"
