@@ -45,6 +45,7 @@ RESTARTED_AT: Final = "kubectl.kubernetes.io/restartedAt"
 MIRROR_POD: Final = "kubernetes.io/config.mirror"  # marks the API's copy of a static pod
 SECCOMP_OF_POD: Final = "seccomp.security.alpha.kubernetes.io/pod"
 CONTAINER_STATUS_UNKNOWN: Final = "ContainerStatusUnknown"  # the reason of a container whose end nobody saw
+NODE_NOT_READY: Final = "NodeNotReady"  # the reason of the status and the Ready condition of a silent node's pod
 
 # Volumes
 DEFAULT_CLASS_ANNOTATION: Final = "storageclass.kubernetes.io/is-default-class"

@@ -24,7 +24,7 @@ from control.sessions.podstatus import agent_options, final_status, merged_statu
 from control.simulation.pods.checkinghost import CHECKED_KINDS
 from control.simulation.pods.host import Host, NodeUse
 from control.simulation.pods.pod import SimulatedPod, record_events
-from control.views.kinds import NODE_NOT_READY, Pod
+from control.views.kinds import Pod
 from steersman import ApiError, AsyncClient, Cache
 from steersman.clock import rfc3339
 from steersman.document import Document
@@ -33,6 +33,7 @@ from steersman.v1 import objects_pb2 as pb
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.kubelet.phase import FINISHED
 from steersman_common.pods import failover
+from steersman_common.wellknown import NODE_NOT_READY
 
 log = logging.getLogger(__name__)
 

@@ -26,6 +26,7 @@ from steersman.types.core import (
 )
 from steersman.types.meta import Condition, LabelSelector
 from steersman_common.pods import failover
+from steersman_common.wellknown import NODE_NOT_READY
 
 EMPTY = msgspec.Raw(b"{}")
 
@@ -111,10 +112,6 @@ class PodStatus(View, frozen=True):
     container_statuses: tuple[ContainerStatus, ...] = ()
     init_container_statuses: tuple[ContainerStatus, ...] = ()
     resources: ResourceRequirements | None = None  # applied to the pod as a whole, with its overhead
-
-
-# the Ready reason that the node lifecycle controller sets on pods of an unreachable node
-NODE_NOT_READY = "NodeNotReady"
 
 
 class Pod(core.Pod, frozen=True):

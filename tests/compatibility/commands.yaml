@@ -639,7 +639,7 @@ steer compose ps --format: {takes: choice, choices: [text, table, json, yaml], d
 steer compose ps --output: {takes: choice, choices: [text, table, json, yaml], default: text}
 steer compose ps --quiet: {takes: nothing}
 steer compose ps --services: {takes: nothing}
-steer compose ps --status: {takes: choice, choices: [created, running, restarting, exited, removing], repeatable: true}
+steer compose ps --status: {takes: choice, choices: [created, running, restarting, asleep, unknown, exited, removing], repeatable: true}
 steer compose ps -a: {takes: nothing}
 steer compose ps -o: {takes: choice, choices: [text, table, json, yaml], default: text}
 steer compose ps -q: {takes: nothing}
@@ -649,6 +649,10 @@ steer compose pull --include-deps: {takes: nothing}
 steer compose pull --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer compose pull -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer compose pull <1>: {takes: text, values: -1}
+steer compose releases: {does: command}
+steer compose releases --format: {takes: choice, choices: [text, table, json, yaml], default: text}
+steer compose releases --output: {takes: choice, choices: [text, table, json, yaml], default: text}
+steer compose releases -o: {takes: choice, choices: [text, table, json, yaml], default: text}
 steer compose restart: {does: command}
 steer compose restart --allow-unsupported: {takes: nothing}
 steer compose restart --no-deps: {takes: nothing}

@@ -31,7 +31,7 @@ from control.controllers.nodes import tainteviction
 from control.controllers.nodes.nodezones import Zones
 from control.controllers.nodes.podowners import PodOwners
 from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE
-from control.views.kinds import NODE_NOT_READY, Pod
+from control.views.kinds import Pod
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from steersman._wallclock import elapsed_s, is_future
@@ -46,6 +46,7 @@ from steersman_common.wellknown import (
     DISK_PRESSURE_TAINT,
     MEMORY_PRESSURE_TAINT,
     NETWORK_UNAVAILABLE_TAINT,
+    NODE_NOT_READY,
     NOT_READY_TAINT,
     PID_PRESSURE_TAINT,
     UNREACHABLE_TAINT,

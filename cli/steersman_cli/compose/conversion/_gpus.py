@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from steersman.document import Document
-from steersman_cli.compose.conversion.notes import Notes
+
+if TYPE_CHECKING:
+    from steersman_cli.compose.conversion.notes import Notes
 
 GPU: Final = "nvidia.com/gpu"
 _VISIBLE_DEVICES: Final = "NVIDIA_VISIBLE_DEVICES"

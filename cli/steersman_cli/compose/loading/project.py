@@ -12,7 +12,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
-from steersman_cli.compose.loading import _keytable, _limits, _runner, _sources
+from steersman_cli.compose.loading import _keytable, _limits, _runner, _sources, naming
 from steersman_common.pods.containeroptions import NamespaceKind
 from steersman_common.text import terminal
 
@@ -22,8 +22,6 @@ RESTART_CONDITION = "none|no|any|always|unless-stopped|on-failure"
 # A service's keys for Uncloud: its host names, and its configuration for Caddy.
 PORTS_KEY: Final = "x-ports"
 CADDY_KEY: Final = "x-caddy"
-
-DEFAULT_FILE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 
 
 class ProjectError(Exception):
@@ -128,7 +126,7 @@ def load(
 
     `services` are enabled even if their profiles are not.
     """
-    stdin = sys.stdin.read() if Path("-") in (files or _default_files()) else ""
+    stdin = sys.stdin.read() if Path("-") in (files or naming.default_files()) else ""
     compose = _runner.DockerCompose(files, env_files, name, stdin)
     try:
         project = _read(compose, profiles, services)
@@ -143,7 +141,7 @@ def load(
 
 def _read(compose: _runner.DockerCompose, profiles: Sequence[str], named: Sequence[str]) -> Project:
     """Check the files, and let docker-compose merge them. Raises ProjectError, and ValueError from the checks."""
-    files = tuple(compose.files) or _default_files()
+    files = tuple(compose.files) or naming.default_files()
     included = tuple(file for file in _limits.check_files(files) if file not in files)
     for env_file in compose.env_files or _default_env_files(files):
         _warn(_sources.check_env_file(env_file))
@@ -234,19 +232,3 @@ def _warn(warnings: Iterable[str]) -> None:
 def _default_env_files(files: Sequence[Path]) -> list[Path]:
     from_variable = [Path(file) for file in os.environ.get("COMPOSE_ENV_FILES", "").split(",") if file]
     return from_variable or [file.parent / ".env" for file in files[:1]]
-
-
-def _default_files() -> tuple[Path, ...]:
-    """Return the files that docker-compose finds by default, in this directory or its parents."""
-    if os.environ.get("COMPOSE_FILE"):
-        return tuple(map(Path, os.environ["COMPOSE_FILE"].split(os.environ.get("COMPOSE_PATH_SEPARATOR", os.pathsep))))
-    for directory in (Path.cwd(), *Path.cwd().parents):
-        for name in DEFAULT_FILE_NAMES:
-            if (directory / name).exists():
-                override = (
-                    directory / f"{stem}.override{extension}"
-                    for stem in ("compose", "docker-compose")
-                    for extension in (".yml", ".yaml")
-                )
-                return (directory / name, *(file for file in override if file.exists()))
-    return ()

@@ -12,7 +12,7 @@ from typing import Final
 
 from steersman.document import Document
 from steersman_cli.compose.conversion import _hosts, networking
-from steersman_cli.compose.conversion._claims import PROJECT, SERVICE, object_name
+from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
 from steersman_cli.compose.conversion.storage import FILE_KEY
 from steersman_cli.compose.releases import _pinning
 from steersman_common.changes import LAST_APPLIED
@@ -52,11 +52,6 @@ def service_of(document: Document) -> str | None:
     spec = document["spec"]
     labels = spec.get("selector") or spec.get("podSelector", {}).get("matchLabels") or document["metadata"]["labels"]
     return labels.get(SERVICE)
-
-
-def is_own_workload(workload: Document) -> bool:
-    labels = workload["spec"]["template"]["metadata"].get("labels", {})
-    return SERVICE in labels and workload["metadata"]["name"] == object_name(labels[SERVICE])
 
 
 def is_own(document: Document) -> bool:

@@ -7,19 +7,20 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from steersman.client import AsyncClient
+from steersman._client.reads import Reads
 from steersman.document import Document
 from steersman.types import Pod
+from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.core import ContainerStatus
-from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
+from steersman_cli.compose.conversion._claims import PROJECT, SERVICE, object_name
 from steersman_cli.compose.conversion._gpus import GPU
-from steersman_cli.compose.conversion.convert import CONFIG_HASH
-from steersman_cli.compose.releases import _ownership
+from steersman_common import scaledtozero
 from steersman_common.notfound import ignoring
 from steersman_common.pods import compose, exits, failover
+from steersman_common.pods.compose import CONFIG_HASH
 from steersman_common.pods.containeroptions import HEALTHY, valid_options_of
 from steersman_common.text.shell import shell_command
-from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN
+from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN, NODE_NOT_READY
 
 POLL_S: Final = 0.2
 WORKLOADS: Final = ("deployments", "daemonsets", "jobs")
@@ -63,12 +64,15 @@ class Container:
 
     @property
     def state(self) -> str:
-        """One of created, running, restarting, exited and removing."""
+        """One of created, running, restarting, exited, removing and unknown."""
         status, ended = self.status, self.status.state.terminated
         if self.is_leaving:
             return "removing"
         if self.pod.finished:
             return "exited"
+        ready = self.pod.condition("Ready")
+        if NODE_NOT_READY in (self.pod.status.reason, ready and ready.reason):
+            return "unknown"  # the rest of the status is the node's last report
         if ended is not None:
             by_pod = {"Always": True, "OnFailure": ended.exit_code != 0}.get(self.pod.spec.restart_policy, False)
             by_options = valid_options_of(self.pod).restarts(ended.exit_code, ended.reason, status.restart_count)
@@ -100,6 +104,7 @@ class Container:
             "running": self.health,
             "created": waiting.reason if waiting else self.pod.status.phase,
             "removing": None,
+            "unknown": f"node {self.pod.spec.node_name} is not responding",
         }.get(self.state, self.exit_code)
         return self.state if detail in (None, "") else f"{self.state} ({detail})"
 
@@ -195,6 +200,11 @@ class Service:
         )
 
     @property
+    def has_succeeded(self) -> bool:
+        """Whether the service runs once, and has succeeded."""
+        return self.kind == "jobs" and self.has_condition("Complete")
+
+    @property
     def is_complete(self) -> bool:
         """Whether the workload has all the containers that it should have, and no outdated ones."""
         spec, status = self.workload["spec"], self.workload.get("status") or {}
@@ -220,15 +230,40 @@ def service_of(workload: Document) -> str:
     return str(workload["spec"]["template"]["metadata"]["labels"][SERVICE])
 
 
-async def containers(client: AsyncClient, namespace: str, project: str) -> list[Container]:
-    """All containers of a project, also those from `run`."""
-    return [Container(pod) for pod in (await client.list(Pod, namespace, labels=f"{PROJECT}={project}")).items]
+def _is_own(workload: Document) -> bool:
+    """Whether `up` has made a workload. A copy has the same labels, but another name."""
+    labels = workload["spec"]["template"]["metadata"].get("labels", {})
+    return SERVICE in labels and workload["metadata"]["name"] == object_name(labels[SERVICE])
 
 
-async def services(client: AsyncClient, namespace: str, project: str) -> dict[str, Service]:
-    """The services of a project that exist in the cluster, by name."""
+async def containers(client: Reads, namespace: str, project: str) -> list[Container]:
+    """All containers of a project, also those from `run`, by service and then by age."""
+    pods = await client.list(Pod, namespace, labels=f"{PROJECT}={project}")
+    return sorted(
+        map(Container, pods.items), key=lambda each: (each.service, each.pod.metadata.creation_timestamp, each.pod.name)
+    )
+
+
+async def asleep(client: Reads, namespace: str, candidates: Iterable[Service]) -> set[str]:
+    """Return the names of the services that an autoscaler has scaled to zero, and that a request would wake."""
+    at_zero = {service.name: service for service in candidates if service.kind == "deployments" and service.is_stopped}
+    names = set()
+    with ignoring("Forbidden"):
+        autoscalers = await client.list(HorizontalPodAutoscaler, namespace) if at_zero else ()
+        for autoscaler in autoscalers:
+            target = autoscaler.spec.scale_target_ref
+            if target.kind == "Deployment" and target.name in at_zero and scaledtozero.may_wake(autoscaler):
+                names.add(service_of(at_zero[target.name].workload))
+    return names
+
+
+async def services(
+    client: Reads, namespace: str, project: str, existing: Sequence[Container] | None = None
+) -> dict[str, Service]:
+    """The services of a project that exist in the cluster, by name. Pass its `existing` containers if you have them."""
     lists = await asyncio.gather(*(client.list(kind, namespace, labels=f"{PROJECT}={project}") for kind in WORKLOADS))
-    existing = await containers(client, namespace, project)
+    if existing is None:
+        existing = await containers(client, namespace, project)
     sets = await sets_with_exits(client, namespace, project)
     return {
         name: Service(
@@ -238,11 +273,11 @@ async def services(client: AsyncClient, namespace: str, project: str) -> dict[st
         )
         for listed in lists
         for workload in listed.items
-        if _ownership.is_own_workload(workload) and (name := service_of(workload))
+        if _is_own(workload) and (name := service_of(workload))
     }
 
 
-async def sets_with_exits(client: AsyncClient, namespace: str, project: str) -> list[Document]:
+async def sets_with_exits(client: Reads, namespace: str, project: str) -> list[Document]:
     """The project's ReplicaSets that do not replace some pods, because their containers have exited."""
     with ignoring("Forbidden"):
         sets = (await client.list("replicasets", namespace, labels=f"{PROJECT}={project}")).items
@@ -293,7 +328,7 @@ def meets(service: Service, condition: str) -> bool:
         return service.has_condition("Complete")
     if condition == "service_healthy":
         return service.is_complete and all(container.pod.ready for container in service.current)
-    return service.is_complete and all(container.state != "created" for container in service.current)
+    return service.is_complete and all(container.state not in ("created", "unknown") for container in service.current)
 
 
 def _blocks_update(service: Service) -> bool:

@@ -3,34 +3,63 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any, Final
 
 import click
 
-from steersman_cli.commands.apps.compose import execution, images, inspection, logs, starting, stopping, watch
-from steersman_cli.commands.apps.compose.invocation import Invocation
+from steersman_cli.commands.apps.compose.selection import Selection
+from steersman_cli.framework.groups import LazyGroup
+
+# command -> its module
+COMMANDS: Final = {
+    "build": "images",
+    "config": "printing",
+    "convert": "printing",
+    "cp": "execution",
+    "down": "stopping",
+    "exec": "execution",
+    "logs": "logs",
+    "ls": "inspection",
+    "port": "inspection",
+    "ps": "inspection",
+    "pull": "images",
+    "releases": "history",
+    "restart": "starting",
+    "run": "execution",
+    "start": "starting",
+    "stop": "stopping",
+    "up": "starting",
+    "watch": "watch",
+}
+READING_MODULES: Final = ("history", "inspection")  # their commands get a `Selection`, and the others an `Invocation`
+# A command of Docker Compose that we lack -> what to use. The project's namespace has the project's name.
+SUBSTITUTES: Final = {
+    "attach": "`steer attach -n PROJECT deployment/SERVICE`",
+    "create": "`steer compose up --detach`, which also starts the services",
+    "events": "`steer events -n PROJECT`",
+    "images": "`steer compose releases -o yaml`, or `steer image list`",
+    "kill": "`steer compose stop --timeout 0`, or `steer compose exec SERVICE kill -s SIGNAL 1` for another signal",
+    "pause": "`steer compose stop`",
+    "push": "`steer compose build`, which stores the images in the cluster",
+    "rm": "`steer compose down SERVICE`",
+    "scale": "`steer compose up --detach --scale SERVICE=NUMBER`",
+    "stats": "`steer top pods -n PROJECT`",
+    "top": "`steer compose exec SERVICE ps`",
+    "unpause": "`steer compose start`",
+    "version": "`steer version`",
+    "volumes": "`steer get pvc -n PROJECT`",
+    "wait": "`steer compose up --exit-code-from SERVICE`",
+}
 
 
-@click.group(
-    commands=[
-        starting.up,
-        starting.start,
-        starting.restart,
-        stopping.down,
-        stopping.stop,
-        watch.watch,
-        images.build,
-        images.pull,
-        execution.exec_in,
-        execution.run,
-        execution.cp,
-        logs.logs,
-        inspection.ps,
-        inspection.ls,
-        inspection.port,
-        inspection.config,
-        inspection.convert,
-    ]
-)
+class _Compose(LazyGroup):
+    def resolve_command(self, ctx: click.Context, args: list[str]) -> Any:
+        if args[0] in SUBSTITUTES and not ctx.resilient_parsing:
+            raise click.UsageError(f"`compose {args[0]}` is not supported: use {SUBSTITUTES[args[0]]}", ctx)
+        return super().resolve_command(ctx, args)
+
+
+@click.group(cls=_Compose, modules={command: f"apps.compose.{module}" for command, module in COMMANDS.items()})
 @click.option(
     "-f",
     "--file",
@@ -65,4 +94,9 @@ def compose(
       steer compose up --detach
       steer compose -f compose.prod.yaml -p shop ps
     """
-    ctx.obj = Invocation(ctx.obj, files, project_name, profiles, env_files)
+    if COMMANDS.get(ctx.invoked_subcommand or "") in READING_MODULES:
+        ctx.obj = Selection(ctx.obj, files, project_name, profiles, env_files)
+    else:
+        from steersman_cli.commands.apps.compose.invocation import Invocation  # noqa: PLC0415 - slow to import
+
+        ctx.obj = Invocation(ctx.obj, files, project_name, profiles, env_files)

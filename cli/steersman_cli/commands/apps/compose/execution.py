@@ -16,6 +16,7 @@ import click
 from steersman._causes import COMMAND_NOT_STARTED, has_cause
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
+from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.commands.apps.compose import imagevolumes
 from steersman_cli.commands.apps.compose.images import build_services
@@ -27,6 +28,7 @@ from steersman_cli.compose.releases.running import START_TIMEOUT_S, UpOptions
 from steersman_cli.framework.options import option_group
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_outcome, print_warnings
 from steersman_cli.framework.terminal import run_stream
+from steersman_common.pods.containeroptions import valid_options_of
 from steersman_common.text.shell import shell_command
 from steersman_common.text.terminal import printable
 
@@ -60,6 +62,14 @@ def _uses_terminal(flags: dict[str, Any]) -> bool:
     return flags["interactive"] and not flags["no_tty"] and sys.stdin.isatty() and sys.stdout.isatty()
 
 
+def _user_of(pod: Pod) -> str:
+    """Return the `user` of a pod's service."""
+    context = pod.spec.containers[0].security_context
+    if context is None or context.run_as_user is None:
+        return valid_options_of(pod).user
+    return str(context.run_as_user) if context.run_as_group is None else f"{context.run_as_user}:{context.run_as_group}"
+
+
 @click.command("exec", context_settings={"allow_interspersed_args": False})
 @_process_options
 @click.option("-u", "--user", hidden=True)
@@ -67,7 +77,7 @@ def _uses_terminal(flags: dict[str, Any]) -> bool:
 @click.argument("service")
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
 @click.pass_obj
-def exec_in(invocation: Invocation, /, service: str, command: tuple[str, ...], **flags: Any) -> int:
+def exec_(invocation: Invocation, /, service: str, command: tuple[str, ...], **flags: Any) -> int:
     """Execute a command in a service's container.
 
     \b
@@ -75,18 +85,18 @@ def exec_in(invocation: Invocation, /, service: str, command: tuple[str, ...], *
       steer compose exec -it db psql
       steer compose exec -T -e DEBUG=1 web cat /etc/hosts
     """
-    invocation.select([service])
-    if flags["user"] not in (None, invocation.project.services[service].get("user")):
-        raise click.ClickException(
-            "--user is not supported: a command runs as its container's user. Use "
-            f"`{shell_command('steer compose run --rm --user {} {} ...', flags['user'], service)}`, "
-            "which starts another container with the same volumes"
-        )
     words = command_in(command[1:] if command[0] == "--" else command, _environment(flags["env"]), flags["workdir"])
     stdin, terminal = flags["interactive"], _uses_terminal(flags)
 
     async def work(client: AsyncClient) -> int:
         pod = (await invocation.running(client, service, flags["index"]))[0].pod
+        if flags["user"] not in (None, _user_of(pod)):
+            switch = shell_command("steer compose exec {} su {} -c COMMAND", service, flags["user"])
+            run = shell_command("steer compose run --rm --user {} {} ...", flags["user"], service)
+            raise click.ClickException(
+                f"--user is not supported: a command runs as its container's user. If that is root, use `{switch}`. "
+                f"`{run}` starts another container, which shares only the volumes"
+            )
         start = pb.ExecStart(
             namespace=pod.namespace,
             pod=pod.name,
@@ -239,7 +249,7 @@ def cp(invocation: Invocation, source: str, target: str, archive: bool, index: i
     remote = [match for text in (source, target) if (match := re.fullmatch(r"(\w[\w.-]*):(?!\\)(.+)", text))]
     if len(remote) != 1 or "-" in (source, target):
         raise click.UsageError("one of SOURCE and TARGET must be SERVICE:PATH, and the other a path on this machine")
-    (service,), path = invocation.select([remote[0][1]]), str(PurePosixPath("/", remote[0][2]))
+    service, path = remote[0][1], str(PurePosixPath("/", remote[0][2]))
     contents = source.endswith(("/.", "\\.")) or source == "."
 
     async def work(client: AsyncClient) -> list[str]:

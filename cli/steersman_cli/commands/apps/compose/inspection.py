@@ -1,19 +1,20 @@
-"""`compose ps`, `ls`, `port`, `config` and `convert`: commands that change nothing."""
+"""`compose ps`, `ls` and `port`: commands that read what runs in the cluster."""
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
-from contextlib import suppress
-from typing import NamedTuple
+from collections.abc import Collection, Mapping, Sequence
+from typing import Final, NamedTuple
 
 import click
 
-from steersman.client import AsyncClient
-from steersman.config import ConfigError
-from steersman_cli.commands.apps.compose import findings
-from steersman_cli.commands.apps.compose.invocation import Invocation, converted
-from steersman_cli.compose.conversion._claims import PROJECT, SERVICE, object_name
-from steersman_cli.compose.releases import _publication, _states
+from steersman._client.reads import Reads
+from steersman_cli.commands.apps.compose.history import listing_format_option, releases_of
+from steersman_cli.commands.apps.compose.selection import Selection
+from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
+from steersman_cli.compose.releases import _states
+from steersman_cli.compose.releases._states import Container, Service
 from steersman_cli.framework.output import (
     DATA_FORMATS,
     format_option,
@@ -23,19 +24,11 @@ from steersman_cli.framework.output import (
     print_rows,
     print_warnings,
 )
-from steersman_cli.framework.yamltext import yaml_text
 from steersman_common.notfound import ignoring
+from steersman_common.pods.composereleases import Release, State
 
-listing_format_option = click.option(
-    "-o",
-    "--output",
-    "--format",
-    "output",
-    type=click.Choice(["text", "table", *DATA_FORMATS]),
-    default="text",
-    show_default=True,
-    help="Output format.",
-)
+LISTED_STATES: Final = ("created", "running", "restarting", "asleep", "unknown")  # without --all
+ENDED_STATES: Final = ("exited", "removing")
 
 
 class PublishedPort(NamedTuple):
@@ -54,12 +47,13 @@ class PublishedPort(NamedTuple):
         )
 
 
-async def published_ports(invocation: Invocation, client: AsyncClient) -> list[PublishedPort]:
+async def published_ports(selection: Selection, client: Reads) -> list[PublishedPort]:
     """The published ports that have an address."""
     ports = []
-    for service in await invocation.remover(client).objects("services"):
+    labels = f"{PROJECT}={selection.project_name}"
+    for service in await client.list("services", selection.namespace, labels=labels, fields="spec.type=LoadBalancer"):
         spec, balancer = service["spec"], (service.get("status") or {}).get("loadBalancer") or {}
-        if SERVICE not in spec["selector"]:
+        if SERVICE not in spec.get("selector", {}):
             continue
         for ingress in balancer.get("ingress", [])[:1]:
             host = ingress.get("ip") or ingress.get("hostname")
@@ -72,6 +66,17 @@ async def published_ports(invocation: Invocation, client: AsyncClient) -> list[P
     return ports
 
 
+async def _urls(selection: Selection, client: Reads) -> list[tuple[str, str]]:
+    """Return the service and the URL of each host."""
+    urls = []
+    with ignoring("Forbidden"):  # a project without hosts needs no such permission
+        labels = f"{PROJECT}={selection.project_name},{SERVICE}"
+        for ingress in await client.list("ingresses", selection.namespace, labels=labels):
+            hosts = [rule["host"] for rule in ingress["spec"].get("rules", ()) if "host" in rule]
+            urls += [(ingress["metadata"]["labels"][SERVICE], f"https://{host}") for host in hosts]
+    return urls
+
+
 @click.command()
 @click.argument("services", nargs=-1)
 @click.option("-a", "--all", "everything", is_flag=True, help="Also list stopped containers, and those from `run`.")
@@ -79,7 +84,7 @@ async def published_ports(invocation: Invocation, client: AsyncClient) -> list[P
     "--status",
     "states",
     multiple=True,
-    type=click.Choice(["created", "running", "restarting", "exited", "removing"]),
+    type=click.Choice([*LISTED_STATES, *ENDED_STATES]),
     help="List only containers in this state. Can be repeated.",
 )
 @click.option("-q", "--quiet", is_flag=True, help="Print only the names of the pods.")
@@ -87,7 +92,7 @@ async def published_ports(invocation: Invocation, client: AsyncClient) -> list[P
 @listing_format_option
 @click.pass_obj
 def ps(
-    invocation: Invocation,
+    selection: Selection,
     services: tuple[str, ...],
     everything: bool,
     states: tuple[str, ...],
@@ -97,53 +102,43 @@ def ps(
 ) -> None:
     """List the services' containers.
 
+    A container is `unknown` while its node sends no heartbeats, and a service is `asleep` while its autoscaler has
+    scaled it to zero. A warning follows if the last release has failed or was interrupted.
+
     \b
     Examples:
       steer compose ps
       steer compose ps --all
     """
-    invocation.select(services)
 
-    async def work(client: AsyncClient) -> tuple[list[dict[str, str]], list[tuple[str, str]]]:
-        containers = await invocation.containers(client)
-        existing = await invocation.remover(client).services()
-        exited = {pod: (name, code) for name, service in existing.items() for pod, code in service.exited.items()}
-        containers = [each for each in containers if not (each.pod.deleting and each.pod.name in exited)]
-        present = {container.pod.name for container in containers}
-        rows = [
-            {
-                "name": container.pod.name,
-                "service": container.service,
-                "status": container.summary_among(containers),
-                "node": container.pod.spec.node_name or "-",
-                "state": container.state,
-            }
-            for container in containers
-            if everything or not container.is_one_off
-        ]
-        rows += [
-            {"name": "-", "service": name, "status": "exited (stopped)", "node": "-", "state": "exited"}
-            for name, service in existing.items()
-            if service.is_stopped and not service.containers and not service.exited
-        ]
-        rows += [
-            {"name": "-", "service": name, "status": f"exited ({code})", "node": "-", "state": "exited"}
-            for pod, (name, code) in exited.items()
-            if pod not in present
-        ]
-        lines = [(port.service, str(port)) for port in await published_ports(invocation, client)]
-        lines += [(name, f"{name}: {url}") for name, url in await _publication.urls(invocation.remover(client))]
-        return rows, lines
+    async def work(client: Reads) -> tuple[list[dict[str, str]], list[tuple[str, str]], list[Release]]:
+        name, namespace = selection.project_name, selection.namespace
+        containers, ports, urls, history = await asyncio.gather(
+            selection.containers(client),
+            published_ports(selection, client),
+            _urls(selection, client),
+            _releases_if_allowed(selection, client),
+        )
+        existing = await _states.services(client, namespace, name, containers)
+        selection.check_services(services, existing)
+        if not existing and not containers and output not in DATA_FORMATS and not (quiet or only_services):
+            print_line(f"Project {name} has no services in namespace {namespace}.", err=True)
+        asleep = await _states.asleep(client, namespace, existing.values())
+        listed = [container for container in containers if everything or not container.is_one_off]
+        lines = [(port.service, str(port)) for port in ports]
+        lines += [(service, f"{service}: {url}") for service, url in urls]
+        return _rows(listed, existing, asleep), lines, history
 
-    rows, lines = invocation.run(work)
-    states = states or (() if everything else ("created", "running", "restarting"))
+    rows, lines, history = selection.read(work)
+    states = states or (() if everything else LISTED_STATES)
     rows = [
         row for row in rows if (not services or row["service"] in services) and (not states or row["state"] in states)
     ]
     rows.sort(key=lambda row: row["service"])
     published = [line for name, line in lines if any(row["service"] == name for row in rows)]
     if output in DATA_FORMATS:
-        print_data(output, {"containers": rows, "published": published})
+        release = {"number": history[-1].number, "state": str(history[-1].state)} if history else None
+        print_data(output, {"containers": rows, "published": published, "release": release})
     elif quiet or only_services:
         for name in dict.fromkeys(row["service" if only_services else "name"] for row in rows):
             if name != "-":
@@ -153,6 +148,53 @@ def ps(
         print_rows([[column.upper() for column in columns], *([row[column] for column in columns] for row in rows)])
         for line in published:
             print_line(line)
+        if history and (warning := _release_warning(history[-1])):
+            print_warnings([warning])
+
+
+async def _releases_if_allowed(selection: Selection, client: Reads) -> list[Release]:
+    with ignoring("Forbidden"):
+        return await releases_of(selection, client)
+    return []
+
+
+def _release_warning(last: Release) -> str | None:
+    outcomes = {State.PENDING: "has not finished", State.FAILED: "has failed", State.INTERRUPTED: "was interrupted"}
+    if last.state not in outcomes:
+        return None
+    return f"release {last.number} {outcomes[last.state]}, and some services may run it: see `steer compose releases`"
+
+
+def _rows(
+    containers: Sequence[Container], services: Mapping[str, Service], asleep: Collection[str]
+) -> list[dict[str, str]]:
+    """Describe each container, and each service or exit whose pod is gone."""
+    exited = {pod: (name, code) for name, service in services.items() for pod, code in service.exited.items()}
+    containers = [each for each in containers if not (each.pod.deleting and each.pod.name in exited)]
+    rows = [
+        {
+            "name": container.pod.name,
+            "service": container.service,
+            "status": container.summary_among(containers),
+            "node": container.pod.spec.node_name or "-",
+            "state": container.state,
+        }
+        for container in containers
+    ]
+
+    def add(service: str, state: str, status: str) -> None:
+        rows.append({"name": "-", "service": service, "status": status, "node": "-", "state": state})
+
+    for name, service in services.items():
+        if name in asleep:
+            add(name, "asleep", "asleep")
+        elif service.is_stopped and not service.containers and not service.exited:
+            add(name, "exited", "exited (stopped)")
+    present = {container.pod.name for container in containers}
+    for pod, (name, code) in exited.items():
+        if pod not in present:
+            add(name, "exited", f"exited ({code})")
+    return rows
 
 
 @click.command()
@@ -160,16 +202,16 @@ def ps(
 @click.option("-q", "--quiet", is_flag=True, help="Print only the names of the projects.")
 @listing_format_option
 @click.pass_obj
-def ls(invocation: Invocation, everything: bool, quiet: bool, output: str) -> None:
+def ls(selection: Selection, everything: bool, quiet: bool, output: str) -> None:
     """List the Compose projects in the cluster.
 
     \b
     Examples:
       steer compose ls --all
     """
-    session = invocation.session
+    session = selection.session
 
-    async def projects_in(client: AsyncClient, namespace: str) -> list[dict[str, str]]:
+    async def projects_in(client: Reads, namespace: str) -> list[dict[str, str]]:
         workloads = [
             workload["metadata"]
             for kind in _states.WORKLOADS
@@ -181,23 +223,19 @@ def ls(invocation: Invocation, everything: bool, quiet: bool, output: str) -> No
         }
         rows = []
         for (name, project_namespace), project_files in sorted(files.items()):
-            services = (await _states.services(client, project_namespace, name)).values()
-            counts = Counter(
-                state
-                for service in services
-                for state in [container.state for container in service.containers] or ["exited"]
-            )
-            if everything or counts.keys() - {"exited"}:
+            services = await _states.services(client, project_namespace, name)
+            counts = _counts(services, await _states.asleep(client, project_namespace, services.values()))
+            if everything or counts.keys() - {"exited", "completed"}:
                 status = ", ".join(f"{state}({count})" for state, count in sorted(counts.items()))
                 rows.append({"name": name, "namespace": project_namespace, "status": status, "files": project_files})
         return rows
 
-    async def work(client: AsyncClient) -> list[dict[str, str]]:
+    async def work(client: Reads) -> list[dict[str, str]]:
         with ignoring("Forbidden"):
             return await projects_in(client, session.namespace if session.explicit_namespace else "")
         return await projects_in(client, session.namespace)
 
-    rows = session.run(work)
+    rows = session.read(work)
     if output in DATA_FORMATS:
         print_data(output, {"projects": rows})
     elif quiet:
@@ -205,6 +243,19 @@ def ls(invocation: Invocation, everything: bool, quiet: bool, output: str) -> No
             print_line(row["name"])
     else:
         print_rows([["NAME", "NAMESPACE", "STATUS", "CONFIG FILES"], *([*row.values()] for row in rows)])
+
+
+def _counts(services: Mapping[str, Service], asleep: Collection[str]) -> Counter[str]:
+    """Count a project's containers by their state. A service that runs once and has succeeded is `completed`."""
+    counts: Counter[str] = Counter()
+    for name, service in services.items():
+        if name in asleep:
+            counts["asleep"] += 1
+        elif service.has_succeeded:
+            counts["completed"] += 1
+        else:
+            counts.update([container.state for container in service.containers] or ["exited"])
+    return counts
 
 
 @click.command()
@@ -215,76 +266,18 @@ def ls(invocation: Invocation, everything: bool, quiet: bool, output: str) -> No
 )
 @format_option
 @click.pass_obj
-def port(invocation: Invocation, service: str, container_port: int, protocol: str, output: str) -> None:
+def port(selection: Selection, service: str, container_port: int, protocol: str, output: str) -> None:
     """Print the address at which a container's port is published.
 
     \b
     Examples:
       steer compose port web 80
     """
-    invocation.select([service])
-    ports = invocation.run(lambda client: published_ports(invocation, client))
+    ports = selection.read(lambda client: published_ports(selection, client))
     address = next(
         (published.address for published in ports if published[:3] == (service, container_port, protocol)), None
     )
     if address is None:
+        selection.check_services([service], selection.read(selection.services))
         raise click.ClickException(f"port {container_port}/{protocol} of service {service} is not published")
     print_outcome(output, {"address": address}, address)
-
-
-@click.command()
-@click.option("-q", "--quiet", is_flag=True, help="Only check the files.")
-@click.option("--services", "only_services", is_flag=True, help="Print only the names of the services.")
-@format_option
-@click.pass_obj
-def config(invocation: Invocation, quiet: bool, only_services: bool, output: str) -> None:
-    """Print the project with its files merged and its variables substituted.
-
-    \b
-    Examples:
-      steer compose config
-    """
-    project = invocation.project
-    if quiet:
-        return
-    if output == "json" or (output == "yaml" and only_services):
-        print_data(output, list(project.services) if only_services else project.document)
-    elif only_services:
-        for name in project.services:
-            print_line(name)
-    else:
-        # Escape $, so that the output is a valid Compose file.
-        click.echo(yaml_text(project.document).replace("$", "$$"), nl=False)
-
-
-@click.command()
-@click.option(
-    "--for",
-    "target",
-    type=click.Choice(["lab", "machines"]),
-    help="The kind of cluster, which decides about bind mounts and ports.  [default: that of the current cluster, or machines]",
-)
-@format_option
-@click.pass_obj
-def convert(invocation: Invocation, target: str | None, output: str) -> None:
-    """Print the project as Kubernetes manifests.
-
-    This needs no cluster, and changes nothing.
-
-    \b
-    Examples:
-      steer compose convert > manifests.yaml
-      steer compose convert --for machines
-    """
-    project, local = invocation.project, target == "lab"
-    with suppress(ConfigError):
-        local = local or (target is None and invocation.is_local)
-    namespace = invocation.session.namespace or object_name(project.name)
-    conversion = converted(project, local=local, namespace=namespace, publish=True)
-    findings.warn(project, conversion.findings)
-    print_warnings(["the images were not read: mount a volume at each VOLUME whose data must outlive its container"])
-    documents = conversion.documents
-    if output in DATA_FORMATS:
-        print_data(output, {"apiVersion": "v1", "kind": "List", "items": documents})
-    else:
-        click.echo("---\n".join(map(yaml_text, documents)), nl=False)

@@ -1,4 +1,4 @@
-"""The project and the cluster that the options of `steer compose` select."""
+"""What the commands that change a project share: its lock, its conversion and its runner."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mappin
 from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
-from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -19,17 +18,16 @@ from steersman.errors import ApiError
 from steersman.kubeconfig import server_of
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_cli.commands.apps.compose import findings
-from steersman_cli.compose.conversion._claims import object_name
+from steersman_cli.commands.apps.compose.selection import Selection
 from steersman_cli.compose.conversion.convert import Conversion, convert
-from steersman_cli.compose.loading import project as projects
 from steersman_cli.compose.loading.project import Project, ProjectError
-from steersman_cli.compose.releases import _cluster, _publication, _states
+from steersman_cli.compose.releases import _cluster, _publication
 from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_cli.compose.releases.lock import Lock, held
 from steersman_cli.compose.releases.running import ProjectRunner
 from steersman_cli.framework.output import print_line
-from steersman_cli.framework.session import R, Session
+from steersman_cli.framework.session import R
 from steersman_common.pods import sysctls
 from steersman_common.volumes.local import SELECTED_NODE, node_of
 
@@ -40,62 +38,17 @@ def say(text: str) -> None:
 
 
 @dataclass
-class Invocation:
-    """One run of `steer compose`. `named` are the services on its command line."""
+class Invocation(Selection):
+    """One run of a command that may load, convert and change the project."""
 
-    session: Session
-    files: tuple[Path, ...]
-    name: str
-    profiles: tuple[str, ...]
-    env_files: tuple[Path, ...]
-    named: tuple[str, ...] = ()
     allow_unsupported: bool = False
     publish: bool = False
     is_released: bool = False  # `up` has started and checked the services
     lock: Lock | None = None  # inside `locked`
 
-    def select(self, services: Sequence[str]) -> tuple[str, ...]:
-        """Return the named services, or all enabled services.
-
-        Call this before reading `project`, because naming a service enables it.
-        """
-        self.named = tuple(services)
-        for name in services:
-            if name not in self.project.services:
-                raise click.ClickException(
-                    f"no such service: {name}; the project's services are {', '.join(self.project.all_services)}"
-                )
-        return self.named or tuple(self.project.services)
-
-    @cached_property
-    def project(self) -> Project:
-        try:
-            return projects.load(
-                self.files, name=self.name, profiles=self.profiles, env_files=self.env_files, services=self.named
-            )
-        except ProjectError as error:
-            raise click.ClickException(str(error)) from None
-
     @cached_property
     def cluster(self) -> configuration.ClusterConfig:
         return replace(self.session.registry_config(), namespace=self.namespace)
-
-    @cached_property
-    def namespace(self) -> str:
-        """The namespace from --namespace, or else the namespace named after the project.
-
-        A user who may not list pods in the project's namespace gets the context's namespace, unless that is `default`.
-        """
-        if self.session.explicit_namespace:
-            return self.session.namespace
-        project_namespace = object_name(self.project.name)
-        with suppress(configuration.ConfigError, ApiError):  # the command itself reports these
-            context = configuration.load(self.session.config, self.session.cluster).namespace
-            if context not in ("default", project_namespace) and not self.session.run(
-                lambda client: _may_list_pods(client, project_namespace)
-            ):
-                return context
-        return project_namespace
 
     @property
     def is_local(self) -> bool:
@@ -146,7 +99,7 @@ class Invocation:
         async with (
             self.session.connect() as client,
             held(
-                client, self.project.name, self.namespace, command, say, force=force, create_namespace=create_namespace
+                client, self.project_name, self.namespace, command, say, force=force, create_namespace=create_namespace
             ) as lock,
         ):
             yield lock
@@ -202,31 +155,10 @@ class Invocation:
         return nodes
 
     def runner(self, client: AsyncClient) -> ProjectRunner:
-        return ProjectRunner(client, self.project.name, self.namespace, say)
+        return ProjectRunner(client, self.project_name, self.namespace, say)
 
     def remover(self, client: AsyncClient) -> Remover:
-        return Remover(client, self.project.name, self.namespace, say, cluster=self.cluster)
-
-    async def containers(self, client: AsyncClient) -> list[_states.Container]:
-        """The project's containers, by service and then by age."""
-        containers = await _states.containers(client, self.namespace, self.project.name)
-        return sorted(
-            containers,
-            key=lambda container: (container.service, container.pod.metadata.creation_timestamp, container.pod.name),
-        )
-
-    async def running(self, client: AsyncClient, service: str, index: int | None = None) -> list[_states.Container]:
-        """The running containers of a service, or the one with this number. Raises click.ClickException if none runs."""
-        containers = [
-            container
-            for container in await self.containers(client)
-            if container.service == service and container.state == "running" and not container.is_one_off
-        ]
-        if not containers:
-            raise click.ClickException(f"service {service} is not running: start it with `steer compose up`")
-        if index is not None and index > len(containers):
-            raise click.ClickException(f"service {service} has no container {index}: {len(containers)} are running")
-        return containers if index is None else [containers[index - 1]]
+        return Remover(client, self.project_name, self.namespace, say, cluster=self.cluster)
 
 
 def converted(project: Project, **options: Any) -> Conversion:
@@ -237,14 +169,6 @@ def converted(project: Project, **options: Any) -> Conversion:
         raise click.ClickException(f"{error.filename}: {error.strerror}") from None
     except ProjectError as error:
         raise click.ClickException(str(error)) from None
-
-
-async def _may_list_pods(client: AsyncClient, namespace: str) -> bool:
-    spec = {"resourceAttributes": {"verb": "list", "resource": "pods", "namespace": namespace}}
-    review = await client.create(
-        {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": spec}
-    )
-    return bool(review["status"].get("allowed"))
 
 
 def _allow_unsupported(ctx: click.Context, _option: click.Parameter, value: bool) -> None:

@@ -15,12 +15,14 @@ from steersman.client import AsyncClient
 from steersman.clock import rfc3339
 from steersman.errors import ApiError
 from steersman.v1 import streams_pb2 as pb
-from steersman_cli.commands.apps.compose.invocation import Invocation
+from steersman_cli.commands.apps.compose.invocation import Invocation, say
 from steersman_cli.commands.containers.logoutput import LogOutput
-from steersman_cli.compose.releases._states import Container
+from steersman_cli.compose.releases import _states
+from steersman_cli.compose.releases._states import Container, Service
 from steersman_cli.framework.output import print_warnings
 from steersman_cli.framework.units import WHOLE_SECONDS
 from steersman_common.process.cancellation import cancel_all
+from steersman_common.text.shell import shell_command
 
 POLL_S: Final = 0.5  # interval between checks for new containers
 LAST_LINES_S: Final = 0.5  # how long to wait for more output from running containers when `up` ends
@@ -38,19 +40,22 @@ class LogStyle:
 
 
 class LogFollower:
-    """Prints the logs of services, also of containers that start or restart later.
+    """Prints the logs of services, also of containers that start or restart later. Without `services`, it prints all.
 
     Attributes:
         incomplete: the containers whose logs could not be printed in full. Each has had a warning.
     """
 
-    def __init__(self, invocation: Invocation, client: AsyncClient, services: Sequence[str], style: LogStyle) -> None:
+    def __init__(
+        self, invocation: Invocation, client: AsyncClient, services: Sequence[str] | None, style: LogStyle
+    ) -> None:
         self.incomplete: list[str] = []
         self._output = LogOutput()
         self._invocation = invocation
         self._client = client
         self._services = services
         self._style = style
+        self._width = 0  # of the longest service's name
         self._readers: dict[tuple[str, int], asyncio.Task[None]] = {}  # by pod and restart count
         self._ended: list[asyncio.Task[None]] = []  # the readers whose container had exited at the last check
 
@@ -103,9 +108,13 @@ class LogFollower:
         containers = [
             container for container in await self._invocation.containers(self._client) if not container.is_one_off
         ]
+        services = self._services
+        if services is None:
+            services = sorted({container.service for container in containers})
+        self._width = max(map(len, services), default=0)
         return [
             (f"{service}-{number}", container)
-            for service in self._services
+            for service in services
             for number, container in enumerate((replica for replica in containers if replica.service == service), 1)
             if container.status.state.running or container.exit_code is not None
         ]
@@ -123,7 +132,7 @@ class LogFollower:
             tail_lines=tail if tail >= 0 else None,
             complete=True,
         )
-        width = max(map(len, self._services)) + len("-1")
+        width = self._width + len("-1")
         prefix = f"{label:{width}}  | " if style.prefix else ""
         try:
             await self._output.copy(self._client.logs(request), prefix)
@@ -178,14 +187,30 @@ def logs(
     since_time = _time(since)
     since_seconds = max(1, WHOLE_SECONDS(since)) if since and not since_time else None
     style = LogStyle(-1 if tail == "all" else int(tail), since_seconds, since_time, timestamps, not no_log_prefix)
-    selected = invocation.select(services)
 
     async def work(client: AsyncClient) -> None:
-        follower = LogFollower(invocation, client, selected, style)
+        existing = await invocation.services(client)
+        invocation.check_services(services, existing)
+        if not existing and not services:
+            say(f"Project {invocation.project_name} has no services in namespace {invocation.namespace}.")
+        for name in services or sorted(await _states.asleep(client, invocation.namespace, existing.values())):
+            if name not in existing or not existing[name].containers:
+                say(await _without_log(invocation, client, name, existing.get(name)))
+        follower = LogFollower(invocation, client, services or None, style)
         await (follower.follow(until_failure=True) if follow else follower.print_once())
         follower.check_complete()
 
     invocation.run(work)
+
+
+async def _without_log(invocation: Invocation, client: AsyncClient, name: str, service: Service | None) -> str:
+    """Say why a service has no log, and where its earlier logs are."""
+    reason = await invocation.absence(client, name, service)
+    if service is None:
+        return reason
+    workload = f"{service.workload['kind'].lower()}/{service.name}"
+    earlier = shell_command("steer logs {} --deleted --all-pods", workload, namespace=invocation.namespace)
+    return f"{reason}. `{earlier}` prints the logs of its earlier containers"
 
 
 def _time(text: str) -> str:

@@ -1,0 +1,154 @@
+"""The project and the namespace that the options of `steer compose` select.
+
+This is all that the commands which only read need. It imports neither the loader nor the conversion, which would take
+longer than such a command does.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from steersman import config as configuration
+from steersman._client.reads import Reads
+from steersman.errors import ApiError
+from steersman_cli.compose.conversion._claims import PROJECT, object_name
+from steersman_cli.compose.loading import naming
+from steersman_cli.compose.releases import _states
+from steersman_cli.framework.session import R, Session
+from steersman_common.notfound import ignoring
+from steersman_common.text.shell import shell_command
+
+if TYPE_CHECKING:
+    from steersman_cli.compose.loading.project import Project
+
+
+@dataclass
+class Selection:
+    """The options of `steer compose`. `named` are the services on its command line."""
+
+    session: Session
+    files: tuple[Path, ...]
+    name: str
+    profiles: tuple[str, ...]
+    env_files: tuple[Path, ...]
+    named: tuple[str, ...] = ()
+
+    def select(self, services: Sequence[str]) -> tuple[str, ...]:
+        """Return the named services of the Compose file, or all enabled services.
+
+        Call this before reading `project`, because naming a service enables it.
+        """
+        self.named = tuple(services)
+        _check_known(services, self.project.all_services)
+        return self.named or tuple(self.project.services)
+
+    def check_services(self, services: Sequence[str], existing: Collection[str]) -> None:
+        """Raise click.ClickException for a service that is neither among the `existing` ones nor in the Compose file."""
+        if all(name in existing for name in services):
+            return
+        has_file = bool(self.files or naming.default_files())
+        if not has_file and not existing:
+            raise click.ClickException(f"project {self.project_name} has no services in namespace {self.namespace}")
+        _check_known(services, dict.fromkeys((*sorted(existing), *(self.project.all_services if has_file else ()))))
+
+    @cached_property
+    def project(self) -> Project:
+        from steersman_cli.compose.loading.project import ProjectError, load  # noqa: PLC0415 - see the docstring
+
+        try:
+            return load(
+                self.files, name=self.name, profiles=self.profiles, env_files=self.env_files, services=self.named
+            )
+        except ProjectError as error:
+            raise click.ClickException(str(error)) from None
+
+    @cached_property
+    def project_name(self) -> str:
+        """The project's name. This loads the project only if the name depends on it."""
+        if "project" in vars(self):
+            return self.project.name
+        return naming.literal_name(self.files, self.name, self.env_files) or self.project.name
+
+    @cached_property
+    def namespace(self) -> str:
+        """The namespace from --namespace, or else the namespace named after the project.
+
+        A user without a role there gets the context's namespace if the project is already in it, and otherwise an error.
+        """
+        if self.session.explicit_namespace:
+            return self.session.namespace
+        usual = object_name(self.project_name)
+        try:
+            own = configuration.load(self.session.config, self.session.cluster).namespace
+            if own in ("default", usual):
+                return usual
+            return self.session.read(lambda client: self._usual_or_own(client, usual, own))
+        except (configuration.ConfigError, ApiError):  # the command itself reports these
+            return usual
+
+    async def _usual_or_own(self, client: Reads, usual: str, own: str) -> str:
+        with ignoring("Forbidden"):
+            await client.list("pods", usual, limit=1)
+            return usual
+        for kind in (*_states.WORKLOADS, "persistentvolumeclaims"):  # only the claims remain after `down`
+            if (await client.list(kind, own, labels=f"{PROJECT}={self.project_name}")).items:
+                return own
+        raise click.ClickException(
+            f"project {self.project_name} belongs in namespace {usual}, where you may not list pods. Ask for a role "
+            f"there, or start a separate copy in your own namespace with `{shell_command('steer -n {} compose up', own)}`"
+        )
+
+    def read(self, work: Callable[[Reads], Awaitable[R]]) -> R:
+        """Run `work` with a client that only reads, for the project's namespace."""
+        self.session.namespace = self.namespace
+        return self.session.read(work)
+
+    async def containers(self, client: Reads) -> list[_states.Container]:
+        """The project's containers, by service and then by age."""
+        return await _states.containers(client, self.namespace, self.project_name)
+
+    async def services(self, client: Reads) -> dict[str, _states.Service]:
+        """The project's services that exist in the cluster, by name."""
+        return await _states.services(client, self.namespace, self.project_name)
+
+    async def running(self, client: Reads, service: str, index: int | None = None) -> list[_states.Container]:
+        """The running containers of a service, or the one with this number. Raises click.ClickException if none runs."""
+        containers = [
+            container
+            for container in await self.containers(client)
+            if container.service == service and container.state == "running" and not container.is_one_off
+        ]
+        if not containers:
+            existing = await self.services(client)
+            self.check_services([service], existing)
+            raise click.ClickException(await self.absence(client, service, existing.get(service)))
+        if index is not None and index > len(containers):
+            raise click.ClickException(f"service {service} has no container {index}: {len(containers)} are running")
+        return containers if index is None else [containers[index - 1]]
+
+    async def absence(self, client: Reads, name: str, service: _states.Service | None) -> str:
+        """Say why a service has no running container, and what to do."""
+        if service is None:
+            return f"service {name} is not running in namespace {self.namespace}: start it with `steer compose up`"
+        start = shell_command("steer compose start {}", name)
+        if await _states.asleep(client, self.namespace, [service]):
+            return f"service {name} is asleep: a request wakes it, and so does `{start}`"
+        why = shell_command("steer why -n {} {}/{}", self.namespace, service.workload["kind"].lower(), service.name)
+        for container in service.containers:
+            if container.state == "unknown":
+                return f"the state of service {name} is {container.summary}: see `{why}`"
+        if service.is_stopped or service.has_succeeded:
+            return f"service {name} is not running: start it with `{start}`"
+        return f"service {name} is not running: see `{why}`"
+
+
+def _check_known(services: Sequence[str], known: Collection[str]) -> None:
+    for name in services:
+        if name not in known:
+            raise click.ClickException(f"no such service: {name}; the project's services are {', '.join(known)}")
