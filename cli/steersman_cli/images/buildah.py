@@ -179,9 +179,9 @@ class Buildah:
             options += ["--authfile", str(file)]
         return options
 
-    def push_to_cluster(self, name: Reference) -> None:
-        """Push an image that is on this machine to the cluster. Raises BuildError."""
-        self._run("push", "--quiet", *self._credentials(), str(name), f"docker://{self._in_cluster(name)}")
+    def push_to_cluster(self, local: Reference, name: Reference) -> None:
+        """Push an image that is on this machine to the cluster, as `name`. Raises BuildError."""
+        self._run("push", "--quiet", *self._credentials(), str(local), f"docker://{self._in_cluster(name)}")
 
     def pull_from_cluster(self, name: Reference) -> None:
         """Pull an image of the cluster to this machine, under its name. Raises BuildError."""

@@ -172,6 +172,20 @@ async def test_a_cross_compiled_image_has_the_base_of_each_nodes_cpu(cluster, no
     assert stored(cluster, "page") == {"amd64": "for amd64", "arm64": "for arm64"}
 
 
+async def test_another_build_of_the_same_name_is_not_stored_instead(cluster, nodes, build, context, monkeypatch):
+    real_build = builders.Builder.build
+
+    def build_twice(builder, directory, names, *arguments):
+        real_build(builder, directory, names, *arguments)
+        (context / "page").write_text("of another project")
+        real_build(builder, directory, [APP], *arguments)
+
+    monkeypatch.setattr(builders.Builder, "build", build_twice)
+    await nodes("amd64")
+    build(COPY_ONLY)
+    assert stored(cluster, "page") == {"amd64": context.name}
+
+
 async def test_an_image_is_built_for_the_nodes_instead_of_this_machine(cluster, nodes, build):
     await nodes("arm64")
     assert build(COPY_ONLY) == ""

@@ -54,7 +54,7 @@ class Backend(Protocol):
         options: Sequence[str],
         variables: Mapping[str, str] | None = None,
     ) -> None: ...
-    def push_to_cluster(self, name: Reference) -> None: ...
+    def push_to_cluster(self, local: Reference, name: Reference) -> None: ...
     def describe(self, name: Reference) -> LocalImage: ...
     def remove(self, name: Reference) -> None: ...
 
@@ -114,8 +114,8 @@ class Builder:
         self._say = say
         self._standard_input = cache(lambda: sys.stdin.buffer.read())  # noqa: PLW0108 - several builds may need it
 
-    def push_to_cluster(self, name: Reference) -> None:
-        self._backend.push_to_cluster(name)
+    def push_to_cluster(self, local: Reference, name: Reference) -> None:
+        self._backend.push_to_cluster(local, name)
 
     def remove(self, name: Reference) -> None:
         self._backend.remove(name)

@@ -120,12 +120,12 @@ class Docker:
             shutil.copyfile(request.ignore_file, f"{file}.dockerignore")
         return request.with_file(file)
 
-    def push_to_cluster(self, name: Reference) -> None:
-        """Load an image of Docker into the cluster. Raises BuildError, ApiError."""
+    def push_to_cluster(self, local: Reference, name: Reference) -> None:
+        """Load an image of Docker into the cluster, as `name`. Raises BuildError, ApiError."""
         with tempfile.TemporaryDirectory(prefix="steer-image-", dir=scratch_directory()) as directory:
             path = Path(directory, "image.tar")
             with path.open("wb") as file:
-                _check("save", self._room.run(("docker", "save", str(name)), os.environ, file))
+                _check("save", self._room.run(("docker", "save", str(local)), os.environ, file))
             with archives.opened(path, self._room.check) as archive, ClusterRegistry.of(self._cluster) as registry:
                 transfer.load(archive, registry, [name], self._say)
 

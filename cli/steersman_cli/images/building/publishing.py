@@ -51,15 +51,21 @@ class Publisher:
 
         if len(platforms) > 1:
             self._publish_index(request, names, platforms, variables)
+            built = list(platforms)
         else:
+            # Another build on this machine, such as that for staging, may take the names before they are pushed.
+            own = parse(f"{names[0].repository}:build-{SystemEntropy().token(12)}")
             options = request.for_platform(platforms[0]).options if platforms else request.options
-            self.builder.build(request.context, names, options, variables)
-            for name in names:
-                self.builder.push_to_cluster(name)
+            self.builder.build(request.context, [own, *names], options, variables)
+            try:
+                for name in names:
+                    self.builder.push_to_cluster(own, name)
+                built = list(platforms) or [self.builder.platform_of(own)]
+            finally:
+                self.builder.remove(own)
 
         for hidden in reach.warnings(self.registry, names):
             self.say(hidden)
-        built = platforms or [self.builder.platform_of(names[0])]
         warning = f"Warning: {names[0].familiar} was built only for {targets.listed(built)}"
         missing = targets.lacking(wanted, built)
         for platform in missing:
@@ -101,7 +107,7 @@ class Publisher:
                 self.builder.build(request.context, temporary, request.for_platform(platform).options, variables)
                 for part in dict.fromkeys(temporary):
                     cleanup.callback(self.builder.remove, part)
-                    self.builder.push_to_cluster(part)
+                    self.builder.push_to_cluster(part, part)
                     cleanup.callback(self.registry.remove, part)
             for position, name in enumerate(names):
                 entries = [self._index_entry(temporary[position], platform) for platform, temporary in parts.items()]
