@@ -41,6 +41,7 @@ from steersman.undoing import Step
 from steersman_common import scaledtozero
 from steersman_common.backups.savedobjects import first_version, has_operator_status, with_saved_status
 from steersman_common.managers import git_manager_of
+from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.text.shell import shell_command
 
 TRASH: Final = "trashedvolumes.storage.steersman.io"
@@ -260,8 +261,8 @@ def _is_status(timeline: Timeline, version: Version) -> bool:
 def _is_incidental(timeline: Timeline, version: Version, keys: Sequence[str]) -> bool:
     """Return whether a write is bookkeeping for another object. `keys` are all keys of the write's transaction."""
     resource = timeline.resource.qualified
-    if resource == LEASES:  # a lock is valid only while its holder renews it, so no undo may take or release one
-        return any(state.get("spec", {}).get("holderIdentity") for state in (version.before, version.after) if state)
+    if resource == LEASES:  # the lock of a Compose project belongs to a running command, and not to its change
+        return COMPOSE_PROJECT in (version.after or version.before or {}).get("metadata", {}).get("labels", {})
     if resource == TRASH:
         return change_undone_by(version.actor) > 0 or not is_person(version.actor)
     if resource == VOLUMES and change_undone_by(version.actor):

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import json
+from pathlib import Path
 
 import pytest
 
 from tests.e2e.advice import advised, filled
-from tests.e2e.diagnoses.shorthand import manifest
+from tests.e2e.diagnoses.shorthand import IMAGE, manifest
 from tests.e2e.raised import Lab, eventually
 from tests.integration.registries import MockRegistry, noisy_image
 
@@ -101,3 +102,25 @@ def test_an_image_is_copied_into_the_cluster(lab: Lab) -> None:
         lab.steer(*filled("why: steer image pull {}", image))
     assert image.rpartition(":")[0] in lab.steer("image", "list")
     lab.steer("image", "remove", image)
+
+
+def test_a_rebuilt_tag_is_pointed_back(lab: Lab, namespace: str, tmp_path: Path) -> None:
+    def build(script: str) -> None:
+        (tmp_path / "Dockerfile").write_text(f"FROM {IMAGE}\nCMD {script}\n")
+        lab.steer("-n", namespace, "image", "build", "-t", "rebuilt:v1", str(tmp_path))
+
+    build("exec sleep 9999")
+    web = manifest("deploy/web", {"image": "rebuilt:v1", "readinessProbe": {"exec": {"command": ["true"]}}})
+    web["spec"]["strategy"] = {"type": "Recreate"}
+    del web["spec"]["template"]["spec"]["containers"][0]["command"]
+    lab.apply(web, namespace=namespace)
+    eventually(lambda: lab.ready_pods(namespace), "the pod is ready")
+    build("echo fatal: no plan gold; exit 1")
+    lab.steer("-n", namespace, "rollout", "restart", "deployment/web")
+
+    def advice() -> str | None:
+        output = why(lab, namespace, "deployment/web")
+        return output if "image rollback" in output else None
+
+    lab.steer(*advised(eventually(advice, "the tag is suspected", every=1), "why: steer image rollback {} --to {}"))
+    eventually(lambda: lab.ready_pods(namespace), "the next container runs the earlier image")

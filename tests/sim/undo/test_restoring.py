@@ -14,6 +14,7 @@ from steersman import ApiError, AsyncClient
 from steersman.undoing import Undoing
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.backups.savedobjects import RESTORE_MANAGER
+from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.volumes.local import PROVISIONER
 from tests.sim.undo.world import (
     CLAIM,
@@ -295,8 +296,8 @@ async def test_an_undo_names_the_temporary_files_that_it_loses(world: UndoCluste
 
 
 @simulated
-async def test_undo_neither_takes_nor_releases_a_lock(world: UndoCluster) -> None:
-    lock = manifest("coordination.k8s.io/v1/Lease", "shop/lock", "{spec: {holderIdentity: alice}}")
+async def test_undo_neither_takes_nor_releases_the_lock_of_a_project(world: UndoCluster) -> None:
+    lock = manifest("coordination.k8s.io/v1/Lease", "shop/lock", metadata={"labels": {COMPOSE_PROJECT: "shop"}})
     await world.apply(manifest("Namespace", "shop"))
     creation = await world.apply(lock, manifest("ConfigMap", "shop/settings"))
     assert (await world.undo(creation)).done

@@ -146,7 +146,7 @@ def answer(
         sentence += f", and {several(len(findings) - problem_count, 'operation')} in progress"
     if problem_count:
         state = "wrong"
-    elif namespace and not result.examined and view.is_missing(Namespace, "", namespace):
+    elif namespace and view.is_missing(Namespace, "", namespace):
         sentence = f"Namespace {namespace} does not exist"
         state = "unknown"
     elif result.skipped or result.without_replies or "pods" not in view.looked_at:

@@ -73,6 +73,6 @@ def _end_of_run(view: View, pod: Pod, status: ContainerStatus) -> dt.datetime:
         if write.kv.mod_revision <= int(pod.metadata.resource_version):
             continue
         later = () if write.deleted else Pod.decode(write.kv.value).status.container_statuses
-        if not any(other.name == status.name and other.state == status.state for other in later):
+        if not any(other.name == status.name and other.state.running == status.state.running for other in later):
             return write.time
     return view.now

@@ -257,5 +257,6 @@ def test_each_object_is_judged_once(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(("forbidden", "start"), [(set(), "Namespace shpo does not exist"), ({"namespaces"}, "Found")])
 def test_a_namespace_is_called_missing_only_if_that_is_known(forbidden: set[str], start: str) -> None:
     world = Scene()
+    world.put(node())
     world.forbidden = forbidden
     assert overview.answer(world.view(), "shpo", lambda: False).answer.startswith(start)
