@@ -17,6 +17,7 @@ from steersman_common.text.durations import parse_duration
 # Docker's defaults, except for the interval: dependent services should not wait 30 s for the first check.
 HEALTH_INTERVAL_S, HEALTH_TIMEOUT_S, HEALTH_RETRIES = 5, 30, 3
 _CPU_PERIOD_US: Final = 100_000  # the kernel's default
+_HOOK_VARIABLE: Final = "STEERSMAN_HOOK_VALUE_"  # a number follows
 _PULL: Final = {"always": "Always", "never": "Never"}
 _SIGNALS: Final = {"1": "HUP", "2": "INT", "3": "QUIT", "9": "KILL", "10": "USR1", "12": "USR2", "15": "TERM"}
 
@@ -34,6 +35,8 @@ def container(name: str, service: Document, image: str, notes: Notes) -> Documen
     pull_policy = service.get("pull_policy") or "missing"
     if pull_policy not in (*_PULL, "missing", "if_not_present", "build"):
         notes.leave_out("images are not refreshed on a schedule: run `steer compose pull`", "pull_policy")
+    lifecycle, hook_variables = _lifecycle(service, notes)
+    environment |= hook_variables
     fields = {
         **_command_line(service),
         "env": [
@@ -47,7 +50,7 @@ def container(name: str, service: Document, image: str, notes: Notes) -> Documen
         "readinessProbe": _probe(service.get("healthcheck") or {}),
         "securityContext": _privileges.security_context(service, notes),
         "resources": _resources(service, notes),
-        "lifecycle": _lifecycle(service, notes),
+        "lifecycle": lifecycle,
     }
     return {"name": name, "image": image} | {key: value for key, value in fields.items() if value}
 
@@ -71,15 +74,32 @@ def command_in(command: Sequence[str], environment: Mapping[str, str | None], di
     return ["/bin/sh", "-c", 'cd "$0" && exec "$@"', directory, *command] if directory else list(command)
 
 
-def _lifecycle(service: Document, notes: Notes) -> Document:
+def _hook_command(hook: Document, variables: dict[str, str]) -> list[str]:
+    """Return a hook's command, and add the values of its variables to the container's `variables`.
+
+    The command then only refers to them. Whoever may read the pod sees the command, but not the container's variables.
+    """
+    command = command_in(hook["command"], {}, hook.get("working_dir", ""))
+    assignments = []
+    for name, value in (hook.get("environment") or {}).items():
+        if value is not None:
+            carrier = f"{_HOOK_VARIABLE}{len(variables)}"
+            variables[carrier] = value
+            assignments.append(f'{shlex.quote(name)}="${carrier}"')
+    return ["/bin/sh", "-c", f'exec env {" ".join(assignments)} "$@"', "sh", *command] if assignments else command
+
+
+def _lifecycle(service: Document, notes: Notes) -> tuple[Document, dict[str, str]]:
+    """Return a container's `lifecycle`, and the variables that its hooks need."""
     lifecycle: Document = {}
+    variables: dict[str, str] = {}
     for key, field in (("post_start", "postStart"), ("pre_stop", "preStop")):
         commands = []
         for hook in service.get(key) or ():
             needs_privileges = hook.get("privileged") and not service.get("privileged")
             if needs_privileges or hook.get("user") not in (None, "", service.get("user")):
                 notes.change("a hook runs as the service's user, and with the service's privileges", key, unsafe=True)
-            commands.append(command_in(hook["command"], hook.get("environment") or {}, hook.get("working_dir", "")))
+            commands.append(_hook_command(hook, variables))
         if commands:
             script = ["/bin/sh", "-c", " && ".join(map(shlex.join, commands))]
             lifecycle[field] = {"exec": {"command": script if len(commands) > 1 else commands[0]}}
@@ -88,7 +108,7 @@ def _lifecycle(service: Document, notes: Notes) -> Document:
         notes.leave_out("write the signal's name, such as SIGTERM", "stop_signal", unsafe=True)
     elif signal:
         lifecycle["stopSignal"] = f"SIG{_SIGNALS.get(signal, signal)}"
-    return lifecycle
+    return lifecycle, variables
 
 
 def _ports(service: Document) -> list[Document]:

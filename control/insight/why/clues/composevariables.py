@@ -31,9 +31,8 @@ def inlined(view: View, namespace: str, document: Document) -> Document:
         return document | {"spec": spec | {"template": inlined(view, namespace, spec["template"])}}
     if not isinstance(spec.get("containers"), list):
         return document
-    return document | {
-        "spec": spec | {"containers": [_container(view, namespace, each) for each in spec["containers"]]}
-    }
+    containers = [_container(view, namespace, container) for container in spec["containers"]]
+    return document | {"spec": spec | {"containers": containers}}
 
 
 def values(view: View, pod: Pod, container: Container) -> dict[str, str]:
@@ -52,10 +51,8 @@ def _container(view: View, namespace: str, container: Any) -> Any:
 
 def _variable(view: View, namespace: str, variable: Any) -> Any:
     match variable:
-        case {"name": name, "valueFrom": {"secretKeyRef": {"name": str(secret), "key": str(key)}}} if is_environment(
-            secret
-        ):
-            if (value := _data(view, namespace, secret).get(key)) is not None:
+        case {"name": name, "valueFrom": {"secretKeyRef": {"name": str(secret), "key": str(key)}}}:
+            if is_environment(secret) and (value := _data(view, namespace, secret).get(key)) is not None:
                 return {"name": name, "value": value}
     return variable
 

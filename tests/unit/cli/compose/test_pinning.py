@@ -2,6 +2,8 @@
 
 import base64
 import json
+import os
+import subprocess
 
 import pytest
 
@@ -57,6 +59,24 @@ def test_only_secrets_have_the_values():
     readable = [each for each in _pinning.pinned(shop(), SALT).documents if each["kind"] != "Secret"]
     for secret in ("hunter2", base64.b64encode(b"hunter2").decode(), SALT):
         assert secret not in json.dumps(readable)
+
+
+def test_a_hook_gets_its_variables_although_the_template_lacks_them(tmp_path):
+    hooks = [
+        {"command": ["printenv", "PASSWORD"], "environment": {"PASSWORD": "hunter2 '$HOME' $(id)"}},
+        {"command": ["printenv", "a.b"], "environment": {"a.b": "second", "UNSET": None}, "working_dir": str(tmp_path)},
+    ]
+    conversion = _pinning.pinned(converted({"web": {"post_start": hooks}}), SALT)
+    template = template_of(conversion, "web")
+    command = template["spec"]["containers"][0]["lifecycle"]["postStart"]["exec"]["command"]
+    variables = variables_on_a_node(template, conversion.shared) | {"PATH": os.defpath}
+    assert subprocess.check_output(command, env=variables, text=True) == "hunter2 '$HOME' $(id)\nsecond\n"
+    assert "hunter2" not in json.dumps(template)
+
+
+def test_a_container_sees_only_the_content_of_a_secret_and_not_the_salt():
+    (mount,) = template_of(_pinning.pinned(shop(), SALT), "api")["spec"]["containers"][0]["volumeMounts"]
+    assert mount["subPath"] == "content"
 
 
 def test_without_the_salt_no_hash_confirms_a_guessed_password():

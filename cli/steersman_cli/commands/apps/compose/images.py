@@ -40,6 +40,9 @@ def build_services(invocation: Invocation, services: Sequence[str], *, rebuild: 
 
 def adopt_running_images(invocation: Invocation) -> None:
     """Move the built images that run from the cluster-wide tags of earlier versions into the project's namespace."""
+    if invocation.has_own_images:
+        return
+    invocation.has_own_images = True
     if not (shared := _images.shared_builds(invocation.cluster, invocation.project)):
         return
     services = invocation.run(lambda client: invocation.remover(client).services())

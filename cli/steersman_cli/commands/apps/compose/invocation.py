@@ -43,6 +43,7 @@ class Invocation(Selection):
 
     allow_unsupported: bool = False
     publish: bool = False
+    has_own_images: bool = False  # `adopt_running_images` has run
     is_released: bool = False  # `up` has started and checked the services
     lock: Lock | None = None  # inside `locked`
 

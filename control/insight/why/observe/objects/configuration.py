@@ -110,9 +110,7 @@ def _traps(document: dict[str, Any], references: Iterable[Reference], logged: st
     """Yield a cause and a fix for each trap in the keys that `references` use."""
     kind = document["kind"]
     name = document["metadata"]["name"]
-    if is_environment(
-        name
-    ):  # a Compose file has these values as they were written, and nobody has encoded them by hand
+    if is_environment(name):  # `steer compose` has encoded these values, exactly as the user wrote them
         return
     for trap_name, trap in valuetraps.TRAPS.items():
         if not (re.search(trap.symptom, logged, re.IGNORECASE) if logged else not trap.needs_symptom):
