@@ -79,14 +79,16 @@ def _hook_command(hook: Document, variables: dict[str, str]) -> list[str]:
 
     The command then only refers to them. Whoever may read the pod sees the command, but not the container's variables.
     """
-    command = command_in(hook["command"], {}, hook.get("working_dir", ""))
+    command = hook["command"]
     assignments = []
     for name, value in (hook.get("environment") or {}).items():
         if value is not None:
             carrier = f"{_HOOK_VARIABLE}{len(variables)}"
             variables[carrier] = value
             assignments.append(f'{shlex.quote(name)}="${carrier}"')
-    return ["/bin/sh", "-c", f'exec env {" ".join(assignments)} "$@"', "sh", *command] if assignments else command
+    if assignments:
+        command = ["/bin/sh", "-c", f'exec env {" ".join(assignments)} "$@"', "sh", *command]
+    return command_in(command, {}, hook.get("working_dir", ""))
 
 
 def _lifecycle(service: Document, notes: Notes) -> tuple[Document, dict[str, str]]:
