@@ -659,6 +659,10 @@ steer compose restart --no-deps: {takes: nothing}
 steer compose restart --timeout: {takes: duration}
 steer compose restart -t: {takes: duration}
 steer compose restart <1>: {takes: text, values: -1}
+steer compose rollback: {does: command}
+steer compose rollback --all: {takes: nothing}
+steer compose rollback --wait-timeout: {takes: duration, default: 5m}
+steer compose rollback <1>: {takes: integer range}
 steer compose run: {does: command}
 steer compose run --allow-unsupported: {takes: nothing}
 steer compose run --build: {takes: nothing}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import re
 from typing import Final
 
@@ -28,16 +27,3 @@ def image_of(template: Document) -> tuple[str, str]:
     """Return the name in a service's pod template, and the digest that follows it or ""."""
     name, _, digest = template["spec"]["containers"][0]["image"].partition("@")
     return name, digest
-
-
-def pin(template: Document, digest: str) -> None:
-    """Make a service's pod template name its image by a digest. The tag stays in front of it.
-
-    If the template was converted for another image, its hash changes, so that `up` does not take it for unchanged.
-    """
-    name, _ = image_of(template)
-    template["spec"]["containers"][0]["image"] = f"{name}@{digest}"
-    annotations = template["metadata"]["annotations"]
-    if annotations[IMAGE_DIGEST] != digest:
-        annotations[IMAGE_DIGEST] = digest
-        annotations[CONFIG_HASH] = hashlib.sha256(f"{annotations.get(CONFIG_HASH)} {digest}".encode()).hexdigest()[:16]

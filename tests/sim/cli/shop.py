@@ -1,6 +1,7 @@
 """A Compose project and its releases, on simulated pods. The registry has only its tags."""
 
 import asyncio
+import copy
 import hashlib
 
 import pytest
@@ -12,9 +13,11 @@ from steersman.clock import SystemEntropy, rfc3339
 from steersman_cli.commands.workloads.rollout_history import Rollback
 from steersman_cli.compose.conversion.convert import convert
 from steersman_cli.compose.loading.project import Project
-from steersman_cli.compose.releases import _pinning, _publication
+from steersman_cli.compose.releases import _namespace, _pinning, _publication
 from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.compose.releases.running import ProjectRunner, UpOptions
+from steersman_common.network.virtualaddresses import ADDRESS_OF
+from steersman_common.pods import composereleases
 from steersman_common.wellknown import RESTARTED_AT
 from steersman_storage.updates import update_object
 
@@ -46,6 +49,23 @@ async def last_words(pod, **_options):
     yield f"log of a {pod.metadata.annotations['behavior']}"
 
 
+async def start_unrecorded(world, conversion):
+    """Apply a project as 0.8.0 did: with plain names and variables, and without virtual addresses or a record."""
+    client = world.client()
+    await _namespace.ensure(client, "p", "p")
+    for document in copy.deepcopy(conversion.documents):
+        if "template" in document.get("spec", ()):
+            document["spec"].pop("minReadySeconds", None)
+            document["spec"]["template"]["spec"]["containers"][0].pop("ports", None)
+        if document["kind"] == "Service" and document["metadata"]["name"].endswith("-x-ports"):
+            for port in document["spec"]["ports"]:
+                del port["targetPort"]
+        if ADDRESS_OF not in document["metadata"].get("annotations", {}):
+            await client.apply([document], check=True)
+    await asyncio.sleep(5)
+    await world.settle()
+
+
 class Shop:
     """A web service with a config and a migration. A release's number is in its image and in its config."""
 
@@ -57,6 +77,7 @@ class Shop:
         self.client.logs = last_words
         world.cluster.nodes.host.behavior = behavior
         self.remover = Remover(self.client, "p", "p", self.said.append)
+        self.runner = ProjectRunner(self.client, "p", "p", self.said.append)
 
     def project(self, version, fault="", **keys):
         common = {"image": "shop", "build": {"context": "."}, "networks": {"default": None}}
@@ -89,13 +110,17 @@ class Shop:
         conversion = convert(
             project, local=False, built=built, publish=publish, image_volumes={"web": [], "migrate": []}
         )
-        if not as_before:
-            salt = _pinning.salt_of(await self.remover.labelled("secrets"), SystemEntropy())
-            conversion = _pinning.pinned(conversion, salt)
+        if as_before:
+            await start_unrecorded(self.world, conversion)
+            return
+        salt = _pinning.salt_of(await self.remover.labelled("secrets"), SystemEntropy())
         options = UpOptions(no_recreate=restart, no_deps=restart)
-        await ProjectRunner(self.client, "p", "p", self.said.append).up(
-            conversion, project, ["web"] * restart, timeout_s, options
-        )
+        await self.runner.up(_pinning.pinned(conversion, salt), project, ["web"] * restart, timeout_s, options)
+
+    async def states(self):
+        """Return the stored state of each release, by number."""
+        releases = composereleases.summaries(await self.client.list("configmaps", "p"))
+        return {release.number: release.state for release in releases}
 
     async def pods(self):
         await self.world.settle()

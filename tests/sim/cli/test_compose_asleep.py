@@ -70,6 +70,6 @@ async def test_rollback_does_not_stop_a_service_that_was_asleep(world):
 async def test_rollback_stops_a_service_that_was_stopped_while_asleep(world):
     shop = await sleeping(world)
     await shop.remover.stop(["web"], None)
-    with pytest.raises(StartError, match="is stopped again"):
+    with pytest.raises(StartError, match="is stopped, with its previous release"):
         await shop.up(1, "crash")
     assert not await shop.pods()

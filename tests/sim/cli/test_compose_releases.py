@@ -6,7 +6,8 @@ import random
 import pytest
 
 from steersman_cli.commands.apps.compose import starting
-from steersman_cli.compose.releases import _publication, _rollback, _states
+from steersman_cli.compose.conversion.networking import address_name
+from steersman_cli.compose.releases import _publication, _records
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_cli.compose.releases.running import ProjectRunner
 from tests.sim.cli.shop import HOST, Shop, digest, no_invented_digests, release  # noqa: F401
@@ -44,7 +45,7 @@ async def test_a_crash_brings_back_the_previous_release_and_prints_the_log(world
     assert await shop.release() == release(1)
     assert "  log of a crash" in shop.said
     assert "migrate has done is not undone" in str(failure.value)
-    assert shop.said.count("service/migrate started") == 2
+    assert shop.said.count("service/migrate started") == 2 - as_before
 
 
 @simulated
@@ -117,8 +118,7 @@ async def test_a_good_release_is_accepted_if_it_is_scaled_during_the_monitor_per
         await cordon(shop)
     await shop.client.patch("deployments", "web", {"spec": {"replicas": after}}, "p")
     await asyncio.wait_for(releasing, 10)
-    web = await shop.client.get("deployments", "web", "p")
-    assert web["metadata"]["annotations"][_rollback.ACCEPTED] == _states.config_hash(web)
+    assert await shop.states() == {1: "succeeded", 2: "succeeded"}
 
 
 @simulated
@@ -136,7 +136,7 @@ async def test_an_undo_skips_a_release_that_was_rolled_back(world):
 async def test_without_the_key_the_failed_release_stays_and_an_undo_goes_back(world):
     shop = Shop(world, {})
     await shop.up(1)
-    with pytest.raises(StartError, match="steer rollout undo deployment/web -n p"):
+    with pytest.raises(StartError, match="steer compose -p p rollback"):
         await shop.up(2, "crash")
     assert await shop.release() == release(2)
     await shop.undo()
@@ -151,6 +151,7 @@ async def test_an_unchanged_up_replaces_no_pod(world):
     (before,) = await shop.pods()
     await shop.up(2)
     assert [pod["metadata"]["uid"] for pod in await shop.pods()] == [before["metadata"]["uid"]]
+    assert list(await shop.states()) == [1, 2]
 
 
 @simulated
@@ -172,14 +173,16 @@ async def test_compose_restart_keeps_the_running_image_and_config(world):
 
 
 @simulated
-async def test_the_configs_of_refused_releases_are_deleted_by_the_next_good_one(world):
+async def test_old_records_are_deleted_with_their_configs(world, monkeypatch):
+    monkeypatch.setattr(_records, "KEPT", 2)
     shop = Shop(world)
     await shop.up(1)
-    await shop.up(2)
-    with pytest.raises(StartError):
-        await shop.up(3, "migration")
-    await shop.up(4)
-    assert sorted(config["data"]["content"] for config in await shop.remover.objects("configmaps")) == ["1", "2", "4"]
+    for version in (2, 3, 4):
+        with pytest.raises(StartError):
+            await shop.up(version, "migration")
+    await shop.up(5)
+    assert await shop.states() == {1: "succeeded", 4: "rolled back", 5: "succeeded"}
+    assert sorted(config["data"]["content"] for config in await shop.remover.objects("configmaps")) == ["1", "4", "5"]
 
 
 @pytest.mark.parametrize("write", ["create", "apply"])
@@ -215,7 +218,11 @@ async def test_a_host_is_public_while_the_accepted_release_lists_it(world):
     assert await _publication.urls(shop.remover) == [("web", f"https://{HOST}")]
     await shop.up(3)
     assert await _publication.urls(shop.remover) == []
-    assert [each["metadata"]["name"] for each in await shop.client.list("services", "p")] == ["migrate", "web"]
+    assert [each["metadata"]["name"] for each in await shop.client.list("services", "p")] == [
+        "migrate",
+        "web",
+        address_name("web"),
+    ]
 
 
 @simulated

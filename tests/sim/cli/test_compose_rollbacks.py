@@ -4,95 +4,17 @@ The situations of public bug reports have the report's address.
 """
 
 import asyncio
+import base64
+import gzip
 import json
 
 import pytest
 
-from control.simulation.pods.host import Behavior
-from steersman_cli.compose.conversion.convert import convert
-from steersman_cli.compose.loading.project import Project
-from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.compose.releases._waiting import StartError
-from steersman_cli.compose.releases.running import ProjectRunner, UpOptions
-from steersman_common.changes import LAST_APPLIED
+from steersman_cli.compose.releases.running import UpOptions
+from steersman_common.pods.composereleases import OBJECTS_KEY, record_name
+from tests.sim.cli.releases import AFTER_MIGRATION, HOST, Releases, migration, plain, service
 from tests.sim.undo.world import simulated
-
-WAIT = UpOptions()
-HOST = {"x-ports": ["shop.example.com:8000"]}
-AFTER_MIGRATION = {"depends_on": {"migrate": {"condition": "service_completed_successfully"}}}
-
-
-def behavior(pod, _container, run):
-    return {
-        "crash": Behavior(run_s=0, exit_code=3),
-        "late-crash": Behavior(run_s=8, exit_code=7),
-        "one-crash": Behavior() if run else Behavior(run_s=60, exit_code=7),
-        "slow-to-stop": Behavior(ready=False, stop_s=8),
-        "unhealthy": Behavior(ready=False),
-    }.get(pod.metadata.annotations.get("version"), Behavior())
-
-
-async def last_words(pod, **_options):
-    yield f"log of {pod.name}"
-
-
-def service(version, order="stop-first", deploy=None, **keys):
-    """A service with `failure_action: rollback`, whose version also names its behavior."""
-    return {
-        "image": "shop",
-        "labels": {"version": str(version)},
-        "restart": "always",
-        "networks": {"default": None},
-        "healthcheck": {"test": ["CMD", "true"]},
-        "deploy": {"update_config": {"failure_action": "rollback", "order": order}, **(deploy or {})},
-        **keys,
-    }
-
-
-class Releases:
-    def __init__(self, world):
-        self.world = world
-        self.client = world.client()
-        self.client.logs = last_words
-        self.said = []
-        self.remover = Remover(self.client, "p", "p", self.said.append)
-        world.cluster.nodes.host.behavior = behavior
-
-    async def up(self, options=WAIT, inactive=None, **services):
-        project = Project("p", {"name": "p", "services": services}, (), inactive or {})
-        conversion = convert(project, local=False, publish=True, image_volumes={name: [] for name in services})
-        await ProjectRunner(self.client, "p", "p", self.said.append).up(conversion, project, [], 20, options)
-
-    async def refused(self, options=WAIT, **services):
-        with pytest.raises(StartError) as failure:
-            await self.up(options, **services)
-        return str(failure.value)
-
-    async def interrupted(self, **services):
-        self.said.clear()
-        task = asyncio.create_task(self.up(**services))
-        while not any("is watched" in line for line in self.said):
-            assert not task.done(), task.exception()
-            await asyncio.sleep(0.05)
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
-
-    async def pods(self):
-        await self.world.settle()
-        return (await self.client.list("pods", "p")).items
-
-    async def versions(self):
-        return sorted(pod["metadata"]["annotations"]["version"] for pod in await self.pods())
-
-    async def backends(self):
-        """Return the Service and the port of each host, if that Service has the port."""
-        services = {each["metadata"]["name"]: each["spec"] for each in await self.client.list("services", "p")}
-        backends = []
-        for ingress in await self.client.list("ingresses", "p"):
-            backend = ingress["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]
-            assert [port["port"] for port in services[backend["name"]]["ports"]] == [backend["port"]["number"]]
-            backends.append((backend["name"], backend["port"]["number"]))
-        return backends
 
 
 @simulated
@@ -113,15 +35,15 @@ async def test_the_failed_release_has_stopped_when_up_reports_the_rollback(world
     assert [pod["metadata"]["annotations"]["version"] for pod in pods] == ["1"]
 
 
-@pytest.mark.parametrize("next_version", ["one-crash", "crash"])
+@pytest.mark.parametrize(("next_version", "outcome"), [("one-crash", "one-crash"), ("crash", "1")])
 @simulated
-async def test_an_unchecked_release_that_restarted_long_ago_is_not_taken_back(world, next_version):
+async def test_an_interrupted_release_counts_only_once_an_up_has_checked_it(world, next_version, outcome):
     releases = Releases(world)
     await releases.up(web=service(1))
     await releases.interrupted(web=service("one-crash"))
     await asyncio.sleep(300)
     await (releases.refused if next_version == "crash" else releases.up)(web=service(next_version))
-    assert await releases.versions() == ["one-crash"]
+    assert await releases.versions() == [outcome]
 
 
 @simulated
@@ -143,16 +65,18 @@ async def test_a_host_comes_back_from_a_new_service_that_fails(world, new):
 
 
 @simulated
-async def test_a_rollback_applies_no_other_kind_of_object_from_an_edited_annotation(world):
+async def test_a_rollback_applies_no_other_kind_of_object_from_an_edited_record(world):
     releases = Releases(world)
-    await releases.up(web=service(1, **HOST))
-    backend = await releases.client.get("services", "web-x-ports", "p")
-    manifest = json.loads(backend["metadata"]["annotations"][LAST_APPLIED]) | {"kind": "ConfigMap"}
-    del manifest["spec"]
-    patch = {"metadata": {"annotations": {LAST_APPLIED: json.dumps(manifest)}}}
-    await releases.client.patch("services", "web-x-ports", patch, "p")
-    await releases.refused(web=service("crash", **HOST))
-    assert "web-x-ports" not in [each["metadata"]["name"] for each in await releases.client.list("configmaps", "p")]
+    await releases.up(web=service(1))
+    await releases.up(web=service(2))
+    record = await releases.client.get("configmaps", record_name("p", 1), "p")
+    contents = json.loads(gzip.decompress(base64.b64decode(record["binaryData"][OBJECTS_KEY])))
+    contents["services"]["web"]["parts"][0]["kind"] = "ResourceQuota"
+    record["binaryData"][OBJECTS_KEY] = base64.b64encode(gzip.compress(json.dumps(contents).encode())).decode()
+    await releases.client.update(record)
+    with pytest.raises(StartError, match="release 1 is damaged: it has an unexpected ResourceQuota"):
+        await releases.roll_back()
+    assert await releases.versions() == ["2"]
 
 
 @simulated
@@ -168,7 +92,7 @@ async def test_a_service_that_was_stopped_is_not_said_to_run_again(world):
     releases = Releases(world)
     await releases.up(web=service(1))
     await releases.remover.stop(["web"], None)
-    assert "is stopped again" in await releases.refused(web=service("crash"))
+    assert "is stopped, with its previous release" in await releases.refused(web=service("crash"))
     assert await releases.versions() == []
 
 
@@ -226,3 +150,150 @@ async def test_a_service_of_a_disabled_profile_is_no_orphan_and_keeps_its_host(w
     await releases.up(web=service(2), admin=admin)
     await releases.up(UpOptions(remove_orphans=True), {"admin": admin}, web=service(2))
     assert (await releases.versions(), await releases.backends()) == (["1", "2"], [("admin-x-ports", 8000)])
+
+
+@simulated
+async def test_one_service_with_the_key_takes_back_the_whole_project(world):
+    releases = Releases(world)
+    await releases.up(web=service(1), worker=plain(1))
+    await releases.refused(web=service(2), worker=plain("crash"), extra=plain(2))
+    assert await releases.running() == {"web": "1", "worker": "1"}
+    assert await releases.states() == {1: "succeeded", 2: "rolled back"}
+
+
+@simulated
+async def test_without_the_key_the_printed_command_goes_back_to_the_last_good_release(world):
+    releases = Releases(world)
+    await releases.up(web=plain(1))
+    await releases.up(web=plain(2))
+    assert "`steer compose -p p rollback`" in await releases.refused(web=plain("crash"))
+    assert await releases.running() == {"web": "crash"}
+    await releases.roll_back()
+    assert await releases.running() == {"web": "2"}
+
+
+@simulated
+async def test_each_rollback_goes_further_back(world):
+    releases = Releases(world)
+    for version in (1, 2, 3):
+        await releases.up(web=plain(version))
+    for version in ("2", "1"):
+        await releases.roll_back()
+        assert await releases.running() == {"web": version}
+    with pytest.raises(StartError, match="no release before"):
+        await releases.roll_back()
+    await releases.roll_back(3)
+    assert await releases.running() == {"web": "3"}
+
+
+@pytest.mark.parametrize(("number", "problem"), [(2, "release 2 never succeeded"), (7, "has no release 7")])
+@simulated
+async def test_only_a_release_that_succeeded_can_come_back(world, number, problem):
+    releases = Releases(world)
+    await releases.up(web=plain(1))
+    await releases.refused(web=plain("crash"))
+    with pytest.raises(StartError, match=f"{problem}. Choose one of 1$"):
+        await releases.roll_back(number)
+
+
+DATA = {"volumes": [{"type": "bind", "source": "/tmp", "target": "/state"}]}
+
+
+@pytest.mark.parametrize(
+    ("keys", "action", "is_spared"),
+    [
+        ({}, "continue", True),
+        (DATA | {"image": "db:2"}, None, True),
+        (DATA | {"image": "db:2"}, "rollback", False),
+        (DATA | {"image": "db:2", "build": {"context": "."}}, None, False),
+        (DATA, None, False),
+        ({"image": "db:2"}, None, False),
+    ],
+)
+@pytest.mark.parametrize("is_automatic", [False, True])
+@simulated
+async def test_a_rollback_spares_a_service_that_asks_or_may_have_migrated(world, keys, action, is_spared, is_automatic):
+    releases = Releases(world, local=True)
+    await releases.up(web=service(1), db=plain(1, **keys | {"image": "shop"}))
+    db = plain(2, **keys) | {"deploy": {"update_config": {"failure_action": action}}}
+    if is_automatic:
+        said = await releases.refused(web=service("crash"), db=db)
+    else:
+        await releases.up(web=service(2), db=db)
+        said = await releases.roll_back()
+    assert await releases.running() == {"web": "1", "db": "2" if is_spared else "1"}
+    assert ("`steer compose -p p rollback --all 1`" in said) == is_spared
+    if is_spared:
+        await releases.roll_back(1, spares=False)
+        assert await releases.running() == {"web": "1", "db": "1"}
+
+
+@simulated
+async def test_a_rollback_runs_no_migration_and_brings_back_a_removed_service(world):
+    releases = Releases(world)
+    await releases.up(migrate=migration(), redis=plain(1), web=plain(1, **AFTER_MIGRATION))
+    await releases.up(
+        UpOptions(remove_orphans=True), migrate=migration(), cache=plain(2), web=plain(2, **AFTER_MIGRATION)
+    )
+    (job,) = await releases.client.list("jobs", "p")
+    await releases.roll_back()
+    assert await releases.running() == {"redis": "1", "web": "1"}
+    assert (await releases.client.list("jobs", "p")).items == (job,)
+
+
+@simulated
+async def test_a_rollback_stops_nothing_if_a_file_of_its_release_is_gone(world):
+    releases = Releases(world)
+    await releases.up(web=plain(1, environment={"A": "1"}))
+    (secret,) = await releases.client.list("secrets", "p")
+    await releases.up(web=plain(2))
+    await releases.client.delete("secrets", secret["metadata"]["name"], "p")
+    with pytest.raises(StartError, match="nothing was taken back: the Secret web"):
+        await releases.roll_back()
+    assert await releases.running() == {"web": "2"}
+
+
+@simulated
+async def test_a_failed_release_does_not_bring_back_one_that_was_undone_by_hand(world):
+    releases = Releases(world)
+    await releases.up(web=service(1))
+    await releases.up(web=service(2))
+    await releases.undo()
+    await releases.refused(web=service("crash"))
+    assert await releases.running() == {"web": "1"}
+
+
+@simulated
+async def test_a_release_that_drops_a_service_and_is_rejected_by_the_api_can_be_taken_back(world):
+    """https://github.com/helm/helm/issues/10219"""
+    releases = Releases(world)
+    await releases.up(api=plain(1), web=plain(1), old=plain(1))
+    invalid = plain(2, extra_hosts=["db=no-address"])
+    assert "rollback`" in await releases.refused(UpOptions(remove_orphans=True), api=plain(2), web=invalid)
+    await releases.roll_back()
+    assert await releases.running() == {"api": "1", "web": "1", "old": "1"}
+
+
+@simulated
+async def test_a_rollback_takes_over_an_object_that_was_created_again_by_hand(world):
+    """https://github.com/helm/helm/issues/12436"""
+    releases = Releases(world)
+    await releases.up(web=plain(1, **HOST))
+    await releases.up(web=plain(2), extra=plain(2))
+    backend = {"metadata": {"name": "web-x-ports"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 1}]}}
+    await releases.client.create({"apiVersion": "v1", "kind": "Service", **backend}, namespace="p")
+    await releases.roll_back()
+    assert (await releases.running(), await releases.backends()) == ({"web": "1"}, [("web-x-ports", 8000)])
+
+
+@simulated
+async def test_a_rollback_leaves_no_variable_of_a_release_that_failed_after_its_update(world):
+    """https://github.com/helm/helm/issues/13346"""
+    releases = Releases(world)
+    await releases.up(web=service(1))
+    check = migration("crash", depends_on={"web": {"condition": "service_healthy"}})
+    await releases.refused(
+        web=service(2, environment={"LEAK": "1"}), check=check | {"deploy": {"mode": "replicated-job"}}
+    )
+    (pod,) = await releases.pods()
+    assert "env" not in pod["spec"]["containers"][0]

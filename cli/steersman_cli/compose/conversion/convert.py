@@ -42,6 +42,7 @@ from steersman_cli.compose.conversion import (
     _keys,
     _pods,
     _sharing,
+    _targetports,
     _templates,
     networking,
     scheduling,
@@ -59,6 +60,7 @@ IMAGE_DIGEST_ANNOTATION: Final = compose.IMAGE_DIGEST
 CONFIG_HASH: Final = compose.CONFIG_HASH
 _UNLIMITED: Final = 2**31 - 1  # the backoffLimit of a Job that retries forever
 STOP_GRACE_S: Final = 10  # Docker's default
+PROGRESS_DEADLINE_S: Final = 600  # Kubernetes' default
 JOB_RESTART_POLICIES: Final = ("no", "on-failure")
 
 
@@ -260,8 +262,7 @@ class _ServiceConverter:
         """Return the Services, policies and Ingresses of a service, and its workload last."""
         service = self.project.services[name]
         networking.check_service(service, notes, local=self.local)
-        scheduling.check_rollback(service, notes, is_job=self._is_job(name))
-        workload = self._workload(name, self._pod_template(name, storage, sharing, notes))
+        scheduling.check_rollback(service, notes)
         ports = published_ports(
             name,
             service,
@@ -269,14 +270,18 @@ class _ServiceConverter:
             self.labelled,
             local=self.local,
         )
-        if ports and workload["spec"].get("strategy", {}).get("type") != "RollingUpdate":
-            ports[0]["spec"]["publishNotReadyAddresses"] = True  # as with Docker, an unhealthy container still answers
-        if "network" in sharing.joins:  # as with Docker, it is reached by the name of the network's owner
-            return (*ports, workload)
         selector = _selector(self.project, name)
         hosts = _hosts.objects(
             name, self.hosts.get(name, []), selector, self.labelled, isolated=bool(service.get("networks"))
         )
+        container_ports = []
+        if service.get("network_mode") != "host":  # there, a container's port would reserve the node's
+            container_ports = _targetports.name_targets(name, [*ports, *hosts], self.hosts.get(name, []))
+        workload = self._workload(name, self._pod_template(name, storage, sharing, container_ports, notes))
+        if ports and workload["spec"].get("strategy", {}).get("type") != "RollingUpdate":
+            ports[0]["spec"]["publishNotReadyAddresses"] = True  # as with Docker, an unhealthy container still answers
+        if "network" in sharing.joins:  # as with Docker, it is reached by the name of the network's owner
+            return (*ports, workload)
         names = self._headless_services(name)
         if networking.has_virtual_address(service) and not self._is_job(name):
             # First, so that the names never resolve to a pod.
@@ -319,11 +324,15 @@ class _ServiceConverter:
 
     # --- pods ---
 
-    def _pod_template(self, name: str, storage: PodStorage, sharing: _sharing.Sharing, notes: Notes) -> Document:
+    def _pod_template(
+        self, name: str, storage: PodStorage, sharing: _sharing.Sharing, ports: list[Document], notes: Notes
+    ) -> Document:
         project = self.project
         service = project.services[name]
         selector = _selector(project, name)
         main = container(object_name(name), service, image_of(project, name), notes)
+        if ports:
+            main["ports"] = ports
         spec: Document = {
             "containers": [main | ({"volumeMounts": storage.mounts} if storage.mounts else {})],
             "automountServiceAccountToken": False,
@@ -339,7 +348,7 @@ class _ServiceConverter:
         metadata["labels"] |= _isolation.shared_labels(project.document, service.get("networks") or ())
         template = {"metadata": metadata, "spec": spec}
         _sharing.colocate(template, project, sharing)
-        if _writes_data(template):
+        if written_volumes(template):
             scheduling.protect_data(service, spec, selector, notes)
         if digest := self.digests.get(name):
             metadata["annotations"][IMAGE_DIGEST_ANNOTATION] = digest
@@ -390,19 +399,23 @@ class _ServiceConverter:
         if (service.get("deploy") or {}).get("mode") == "global":
             daemon_set = self.labelled("apps/v1", "DaemonSet", object_name(name))
             daemon_set["spec"] = {"selector": selector, "template": template}
-            strategy = scheduling.strategy(service, keeps_data=_writes_data(template))
+            strategy = scheduling.strategy(service, keeps_data=bool(written_volumes(template)))
             # On the host's network, the old container has the ports that the new one needs.
             if strategy.get("rollingUpdate", {}).get("maxSurge") and not template["spec"].get("hostNetwork"):
-                daemon_set["spec"]["updateStrategy"] = strategy
+                daemon_set["spec"] |= {"updateStrategy": strategy, **scheduling.overlap(service, strategy)}
             return daemon_set
         deployment = self.labelled("apps/v1", "Deployment", object_name(name))
         deployment["metadata"]["annotations"] = {_binds.DATA_IN_CLAIMS: "true"}
         deployment["spec"] = {
             "replicas": scheduling.replicas(service),
             "selector": selector,
-            "strategy": scheduling.strategy(service, keeps_data=_writes_data(template)),
+            "strategy": scheduling.strategy(service, keeps_data=bool(written_volumes(template))),
             "template": template,
         }
+        if overlap := scheduling.overlap(service, deployment["spec"]["strategy"]):
+            deployment["spec"] |= overlap | {
+                "progressDeadlineSeconds": overlap["minReadySeconds"] + PROGRESS_DEADLINE_S
+            }
         return deployment
 
 
@@ -418,13 +431,14 @@ def _job_spec(service: Document, template: Document) -> Document:
     return {"backoffLimit": backoff_limit, "completions": replicas, "parallelism": replicas, "template": template}
 
 
-def _writes_data(template: Document) -> bool:
-    """Whether a pod can write to a volume that its replacement also mounts."""
+def written_volumes(template: Document) -> set[str]:
+    """Return the claims and paths of the node that a pod can write to. Its replacement mounts them too."""
     spec = template["spec"]
-    persistent = {
-        volume["name"]
-        for volume in spec.get("volumes", ())
-        if "persistentVolumeClaim" in volume or "hostPath" in volume
-    }
+    sources = {}
+    for volume in spec.get("volumes", ()):
+        if "persistentVolumeClaim" in volume:
+            sources[volume["name"]] = volume["persistentVolumeClaim"]["claimName"]
+        elif "hostPath" in volume:
+            sources[volume["name"]] = volume["hostPath"]["path"]
     mounts = spec["containers"][0].get("volumeMounts", ())
-    return any(mount["name"] in persistent and not mount.get("readOnly") for mount in mounts)
+    return {sources[mount["name"]] for mount in mounts if mount["name"] in sources and not mount.get("readOnly")}

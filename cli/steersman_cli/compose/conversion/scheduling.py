@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import math
 import re
 from typing import Final
 
 from steersman.document import Document
 from steersman_cli.compose.conversion._gpus import uses_gpus
 from steersman_cli.compose.conversion.notes import Notes
+from steersman_common.text.durations import parse_duration
 from steersman_common.wellknown import HOSTNAME, OS_LABEL
 
+ROLLBACK: Final = "rollback"  # values of `failure_action`
+CONTINUE: Final = "continue"
+DEFAULT_MONITOR: Final = "10s"
 _CONSTRAINT: Final = re.compile(r"\s*([\w.\-/]+)\s*(==|!=)\s*(\S(?:.*\S)?)\s*")
 
 
@@ -97,7 +102,7 @@ def protect_data(service: Document, pod: Document, selector: Document, notes: No
     replacement while the old pod is still shutting down. The scheduler counts such a pod for anti-affinity.
     """
     deploy = service.get("deploy") or {}
-    if (deploy.get("update_config") or {}).get("order") == "start-first":
+    if _update_config(service).get("order") == "start-first":
         reason = "the old and the new container would write to the same volume, so the old one is stopped first"
         notes.leave_out(reason, "deploy", "update_config", "order")
     if replicas(service) <= 1 and deploy.get("mode") != "global":
@@ -106,20 +111,34 @@ def protect_data(service: Document, pod: Document, selector: Document, notes: No
         pod.setdefault("affinity", {})["podAntiAffinity"] = {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
 
 
-def rolls_back(service: Document) -> bool:
-    """Whether `up` takes back a failed release of a service."""
-    return ((service.get("deploy") or {}).get("update_config") or {}).get("failure_action") == "rollback"
+def _update_config(service: Document) -> Document:
+    return (service.get("deploy") or {}).get("update_config") or {}
 
 
-def check_rollback(service: Document, notes: Notes, *, is_job: bool) -> None:
+def failure_action(service: Document) -> str | None:
+    return _update_config(service).get("failure_action")
+
+
+def monitor_s(service: Document) -> float:
+    """How long a new container must stay healthy before its release succeeds."""
+    if failure_action(service) != ROLLBACK:
+        return 0
+    return parse_duration(_update_config(service).get("monitor") or DEFAULT_MONITOR, default_unit="s")
+
+
+def check_rollback(service: Document, notes: Notes) -> None:
     """Warn about the keys for a failed update that have no effect."""
-    update = (service.get("deploy") or {}).get("update_config") or {}
-    if rolls_back(service) and not is_job:
-        return
-    reason = "a service that runs once is never undone" if is_job else "only `failure_action: rollback` is supported"
-    for key in ("failure_action", "monitor"):
-        if update.get(key):
-            notes.leave_out(reason, "deploy", "update_config", key)
+    path = ("deploy", "update_config")
+    if failure_action(service) not in (None, ROLLBACK, CONTINUE):
+        notes.leave_out("only `rollback` and `continue` are supported", *path, "failure_action")
+    if _update_config(service).get("monitor") and failure_action(service) != ROLLBACK:
+        notes.leave_out("it needs `failure_action: rollback`", *path, "monitor")
+
+
+def overlap(service: Document, update_strategy: Document) -> Document:
+    """Return the fields of a workload that keep an old container until its successor has passed `monitor`."""
+    seconds = math.ceil(monitor_s(service))
+    return {"minReadySeconds": seconds} if seconds and update_strategy.get("rollingUpdate", {}).get("maxSurge") else {}
 
 
 def strategy(service: Document, *, keeps_data: bool) -> Document:
@@ -128,7 +147,7 @@ def strategy(service: Document, *, keeps_data: bool) -> Document:
     As with Docker, a single container stops before its successor starts, unless `update_config` says otherwise.
     So does a container with GPUs, because its successor may need them.
     """
-    update = (service.get("deploy") or {}).get("update_config") or {}
+    update = _update_config(service)
     if keeps_data or (not update and replicas(service) <= 1):
         return {"type": "Recreate"}
     parallelism = int(update.get("parallelism", 1)) or "100%"

@@ -30,14 +30,12 @@ from steersman_cli.compose.conversion._claims import (
 )
 from steersman_cli.compose.conversion._colocation import placement_claims
 from steersman_cli.compose.loading.project import Project
-from steersman_cli.compose.releases import _claimdeletion, _images, _ownership, _pinning, _states
+from steersman_cli.compose.releases import _claimdeletion, _images, _ownership, _states
 from steersman_cli.compose.releases._inspection import INSPECTS
 from steersman_cli.compose.releases._states import POLL_S, STOPPED, Service
 from steersman_common import scaledtozero
-from steersman_common.backups.savedobjects import mappings
 from steersman_common.notfound import ignoring, or_none
-from steersman_common.pods import exits
-from steersman_common.pods.composereleases import lock_name
+from steersman_common.pods import composereleases, exits
 from steersman_common.text.shell import shell_command
 from steersman_storage.updates import update_object
 
@@ -82,11 +80,6 @@ class Remover:
         with ignoring(*(["Forbidden"] if kind == INGRESSES else [])):  # earlier versions needed no such permission
             return list(filter(_ownership.is_own, await self.labelled(kind)))
         return []
-
-    async def parts_of(self, services: Collection[str | None]) -> list[Document]:
-        """Return the Ingresses, Services and NetworkPolicies of Compose services. None selects those of the networks."""
-        documents = [document for kind in PARTS for document in await self.objects(kind)]
-        return [document for document in documents if _ownership.service_of(document) in services]
 
     async def services(self) -> dict[str, Service]:
         return await _states.services(self._client, self._namespace, self._project)
@@ -188,36 +181,15 @@ class Remover:
         for wave in _waves(removed, project):
             await asyncio.gather(*(self.halt(removed[name], grace) for name in wave))
         await asyncio.gather(*(self.delete(service.kind, service.name, wait=True) for service in removed.values()))
-        await self.prune(removed, ())
+        for kind in PARTS:
+            for document in await self.objects(kind):
+                if _ownership.service_of(document) in removed:
+                    await self.delete(kind, document["metadata"]["name"])
+                    if kind == INGRESSES:
+                        self._say(f"https://{_hosts.host_of(document)} is no longer public")
         for service in removed.values():
             self._progress(f"{service.workload['kind'].lower()}/{service.name} removed")
         return list(removed.values())
-
-    async def prune(self, services: Collection[str | None], desired: Iterable[Document]) -> None:
-        """Delete the `parts_of` some Compose services, except those in `desired`."""
-        keep = set(map(_pinning.key_of, desired))
-        for document in await self.parts_of(services):
-            kind, name = _pinning.key_of(document)
-            if (kind, name) not in keep:
-                await self.delete(f"{document['apiVersion']}/{kind}", name)
-                if kind == "Ingress":
-                    self._say(f"https://{_hosts.host_of(document)} is no longer public")
-
-    async def prune_files(self, desired: Iterable[Document]) -> None:
-        """Delete the later versions of configs and secrets that no workload, revision or pod mounts."""
-        versions = [
-            each for kind in FILES for each in await self.objects(kind) if _pinning.is_version(each["metadata"]["name"])
-        ]
-        if not versions:
-            return
-        keep = set(map(_pinning.key_of, desired))
-        with ignoring("Forbidden"):
-            for kind in (*_states.WORKLOADS, "statefulsets", "cronjobs", "replicasets", "controllerrevisions", "pods"):
-                for spec in mappings((await self._client.list(kind, self._namespace)).items):
-                    keep |= _pinning.mounted_files(spec) if "containers" in spec else set()
-            for document in versions:
-                if _pinning.key_of(document) not in keep:
-                    await self.delete(f"v1/{document['kind']}", document["metadata"]["name"])
 
     async def down(
         self, names: Collection[str], project: Project | None, *, volumes: bool, whole: bool, grace: int | None
@@ -245,8 +217,18 @@ class Remover:
             for kind in (*PARTS, *FILES):
                 for document in await self.objects(kind):
                     await self.delete(kind, document["metadata"]["name"])
+            await self._delete_records()
             await self._drop_namespace()
         return bool(removed) or deleted
+
+    async def _delete_records(self) -> None:
+        """Delete the records of the releases, whose files are gone, and the tags that keep their images."""
+        labels = composereleases.selector(self._project)
+        records = (await self._client.list("configmaps", self._namespace, labels=labels)).items
+        if records and self._cluster is not None:
+            await asyncio.to_thread(_images.prune, self._cluster, self._project, [])
+        for record in records:
+            await self.delete("configmaps", record["metadata"]["name"])
 
     async def _delete_claims(
         self, known: Claims, candidates: Collection[str], project: Project | None, *, volumes: bool
@@ -363,7 +345,7 @@ class Remover:
                 for metadata in (document["metadata"] for document in documents):
                     if not metadata.get("ownerReferences") and "deletionTimestamp" not in metadata:
                         names.add(f"{kind.kind.lower()}/{metadata['name']}")
-        return sorted(names - IN_EVERY_NAMESPACE - {f"lease/{lock_name(self._project)}"})
+        return sorted(names - IN_EVERY_NAMESPACE - {f"lease/{composereleases.lock_name(self._project)}"})
 
 
 def external_claims(known: Claims, project: Project | None) -> set[str]:

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
 from typing import Final
 
 from steersman.errors import ApiError
@@ -16,7 +17,7 @@ from steersman_common.text import shell
 STARTED: Final = "service_started"
 HEALTHY: Final = "service_healthy"
 COMPLETED: Final = "service_completed_successfully"
-STOPPING_S: Final = 15  # Compose's default grace period, and the pod's removal
+REMOVAL_S: Final = 10  # for a pod to disappear after its grace period
 
 
 class StartError(Exception):
@@ -32,44 +33,43 @@ class StartError(Exception):
 
 
 class Waiter:
-    """Waits for the services of one project."""
+    """Waits for the services of one project. The pods with a UID in `outdated` do not count, whatever their hash."""
 
     def __init__(self, remover: Remover, namespace: str, say: Callable[[str], None]) -> None:
+        self.outdated: set[str] = set()
         self._remover = remover
         self._namespace = namespace
         self._say = say
         self._delays: dict[str, str] = {}  # for each awaited service, why it has not started
 
-    async def wait(self, conditions: dict[str, str]) -> None:
-        """Wait until each service meets its condition, or has completed. Raises StartError."""
-        while True:
-            existing = await self._remover.services()
-            done = {name for name, service in existing.items() if service.has_condition("Complete")}
-            conditions = {
-                name: condition
-                for name, condition in conditions.items()
-                if name not in done and not self.meets(existing, name, condition)
-            }
-            if not conditions:
-                return
-            await asyncio.sleep(POLL_S)
+    async def lingering(
+        self, existing: dict[str, _states.Service], names: Collection[str], timeout_s: float
+    ) -> list[str]:
+        """Wait until the deleted containers of some services have stopped. Return the services where one has not."""
 
-    async def wait_for_old_containers(self, name: str) -> bool:
-        """Give a service's deleted pods some time to stop, and return whether they are known to be gone."""
+        def stopping() -> dict[str, int]:
+            pods = [(name, each.pod) for name in names if name in existing for each in existing[name].containers]
+            return {name: pod.metadata.deletion_grace_period_seconds or 0 for name, pod in pods if pod.deleting}
+
         with suppress(TimeoutError, ApiError):
-            async with asyncio.timeout(STOPPING_S):
-                while service := (await self._remover.services()).get(name):
-                    if not any(container.pod.deleting for container in service.containers):
-                        break
+            async with asyncio.timeout(min(timeout_s, max(stopping().values(), default=0)) + REMOVAL_S):
+                while stopping():
                     await asyncio.sleep(POLL_S)
-                return True
-        return False
+                    existing = await self._remover.services()
+        return sorted(stopping())
 
     def meets(self, existing: dict[str, _states.Service], name: str, condition: str) -> bool:
         """Whether a service meets a condition. Reports new reasons for a delay. Raises StartError."""
         service = existing.get(name)
+        has_outdated = False
+        if service is not None and self.outdated:
+            has_outdated = any(each.pod.uid in self.outdated for each in service.current)
+            service = replace(
+                service, containers=tuple(each for each in service.containers if each.pod.uid not in self.outdated)
+            )
         try:
-            met = service is not None and _states.meets(service, condition)
+            is_done = service is not None and service.has_condition("Complete")
+            met = is_done or (service is not None and _states.meets(service, condition) and not has_outdated)
         except _states.UnmetError as error:
             raise StartError(f"service {name} {error}", service=name, advice=error.advice) from None
         if met:

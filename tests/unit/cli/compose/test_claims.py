@@ -95,17 +95,3 @@ async def test_a_service_of_another_project_is_not_replaced(world):
     await up(world, project("shop", service="db"))
     with pytest.raises(StartError, match="deployment/db belongs to the project shop"):
         await up(world, project("blog", service="db"))
-
-
-@simulated
-async def test_only_a_project_that_already_shares_a_config_may_overwrite_it(world):
-    shop, blog, wiki = (
-        project(name).with_service(name, configs=[{"source": "conf"}]) for name in ("shop", "blog", "wiki")
-    )
-    for each in (shop, blog, wiki):
-        each.document["configs"] = {"conf": {"content": each.name}}
-    for earlier in (shop, blog):
-        await world.apply(*convert(earlier, local=False, namespace="default").documents)
-    await up(world, shop)
-    with pytest.raises(StartError, match="configmap/conf belongs to the project shop"):
-        await up(world, wiki)

@@ -179,7 +179,9 @@ def test_ports_are_published_where_the_file_says():
     port = {"mode": "ingress", "target": 80, "published": "8080", "protocol": "tcp"}
     service = one("Service", converted({"web": {"ports": [port]}}), "web-published")
     assert service["spec"]["type"] == "LoadBalancer"
-    assert service["spec"]["ports"] == [{"name": "port-0", "port": 8080, "targetPort": 80, "protocol": "TCP"}]
+    assert service["spec"]["ports"] == [
+        {"name": "port-0-to-80", "port": 8080, "targetPort": "tcp-8080", "protocol": "TCP"}
+    ]
 
 
 def test_services_without_a_common_network_are_kept_apart():

@@ -89,9 +89,11 @@ def test_an_unconfirmed_project_gets_a_warning_with_the_flag():
     assert not finding.unsafe
 
 
-def test_publishing_replaces_no_container():
-    with_host, without = (template_of(published({"web": keys}), "web") for keys in ({"x-ports": [ENTRY]}, {}))
-    assert with_host["metadata"]["annotations"][CONFIG_HASH] == without["metadata"]["annotations"][CONFIG_HASH]
+def test_another_host_on_the_same_port_replaces_no_container():
+    one, two = (
+        template_of(published({"web": {"x-ports": hosts}}), "web") for hosts in ([ENTRY], [ENTRY, f"a.{ENTRY}"])
+    )
+    assert one["metadata"]["annotations"][CONFIG_HASH] == two["metadata"]["annotations"][CONFIG_HASH]
 
 
 def test_the_proxies_may_reach_a_published_port_across_several_networks():

@@ -9,7 +9,7 @@ from steersman import streams
 from steersman.types import Pod
 from steersman_cli.compose.conversion.convert import CONFIG_HASH, convert
 from steersman_cli.compose.loading.project import Project
-from steersman_cli.compose.releases import _states
+from steersman_cli.compose.releases import _checks, _states
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_cli.compose.releases.running import ProjectRunner, UpOptions
 from tests.unit.cli.compose.conftest import converted
@@ -74,15 +74,12 @@ def test_who_needs_its_work_waits_for_the_end_of_a_job():
 async def test_data_that_an_earlier_version_left_in_a_container_is_not_dropped(tmp_path, monkeypatch, anonymous):
     old = workload(volumes=[{"type": "volume", "target": "/www"}], scale=2) if anonymous else workload()
     del old["metadata"]["annotations"], old["spec"]["template"]["metadata"]["annotations"][CONFIG_HASH]
-    client = AsyncMock()
-    existing = {"deployments": [old], Pod: [pod_of(old, RUNNING)]}
-    client.list.side_effect = lambda kind, *_, **__: SimpleNamespace(items=existing.get(kind, []))
+    service = _states.Service(old, (_states.Container(pod_of(old, RUNNING)),))
     monkeypatch.setattr(streams, "run", AsyncMock(return_value=streams.Completed(0, b"index.html\n", b"")))
     mount = {"type": "volume"} if anonymous else {"type": "bind", "source": str(tmp_path)}
     new = project(volumes=[mount | {"target": "/www"}])
     with pytest.raises(StartError, match="keeps /www inside its container"):
-        await ProjectRunner(client, "p", "p", print).up(convert(new, local=False), new, (), 1)
-    client.apply.assert_not_called()
+        await _checks.unsaved_data(AsyncMock(), convert(new, local=False), {"db": service}, ())
 
 
 @pytest.mark.parametrize(

@@ -25,6 +25,7 @@ COMMANDS: Final = {
     "pull": "images",
     "releases": "history",
     "restart": "starting",
+    "rollback": "rollback",
     "run": "execution",
     "start": "starting",
     "stop": "stopping",

@@ -23,6 +23,7 @@ from steersman_cli.commands.apps.compose.images import build_services
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, index_option, say
 from steersman_cli.commands.containers import fromstart
 from steersman_cli.compose.conversion.containers import command_in
+from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.releases import _oneoff, _transfer
 from steersman_cli.compose.releases.running import START_TIMEOUT_S, UpOptions
 from steersman_cli.framework.options import option_group
@@ -161,14 +162,12 @@ def run(invocation: Invocation, /, service: str, command: tuple[str, ...], **fla
     overrides = _overrides(invocation.project.services[service], command, flags) | {"tty": terminal}
     project = _oneoff.with_overrides(invocation.project, service, overrides)
     invocation.converted(project, selected)  # refuses the file before any build
-    build_services(invocation, selected, rebuild=flags["build"])
-    conversion = imagevolumes.converted(invocation, project, selected, one_off=service)
     local = invocation.is_local
     options = UpOptions(
         wait=False, no_deps=flags["no_deps"], remove_orphans=flags["remove_orphans"], only_dependencies=True
     )
 
-    async def work(client: AsyncClient) -> int:
+    async def work(client: AsyncClient, conversion: Conversion) -> int:
         runner = invocation.runner(client)
         await runner.up(conversion, project, [service], START_TIMEOUT_S, options)
         await runner.check_mounts(conversion, service)
@@ -180,6 +179,7 @@ def run(invocation: Invocation, /, service: str, command: tuple[str, ...], **fla
             fromstart.delay_start(pod)
         name = await _oneoff.create(client, conversion, service, pod, local=local)
         try:
+            await invocation.unlock()
             if flags["detach"]:
                 await _oneoff.wait(client, conversion.namespace, name, lambda each: each.state in ("running", "exited"))
                 print_outcome(flags["output"], {"name": name}, name)
@@ -195,7 +195,10 @@ def run(invocation: Invocation, /, service: str, command: tuple[str, ...], **fla
             if flags["rm"]:
                 await invocation.remover(client).delete("pods", name, wait=True)
 
-    return invocation.run(work)
+    with invocation.locked("run", create_namespace=True):
+        build_services(invocation, selected, rebuild=flags["build"])
+        converted = imagevolumes.converted(invocation, project, selected, one_off=service)
+        return invocation.run(lambda client: work(client, converted))
 
 
 def _overrides(service: dict[str, Any], command: Sequence[str], flags: dict[str, Any]) -> dict[str, Any]:

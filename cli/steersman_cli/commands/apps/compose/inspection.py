@@ -12,6 +12,7 @@ import click
 from steersman._client.reads import Reads
 from steersman_cli.commands.apps.compose.history import listing_format_option, releases_of
 from steersman_cli.commands.apps.compose.selection import Selection
+from steersman_cli.compose.conversion import _targetports
 from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
 from steersman_cli.compose.releases import _states
 from steersman_cli.compose.releases._states import Container, Service
@@ -59,7 +60,10 @@ async def published_ports(selection: Selection, client: Reads) -> list[Published
             host = ingress.get("ip") or ingress.get("hostname")
             ports += [
                 PublishedPort(
-                    spec["selector"][SERVICE], port["targetPort"], port["protocol"].lower(), f"{host}:{port['port']}"
+                    spec["selector"][SERVICE],
+                    _targetports.number_of(port),
+                    port["protocol"].lower(),
+                    f"{host}:{port['port']}",
                 )
                 for port in spec["ports"]
             ]

@@ -25,7 +25,7 @@ from steersman_cli.compose.releases import _cluster, _publication
 from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_cli.compose.releases.lock import Lock, held
-from steersman_cli.compose.releases.running import ProjectRunner
+from steersman_cli.compose.releases.running import Author, ProjectRunner
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import R
 from steersman_common.pods import sysctls
@@ -44,7 +44,6 @@ class Invocation(Selection):
     allow_unsupported: bool = False
     publish: bool = False
     has_own_images: bool = False  # `adopt_running_images` has run
-    is_released: bool = False  # `up` has started and checked the services
     lock: Lock | None = None  # inside `locked`
 
     @cached_property
@@ -155,8 +154,11 @@ class Invocation(Selection):
                     nodes[claim.name] = node_of(await client.get(PersistentVolume, claim.spec.volume_name))
         return nodes
 
-    def runner(self, client: AsyncClient) -> ProjectRunner:
-        return ProjectRunner(client, self.project_name, self.namespace, say)
+    def runner(self, client: AsyncClient, lock: Lock | None = None) -> ProjectRunner:
+        """`lock` is one from `holding`."""
+        lock = lock or self.lock
+        author = Author(lock.user, lock.identity) if lock else Author()
+        return ProjectRunner(client, self.project_name, self.namespace, say, author=author, cluster=self.cluster)
 
     def remover(self, client: AsyncClient) -> Remover:
         return Remover(client, self.project_name, self.namespace, say, cluster=self.cluster)

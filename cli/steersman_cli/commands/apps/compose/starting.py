@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Sequence
-from contextlib import nullcontext
+from contextlib import suppress
 from typing import Any, Final
 
 import click
 
 from steersman.client import AsyncClient
-from steersman_cli.commands.apps.compose import imagevolumes, tags, watch
+from steersman_cli.commands.apps.compose import imagevolumes, watch
 from steersman_cli.commands.apps.compose.images import build_services, pull_services
 from steersman_cli.commands.apps.compose.inspection import published_ports
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, say
@@ -104,8 +104,8 @@ def up(invocation: Invocation, /, services: tuple[str, ...], **flags: Any) -> in
     Only containers whose configuration or image has changed are replaced. Nothing is started if the file has a key
     that is not supported and is unsafe to ignore.
 
-    If the release fails, the services with `deploy.update_config.failure_action: rollback` go back to their previous
-    one. `up` waits for them even with --detach.
+    If the release fails and a service has `deploy.update_config.failure_action: rollback`, the project goes back to its
+    previous release. `up` waits for such services even with --detach.
 
     \b
     Examples:
@@ -127,23 +127,25 @@ def up(invocation: Invocation, /, services: tuple[str, ...], **flags: Any) -> in
         for name in selected:
             invocation.project = invocation.project.with_service(name, pull_policy=flags["pull"])
     invocation.converted(invocation.project, selected, watching=flags["watch"])  # refuses the file before any build
-    with (
-        sigterm_as_ctrl_c()
-        if flags["detach"] or flags["wait"]
-        else nullcontext(),  # attached, Ctrl-C stops the services
-        nullcontext() if flags["no_recreate"] else tags.restored_on_failure(invocation, selected),
-    ):
-        return _release(invocation, named, selected, flags, watcher)
+    if flags["detach"] or flags["wait"]:
+        with sigterm_as_ctrl_c(), invocation.locked("up", create_namespace=True):
+            conversion, options = _prepare(invocation, named, selected, flags)
+            invocation.run(lambda client: _start(invocation, client, conversion, options, flags["wait_timeout"]))
+        return 0
+    with invocation.locked("up", create_namespace=True):
+        conversion, options = _prepare(invocation, named, selected, flags)
+        with suppress(KeyboardInterrupt):
+            return invocation.run(lambda client: _attached(invocation, client, conversion, options, flags, watcher))
+    say("\nStopping the services. Use `up --detach` to leave them running.")
+    with invocation.locked("stop"):
+        invocation.run(lambda client: stop_services(invocation, client, named))
+    raise click.exceptions.Exit(130)
 
 
-def _release(
-    invocation: Invocation,
-    named: Sequence[str],
-    selected: Sequence[str],
-    flags: dict[str, Any],
-    watcher: watch.Watcher | None,
-) -> int:
-    """Build and start the `selected` services. Returns the exit code."""
+def _prepare(
+    invocation: Invocation, named: Sequence[str], selected: Sequence[str], flags: dict[str, Any]
+) -> tuple[Conversion, UpOptions]:
+    """Pull, build and convert the `selected` services."""
     if flags["pull"] == "always":
         pull_services(invocation, selected)
     if not flags["no_build"]:
@@ -163,15 +165,7 @@ def _release(
         renew_anonymous_volumes=flags["renew_anon_volumes"],
         remove_orphans=flags["remove_orphans"],
     )
-    if flags["detach"] or flags["wait"]:
-        invocation.run(lambda client: _start(invocation, client, conversion, options, flags["wait_timeout"]))
-        return 0
-    try:
-        return invocation.run(lambda client: _attached(invocation, client, conversion, options, flags, watcher))
-    except KeyboardInterrupt:
-        say("\nStopping the services. Use `up --detach` to leave them running.")
-        invocation.run(lambda client: stop_services(invocation, client, named))
-        raise click.exceptions.Exit(130) from None
+    return conversion, options
 
 
 def _created(invocation: Invocation, services: Sequence[str]) -> list[str]:
@@ -197,7 +191,6 @@ async def _start(
     """Start the services, and print their published ports and URLs, and the cluster's warnings about them."""
     earlier = {container.pod.uid for container in await invocation.containers(client)}
     await invocation.runner(client).up(conversion, invocation.project, invocation.named, timeout_s, options)
-    invocation.is_released = True
     warnings = await _warnings(invocation, client, earlier)
     for port in await published_ports(invocation, client):
         print_line(str(port))
@@ -253,6 +246,7 @@ async def _attached(
     printing = asyncio.create_task(follower.follow())
     try:
         await _start(invocation, client, conversion, options, flags["wait_timeout"])
+        await invocation.unlock()
         if watcher is not None:
             await watcher.run(client)
         on_failure = flags["abort_on_container_failure"]
@@ -278,7 +272,8 @@ async def _attached(
         code = codes.get(flags["exit_code_from"], 0)
     else:
         say("Stopping the services.")
-        await stop_services(invocation, client, selected)
+        async with invocation.holding("stop") as lock, lock.guard(client) as guarded:
+            await stop_services(invocation, guarded, selected)
         code = codes.get(flags["exit_code_from"] or cause.service, 128 + 15)  # default to the exit code for SIGTERM
     if code == 0:
         follower.check_complete()
@@ -302,14 +297,15 @@ def start(invocation: Invocation, services: tuple[str, ...], wait: bool, wait_ti
     """
     named = invocation.select(services)
     selected = invocation.project.with_dependencies(named)
-    created = _created(invocation, selected)
-    invocation.converted(invocation.project, created)  # refuses the file before any build
-    build_services(invocation, selected, rebuild=False)
-    conversion = imagevolumes.converted(
-        invocation, invocation.project, created, restarted=selected, timeout_s=wait_timeout
-    )
-    options = UpOptions(wait=wait, no_recreate=True)
-    invocation.run(lambda client: _start(invocation, client, conversion, options, wait_timeout))
+    with invocation.locked("start", create_namespace=True):
+        created = _created(invocation, selected)
+        invocation.converted(invocation.project, created)  # refuses the file before any build
+        build_services(invocation, selected, rebuild=False)
+        conversion = imagevolumes.converted(
+            invocation, invocation.project, created, restarted=selected, timeout_s=wait_timeout
+        )
+        options = UpOptions(wait=wait, no_recreate=True)
+        invocation.run(lambda client: _start(invocation, client, conversion, options, wait_timeout))
 
 
 @click.command()
@@ -335,6 +331,14 @@ def restart(invocation: Invocation, services: tuple[str, ...], no_deps: bool, ti
                 for other, dependency in project.dependencies(name).items()
             ):
                 selected.add(name)
+    with invocation.locked("restart"):
+        restarted = _restart(invocation, selected, timeout)
+    for name in restarted:
+        print_line(f"service/{name} restarted")
+
+
+def _restart(invocation: Invocation, selected: set[str], timeout: int | None) -> list[str]:
+    project = invocation.project
     existing = invocation.run(lambda client: invocation.remover(client).services())
     if problem := missing_owner(project, selected & existing.keys(), not_stopped(existing)):
         raise click.ClickException(problem)
@@ -343,11 +347,11 @@ def restart(invocation: Invocation, services: tuple[str, ...], no_deps: bool, ti
     conversion = imagevolumes.converted(invocation, project, jobs, forced=jobs, restarted=selected)
 
     async def work(client: AsyncClient) -> list[str]:
+        await invocation.runner(client).await_migrations(project, START_TIMEOUT_S)
         stopped = await stop_services(invocation, client, selected, timeout, restarting=True)
         if stopped:
             options = UpOptions(wait=False, no_deps=True, no_recreate=True, quiet=True)
             await invocation.runner(client).up(conversion, project, stopped, START_TIMEOUT_S, options)
         return stopped
 
-    for name in invocation.run(work):
-        print_line(f"service/{name} restarted")
+    return invocation.run(work)

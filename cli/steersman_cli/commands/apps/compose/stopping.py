@@ -77,9 +77,11 @@ def stop(invocation: Invocation, services: tuple[str, ...], timeout: int | None,
       steer compose stop web
     """
     selected = invocation.select(services)
-    for name in invocation.run(
-        lambda client: stop_services(invocation, client, selected, timeout, discard_data=discard_data)
-    ):
+    with invocation.locked("stop", force=True):
+        stopped = invocation.run(
+            lambda client: stop_services(invocation, client, selected, timeout, discard_data=discard_data)
+        )
+    for name in stopped:
         print_line(f"service/{name} stopped")
 
 
@@ -118,5 +120,7 @@ def down(
                 print_warnings([f"service {name} has no volume for {', '.join(paths)}, so these files are deleted"])
         return await remover.down(names, project, volumes=volumes, whole=not services, grace=timeout)
 
-    if not invocation.run(work):
+    with invocation.locked("down", force=True):
+        has_removed = invocation.run(work)
+    if not has_removed:
         print_line(f"no resources found for project {project.name}")

@@ -21,6 +21,7 @@ from steersman_cli.compose.conversion.containers import command_in
 from steersman_cli.compose.releases import _transfer
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_cli.compose.releases._watching import Rule
+from steersman_cli.compose.releases.lock import Lock
 from steersman_cli.compose.releases.running import START_TIMEOUT_S, UpOptions
 from steersman_cli.framework.output import json_option, print_line, print_warnings
 from steersman_storage.errors import OperationError
@@ -74,24 +75,12 @@ class Watcher:
                     print_warnings([f"service {rule.service}: {rule.action} failed: {error}"])
 
     async def _update(self, client: AsyncClient, rule: Rule, written: list[Path], deleted: list[Path]) -> None:
-        invocation, rebuilds = self._invocation, self._rebuilds(rule)
-        if rebuilds:
-            await asyncio.to_thread(build_services, invocation, [rule.service], rebuild=True)
-        elif rule.action.startswith("sync"):
+        rebuilds = self._rebuilds(rule)
+        if rule.action.startswith("sync") and not rebuilds:
             await self._sync(client, rule, written, deleted)
         if rebuilds or rule.action.endswith("restart"):
-            conversion = await asyncio.to_thread(
-                imagevolumes.converted, invocation, invocation.project, [rule.service], forced=[rule.service]
-            )
-            volumes = map(_imagevolumes.normal, conversion.image_volumes.get(rule.service, ()))
-            if rebuilds and rule.action == "sync+restart" and _is_below(rule, volumes):
-                await self._sync(client, rule, written, deleted)  # the volume hides the new image's files
-            options = UpOptions(wait=False, no_deps=True, force_recreate=True)
-            await invocation.runner(client).up(conversion, invocation.project, [rule.service], START_TIMEOUT_S, options)
-            if not rebuilds:
-                for other in self._rules:  # the new container has the files of the old image
-                    if other.service == rule.service and other.action in ("sync", "sync+exec"):
-                        await self._sync(client, other, list(other.files), [])
+            async with self._invocation.holding("watch") as lock, lock.guard(client) as guarded:
+                await self._replace(guarded, lock, rule, written, deleted)
         files = sorted(map(str, (*written, *deleted)))
         if self._output == "json":
             print_line(json.dumps({"service": rule.service, "action": rule.action, "files": files}))
@@ -99,6 +88,28 @@ class Watcher:
             print_line(
                 f"service/{rule.service}: {rule.action} after changes to {files[0] if len(files) == 1 else f'{len(files)} files'}"
             )
+
+    async def _replace(
+        self, client: AsyncClient, lock: Lock, rule: Rule, written: list[Path], deleted: list[Path]
+    ) -> None:
+        """Give a rule's service new containers."""
+        invocation, rebuilds = self._invocation, self._rebuilds(rule)
+        if rebuilds:
+            await asyncio.to_thread(build_services, invocation, [rule.service], rebuild=True)
+        conversion = await asyncio.to_thread(
+            imagevolumes.converted, invocation, invocation.project, [rule.service], forced=[rule.service]
+        )
+        volumes = map(_imagevolumes.normal, conversion.image_volumes.get(rule.service, ()))
+        if rebuilds and rule.action == "sync+restart" and _is_below(rule, volumes):
+            await self._sync(client, rule, written, deleted)  # the volume hides the new image's files
+        options = UpOptions(wait=False, no_deps=True, force_recreate=True)
+        await invocation.runner(client, lock).up(
+            conversion, invocation.project, [rule.service], START_TIMEOUT_S, options
+        )
+        if not rebuilds:
+            for other in self._rules:  # the new container has the files of the old image
+                if other.service == rule.service and other.action in ("sync", "sync+exec"):
+                    await self._sync(client, other, list(other.files), [])
 
     async def _sync(self, client: AsyncClient, rule: Rule, written: list[Path], deleted: list[Path]) -> None:
         for container in await self._invocation.running(client, rule.service):
@@ -140,9 +151,10 @@ def watch(invocation: Invocation, services: tuple[str, ...], no_up: bool, output
     selected = named if no_up else project.with_dependencies(named)
     invocation.converted(project, selected, watching=True)  # refuses the file before anything is built
     if not no_up:
-        build_services(invocation, selected, rebuild=True)
-        conversion, options = imagevolumes.converted(invocation, project, selected), UpOptions(wait=False)
-        invocation.run(
-            lambda client: invocation.runner(client).up(conversion, project, named, START_TIMEOUT_S, options)
-        )
+        with invocation.locked("watch", create_namespace=True):
+            build_services(invocation, selected, rebuild=True)
+            conversion, options = imagevolumes.converted(invocation, project, selected), UpOptions(wait=False)
+            invocation.run(
+                lambda client: invocation.runner(client).up(conversion, project, named, START_TIMEOUT_S, options)
+            )
     invocation.run(watcher.run)

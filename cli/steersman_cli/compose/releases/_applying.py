@@ -1,0 +1,245 @@
+"""The one procedure that brings a project to a release, for `up` and for rollbacks. It adds first, and deletes last.
+
+1. Add the networks beside the old ones.
+2. In dependency order, add each service's names and ports, and replace its workload.
+3. Wait for the services, and watch those on trial.
+4. Move hosts and published ports. The release has now succeeded.
+5. Delete the services and objects that the release lacks.
+
+So a command that fails or is killed before step 4 has taken nothing away from the release that ran.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from steersman.client import AsyncClient
+from steersman.document import Document
+from steersman_cli.compose.releases import _workloads
+from steersman_cli.compose.releases._contents import Contents
+from steersman_cli.compose.releases._objects import Objects
+from steersman_cli.compose.releases._removal import Remover
+from steersman_cli.compose.releases._routing import Routing
+from steersman_cli.compose.releases._states import POLL_S, Service
+from steersman_cli.compose.releases._trials import Trial
+from steersman_cli.compose.releases._waiting import COMPLETED, HEALTHY, STARTED, StartError, Waiter
+
+Dependencies = Mapping[str, Mapping[str, Document]]  # each service's `depends_on`
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Scope:
+    """Which services of a release a command acts on.
+
+    Attributes:
+        started: in dependency order. The following four are among these.
+        kept: they are started with the configuration that they have.
+        forced: they get new containers even if nothing has changed.
+        stopped: they get the release's configuration, but do not run.
+        on_trial: they must stay healthy for their `monitor` period.
+        awaited: they must become healthy, or complete.
+        routed: their names, ports and hosts become the release's.
+        leaving: they are removed.
+        order: replaces the release's dependencies for the first start. Exited containers then get a second one.
+        annotations: for the workloads. They are no part of the release.
+    """
+
+    started: Sequence[str] = ()
+    kept: Collection[str] = ()
+    forced: Collection[str] = ()
+    stopped: Collection[str] = ()
+    on_trial: Collection[str] = ()
+    awaited: Collection[str] = ()
+    routed: Collection[str] = ()
+    leaving: Collection[str] = ()
+    order: Dependencies | None = None
+    annotations: Mapping[str, str] = field(default_factory=dict)
+    ignores_failed_dependencies: bool = False
+    quiet: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """A project in a cluster. `objects` must be loaded."""
+
+    client: AsyncClient
+    project: str
+    namespace: str
+    remover: Remover
+    objects: Objects
+    say: Callable[[str], None]
+
+
+class Application:
+    """One run of the procedure. Its methods raise StartError and ApiError.
+
+    Attributes:
+        existing: the project's services, as last seen.
+        renewed: the services that have got new containers.
+    """
+
+    def __init__(self, target: Target, contents: Contents, scope: Scope, existing: dict[str, Service]) -> None:
+        self.existing = existing
+        self.renewed: set[str] = set()
+        self.trials: dict[str, Trial] = {}
+        self._contents = contents
+        self._scope = scope
+        self._say = target.say
+        self._remover = target.remover
+        self._waiter = Waiter(target.remover, target.namespace, target.say)
+        self._routing = Routing(target.client, target.objects, target.project, target.namespace, target.say)
+        self._workloads = _workloads.Workloads(
+            target.client, target.objects, target.remover, target.namespace, target.say
+        )
+
+    async def add_networks(self) -> None:
+        await self._routing.add_networks(self._contents, self.existing)
+
+    async def start(self, timeout_s: float) -> None:
+        """Start the services, and return when they have proved good."""
+        scope, plans = self._scope, self._contents.services
+        dependencies = {name: plans[name].dependencies for name in scope.started}
+        conditions = {name: COMPLETED if plans[name].is_migration else HEALTHY for name in scope.awaited}
+        overlap_s = sum(_workloads.overlap_s(plans[name].workload) for name in scope.started)
+        async with self._waiter.deadline(timeout_s + overlap_s):
+            await self._in_order(scope.started, dependencies if scope.order is None else scope.order, self._start)
+            if scope.order is not None:
+                await self._in_order(
+                    [name for name in scope.started if not plans[name].is_job], dependencies, self._revive
+                )
+            await self._until(lambda: self._all_meet(conditions))
+        if not self.trials:
+            return
+        for trial in self.trials.values():
+            self._say(f"service/{trial.name} is healthy, and is watched for {trial.monitor_s:g} s")
+        longest_s = max(trial.monitor_s for trial in self.trials.values())
+        others = {name: condition for name, condition in conditions.items() if name not in self.trials}
+        async with self._waiter.deadline(longest_s + timeout_s + longest_s):  # a lost container may be replaced
+            await self._until(lambda: all([self._have_trials_passed(), self._all_meet(others)]))
+
+    async def switch(self) -> None:
+        await self._routing.switch(self._contents, self._scope.routed, self._scope.leaving)
+
+    async def finish(self, timeout_s: float) -> None:
+        """Delete what the release lacks, and wait until no old container of an awaited service can work any more."""
+        if self._scope.leaving:
+            async with self._waiter.deadline(timeout_s):
+                await self._remover.remove(self._scope.leaving, None)
+        for name in await self._waiter.lingering(self.existing, self._scope.awaited, timeout_s):
+            self._say(f"Warning: an old container of service {name} has not stopped yet: see `steer compose ps --all`")
+        await self._routing.delete_rest(self._contents, self._scope.routed, self.existing)
+
+    async def _until(self, is_done: Callable[[], bool]) -> None:
+        while not is_done():
+            await asyncio.sleep(POLL_S)
+            await self._refresh()
+
+    async def _refresh(self) -> None:
+        self.existing = await self._remover.services()
+        for trial in self.trials.values():
+            trial.observe(self.existing)
+
+    def _all_meet(self, conditions: Mapping[str, str]) -> bool:
+        """Ask about each service, because any of them may have failed."""
+        results = [self._waiter.meets(self.existing, name, condition) for name, condition in conditions.items()]
+        return all(results)
+
+    def _have_trials_passed(self) -> bool:
+        self._all_meet(dict.fromkeys(self.trials, HEALTHY))
+        return all(name in self.existing and trial.is_over(self.existing[name]) for name, trial in self.trials.items())
+
+    async def _in_order(
+        self, names: Sequence[str], dependencies: Dependencies, start: Callable[[str], Awaitable[bool]]
+    ) -> None:
+        """Call `start` for each service once its dependencies are met. It returns whether it has changed anything."""
+        pending = list(names)  # they wait for their dependencies
+        unconfirmed: set[str] = set()  # they wait for their containers to start
+        while True:
+            unconfirmed = {name for name in unconfirmed if not self._waiter.meets(self.existing, name, STARTED)}
+            if not pending and not unconfirmed:
+                return
+            ready = [name for name in pending if self._may_start(name, dependencies[name], names, pending)]
+            changes = [await start(name) for name in ready]
+            pending = [name for name in pending if name not in ready]
+            unconfirmed.update(ready)
+            if any(changes) or not ready:
+                await asyncio.sleep(POLL_S)
+                await self._refresh()
+
+    def _may_start(
+        self, name: str, dependencies: Mapping[str, Document], selected: Collection[str], pending: Collection[str]
+    ) -> bool:
+        """Whether a service's dependencies are met. Raises StartError if a required one has failed."""
+        for other, dependency in dependencies.items():
+            if other in pending:
+                return False
+            try:
+                condition = dependency.get("condition", STARTED)
+                if other in selected and not self._waiter.meets(self.existing, other, condition):
+                    return False
+            except StartError as error:
+                if self._scope.ignores_failed_dependencies:
+                    continue
+                if dependency.get("required", True):
+                    raise StartError(
+                        f"a dependency of {name} failed: {error}", service=error.service, advice=error.advice
+                    ) from None
+                self._say(f"service/{name}: an optional dependency failed: {error}")
+        return True
+
+    async def _start(self, name: str) -> bool:
+        """Bring one service up to date. Returns whether its workload or its containers have changed."""
+        scope, plan, old = self._scope, self._contents.services[name], self.existing.get(name)
+        follows = any(each.get("restart") and other in self.renewed for other, each in plan.dependencies.items())
+        if old is not None and self.renewed.intersection(plan.owners):
+            await self._remover.halt(old, restarting=True)  # its container is in its owner's old namespaces
+            old = (await self._remover.services()).get(name)
+        if old is not None and name in scope.kept and old.kind != "jobs":
+            outcome = await self._workloads.resume(plan, old)
+        else:
+            await self._make_room(name)
+            if name not in scope.kept:
+                await self._routing.add(plan, old)
+            outcome = await self._workloads.replace(
+                plan,
+                old,
+                scope.annotations,
+                force=follows or name in scope.forced,
+                keep=name in scope.kept,
+                stopped=name in scope.stopped,
+            )
+        self._waiter.outdated |= outcome.outdated
+        if outcome.is_renewed:
+            self.renewed.add(name)
+        if name in scope.on_trial and scope.order is None:
+            self._begin_trial(name)
+        if not scope.quiet:
+            self._say(f"service/{name} {outcome.summary}")
+        return outcome.has_written
+
+    async def _revive(self, name: str) -> bool:
+        """Replace the containers that have exited because a dependency was replaced after them."""
+        service = self.existing[name]
+        restarting = [container for container in service.current if container.state == "restarting"]
+        await asyncio.gather(*(self._remover.delete("pods", each.pod.name, wait=True) for each in restarting))
+        has_exits = await self._remover.rerun_exited(service)
+        if name in self._scope.on_trial:
+            self._begin_trial(name)
+        return has_exits or bool(restarting)
+
+    def _begin_trial(self, name: str) -> None:
+        self.trials[name] = Trial.of(name, self._contents.services[name].monitor_s, self.existing.get(name))
+        self.trials[name].observe(self.existing)
+
+    async def _make_room(self, name: str) -> None:
+        """Stop the leaving services that have data or ports of the node which this service takes over."""
+        for other in self._scope.leaving:
+            service = self.existing.get(other)
+            if service is None or service.is_stopped or service.kind == "jobs":
+                continue
+            if _workloads.competes(service.workload, self._contents.services[name].workload):
+                self._say(f"service/{other}: stopping, because {name} takes its place")
+                await self._remover.halt(service)
+                await self._refresh()
