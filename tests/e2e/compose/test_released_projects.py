@@ -1,4 +1,4 @@
-"""A project that version 0.8.0 started, through an upgrade of its stopped lab and refused releases."""
+"""A project that version 0.8.0 started, through an upgrade of its stopped lab, its takeover and refused releases."""
 
 from __future__ import annotations
 
@@ -28,12 +28,15 @@ def test_only_accepted_releases_run_after_an_upgrade(tmp_path: Path) -> None:
         assert running() == page(1)
 
         before = shop.pod()["metadata"]["uid"]
-        assert "steer compose up --publish" in shop.run("up", "--wait")
+        assert "replaces each container once" in shop.release(2, "migration")
         assert shop.pod()["metadata"]["uid"] == before
-        assert not lab.client.list("ingresses", shop.name).items
-        shop.release(2, "migration")
         shop.restart_container()
         assert running() == page(1)
+        shop.write(1)
+        assert "steer compose up --publish" in shop.run("up", "--wait")
+        assert shop.pod()["metadata"]["uid"] != before
+        assert not lab.client.list("ingresses", shop.name).items
+        shop.write(2, "migration")
         shop.run("up", "--build", "--wait", "migrate", code=1)  # web is not selected, but names the same tag
         shop.restart_container()
         assert running() == page(1)
@@ -44,5 +47,7 @@ def test_only_accepted_releases_run_after_an_upgrade(tmp_path: Path) -> None:
         shop.release(5, "migration")
         assert shop.served() == page(4)
         assert shop.request(port=80)[0] == 308
+        shop.run("rollback", "0")
+        assert running() == page(1)
         shop.run("down", "--volumes")
         assert not lab.client.list("configmaps", shop.name, labels="compose.steersman.io/project").items

@@ -131,12 +131,20 @@ def test_an_interrupted_release_is_refused_when_it_is_repeated(
             last_words = up.stderr.read()
         assert up.returncode != 0
         if sent != signal.SIGKILL:
-            assert ("stays unchecked" if fault == "crash" else "image/shop points to") in last_words
+            assert "stays unchecked" in last_words
         if fault == "migration":
             shop.restart_container()
             assert shop.served() == before
         shop.run("up", "--build", "--wait", code=1)
     assert {*load.accepted.values(), shop.served()} == {before}
+
+
+def test_a_rollback_brings_back_the_image_and_the_config_and_keeps_every_order(shop: Shop) -> None:
+    before = shop.served()
+    shop.release(next(NUMBERS))
+    with shop.load():
+        assert "service/migrate" not in shop.run("rollback")
+    assert shop.served() == before
 
 
 def test_a_host_that_the_ca_refuses_fails_up_and_affects_no_other_host(
