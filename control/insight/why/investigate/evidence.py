@@ -12,13 +12,13 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from control.insight.why.cause import Cause, with_quote
-from control.insight.why.clues import errors, graph, mentions, places, runs, story, timeline, undoing
+from control.insight.why.clues import errors, graph, mentions, places, story, timeline, undoing
 from control.insight.why.clues.graph import Key
 from control.insight.why.clues.timeline import Edit
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field, Grade, context, label, several
 from control.insight.why.fixes import Advice, Fix, Purpose, Remedy, in_namespace, reworded
-from control.insight.why.investigate import reasoning, replicas, tags
+from control.insight.why.investigate import reasoning, replicas, runs, tags
 from control.insight.why.investigate.reasoning import Report
 from control.insight.why.investigate.suspects import Suspects
 from control.insight.why.observe.applications import dependencies

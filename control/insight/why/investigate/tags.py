@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from control.insight.why.clues import graph, pastpods, runs, timeline
+from control.insight.why.clues import graph, pastpods, timeline
 from control.insight.why.cluster.view import Tag, View
 from control.insight.why.fixes import Remedy, advise
+from control.insight.why.investigate import runs
 from control.insight.why.observe.pods import pods
 from steersman.answers import Finding
 from steersman.types import Pod
