@@ -5,11 +5,14 @@ import itertools
 import random
 from contextlib import suppress
 from dataclasses import dataclass, field
+from types import SimpleNamespace
 
+import click
 import pytest
 
 from steersman import AsyncClient
 from steersman.errors import ApiError
+from steersman_cli.commands.insight.dashboardactions import Compose
 from steersman_cli.compose.releases import _images, lock
 from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.compose.releases.lock import LockError
@@ -158,6 +161,22 @@ async def test_a_user_who_may_not_take_the_lock_is_told_which_role_may(world):
     )
     with pytest.raises(LockError, match="Ask for the role `edit` in namespace p"):
         await Command(world, "tenant").run()
+
+
+@simulated
+async def test_the_dashboard_refuses_a_restart_during_up_and_its_stop_interrupts_up(world):
+    up = await Command(world, "alice").start([1000])
+    session = SimpleNamespace(connect=lambda: world.client("bob"))
+
+    async def act(verb):
+        async with Compose(namespace="p", project="p", verb=verb).locked(session, world.client("bob")):
+            pass
+
+    with pytest.raises(click.ClickException, match="Waiting for `compose up` of alice"):
+        await act("restart")
+    await act("stop")
+    with pytest.raises(LockError):
+        await up
 
 
 @pytest.mark.parametrize("seed", seeds("STEERSMAN_LOCK_SEEDS", 5))

@@ -7,7 +7,8 @@ forecast, and then on the cluster.
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
 from typing import Any, Final, Literal
 
@@ -20,12 +21,13 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.manifests import parsed_text
+from steersman.simulation import SimulatedTransport
 from steersman_cli.commands.admin.drain import drain_node, mark_unschedulable
 from steersman_cli.commands.insight.fix import RESTART_NEEDED, apply_fix
 from steersman_cli.commands.objects.generators.workloads import job_from_cronjob
 from steersman_cli.commands.workloads.rollout import mark_restarted
 from steersman_cli.commands.workloads.rollout_history import Rollback
-from steersman_cli.compose.releases import _unsaved
+from steersman_cli.compose.releases import _unsaved, lock
 from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.framework.errors import with_context
 from steersman_cli.framework.manifests import parse_manifests
@@ -38,6 +40,7 @@ from steersman_storage.updates import Change, Update, update_object
 
 DRAIN_TIMEOUT_S: Final = 120.0  # a browser waits for the answer; a drain that takes longer can be repeated
 COMPOSE_TIMEOUT_S: Final = 120.0  # a browser waits for this answer too, and the action can be repeated
+LOCK_TIMEOUT_S: Final = lock.DURATION_S + 10.0  # long enough to take over from a killed command
 MAX_OWNERS: Final = 4  # owner references can form a cycle
 SOURCE: Final = "the YAML"  # the name of the editor's text in error messages
 
@@ -49,6 +52,11 @@ class _Action(msgspec.Struct, frozen=True, kw_only=True, rename="camel", tag_fie
 
     async def check(self, session: Session, client: AsyncClient) -> None:
         """Refuse the change for a reason that objects do not show. Raises ApiError, click.ClickException."""
+
+    @asynccontextmanager
+    async def locked(self, session: Session, client: AsyncClient) -> AsyncIterator[AsyncClient]:  # noqa: ARG002
+        """Keep out the commands that must not run during the change, and yield the client for it."""
+        yield client
 
     async def perform(self, client: AsyncClient) -> list[str]:
         """Make the change, and return the server's warnings. Raises ApiError, click.ClickException."""
@@ -91,6 +99,22 @@ class Compose(_Action, frozen=True, tag="compose"):
 
     project: str
     verb: Literal["stop", "start", "restart", "down"]
+
+    @asynccontextmanager
+    async def locked(self, session: Session, client: AsyncClient) -> AsyncIterator[AsyncClient]:
+        if isinstance(client.transport, SimulatedTransport):  # nobody renews or releases a lock in a forecast
+            yield client
+            return
+        said: list[str] = []
+        async with session.connect() as lock_client, AsyncExitStack() as stack:
+            force = self.verb in ("stop", "down")
+            holding = lock.held(lock_client, self.project, self.namespace, self.verb, said.append, force=force)
+            try:
+                async with asyncio.timeout(LOCK_TIMEOUT_S):
+                    held = await stack.enter_async_context(holding)
+            except TimeoutError:
+                raise click.ClickException(" ".join([*said[-1:], "Nothing was changed: try again later."])) from None
+            yield await stack.enter_async_context(held.guard(client))
 
     async def perform(self, client: AsyncClient) -> list[str]:
         messages: list[str] = []

@@ -190,6 +190,7 @@ async def _attempt(action: Action, session: Session, client: AsyncClient) -> Doc
     """Perform an action, and return its warnings and its error in the words of the command line."""
     try:
         await action.check(session, client)
-        return {"warnings": await action.perform(client), "error": ""}
+        async with action.locked(session, client) as locked_client:
+            return {"warnings": await action.perform(locked_client), "error": ""}
     except (ApiError, click.ClickException, OperationError) as error:
         return {"warnings": [], "error": message_of(error).removeprefix("error: ")}

@@ -85,7 +85,9 @@ def build(invocation: Invocation, services: tuple[str, ...], no_cache: bool, pul
     for name in selected:
         if section := invocation.project.services[name].get("build"):
             invocation.project = invocation.project.with_service(name, build=section | flags)
-    _print_images(build_services(invocation, selected, rebuild=True), "built", output)
+    with invocation.locked("build", create_namespace=True):  # or a running `up` could release these images as its own
+        built = build_services(invocation, selected, rebuild=True)
+    _print_images(built, "built", output)
 
 
 def pull_services(invocation: Invocation, services: Sequence[str]) -> list[str]:
@@ -128,4 +130,6 @@ def pull(invocation: Invocation, services: tuple[str, ...], include_deps: bool, 
     """
     selected = invocation.select(services)
     selected = invocation.project.with_dependencies(selected) if include_deps else selected
-    _print_images(pull_services(invocation, selected), "pulled", output)
+    with invocation.locked("pull", create_namespace=True):
+        pulled = pull_services(invocation, selected)
+    _print_images(pulled, "pulled", output)
