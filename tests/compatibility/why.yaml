@@ -49,6 +49,9 @@ code command-completes: produced
 code command-is-flag: produced
 code command-is-one-string: produced
 code compose-container-exited: produced
+code compose-release-failed: produced
+code compose-release-interrupted: produced
+code compose-rolled-back: produced
 code configuration-deleted: produced
 code configuration-outdated: produced
 code connection-fails: produced

@@ -27,6 +27,7 @@ from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Grade, context, label, several
 from control.insight.why.investigate import quiet
 from control.insight.why.investigate.examination import examination
+from control.insight.why.observe.applications import releases
 from control.registry import Resource
 from control.store.interface import StoreError
 from steersman.answers import Answer, Finding, LogReference
@@ -275,6 +276,10 @@ def _objects(view: View, namespace: str) -> Iterator[tuple[Resource, Document]]:
             is_covered = owned or metadata.get("namespace") in terminating
             if not elsewhere and (not is_covered or metadata.get("deletionTimestamp")):
                 yield resource, document
+    if config_maps := view.resource("ConfigMap"):
+        for document in releases.records(view, namespace):
+            if document["metadata"]["namespace"] not in terminating:
+                yield config_maps, document
     for resource in view.kinds():
         is_done = resource.kind in (*KINDS, *SKIPPED_KINDS) or (resource.is_custom and resource.group != GROUP)
         if not is_done and (resource.namespaced or not namespace):

@@ -16,7 +16,7 @@ from control.insight.health.judge import WEBHOOK_KINDS
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation
 from control.insight.why.fixes import in_namespace
-from control.insight.why.observe.applications import hazards
+from control.insight.why.observe.applications import hazards, releases
 from control.insight.why.observe.autoscaling import autoscalers
 from control.insight.why.observe.custom import anything, apiservices, webhooks
 from control.insight.why.observe.ingress import gateways, ingresses
@@ -72,6 +72,7 @@ def _examine(view: View, resource: Resource, document: Document, health: Health)
         return  # its conditions are False when all is well
     if not resource.is_custom:
         yield from hazards.examine(view, document)
+        yield from releases.examine(view, document)
     yield from (result.within(health) for result in foreignsettings.examine(view, document))
     explaining = _rows(EXAMINERS, resource)
     measuring = _rows(MEASURING, resource)
