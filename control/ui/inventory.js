@@ -5,6 +5,7 @@ import { canAct } from './actions/dialog.js'
 import * as actions from './actions/inventory.js'
 import { about, get, local } from './api.js'
 import { workloads } from './cluster.js'
+import { useReleaseColumn } from './composereleases.js'
 import { worst } from './health.js'
 import { METADATA, apiPath, listKind } from './discovery.js'
 import { bytes, decodeBase64, fullTime, span } from './format.js'
@@ -119,6 +120,7 @@ const PROJECT_COLUMNS = [
 ]
 
 export function Projects({ view, inside }) {
+  const columns = PROJECT_COLUMNS.toSpliced(2, 0, useReleaseColumn())
   const projects = new Map()
   for (const workload of workloads(view).filter(inside)) {
     const name = workload.labels[PROJECT_LABEL]
@@ -127,7 +129,7 @@ export function Projects({ view, inside }) {
     if (name) projects.get(key).services.push(workload)
   }
   return html`<${Inventory}
-    title="Compose projects" rows=${[...projects.values()]} columns=${PROJECT_COLUMNS} message=${view.of.deployments.message}
+    title="Compose projects" rows=${[...projects.values()]} columns=${columns} message=${view.of.deployments.message}
     rowActions=${actions.projectActions} empty="No Compose projects found. Start one with \`steer compose up\`."
   />`
 }

@@ -1,6 +1,7 @@
 // The views, and the menu that leads to them.
 
 import { html } from './vendor/htm-preact.js'
+import { ComposeReleases } from './composereleases.js'
 import { Events } from './events.js'
 import { Icon } from './icons.js'
 import { Backups, Images, Projects, Releases, Trash, Users } from './inventory.js'
@@ -26,6 +27,7 @@ const SECTIONS = {
     ...tabbed('autoscalers', 'Autoscalers', inGroup('autoscaling', 'horizontalpodautoscalers')),
     releases: ['Helm releases', Releases],
     compose: ['Compose projects', Projects],
+    composereleases: ['Compose releases', ComposeReleases],
     images: ['Images', Images],
   },
   Resources: {
