@@ -511,6 +511,11 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} is not Ready"
           description: >-
+            {{ $pods := printf "namespace_pod:kube_pod_info:not_ready{node=%q}" $labels.node -}}
+            {{ $owners := "last_over_time(namespace_workload_pod:kube_pod_owner:relabel{workload_type!='daemonset'}[1m])" -}}
+            {{ $workloads := printf "group by (namespace, workload) (%s and on (namespace, pod) %s)" $owners $pods -}}
+            {{ with query $workloads | sortByLabel "workload" }}Affected:{{ range $index, $sample := . }}{{ if lt $index 5 }}{{ if $index }},{{ end }}
+            {{ $sample.Labels.namespace }}/{{ $sample.Labels.workload }}{{ else if eq $index 5 }} and others{{ end }}{{ end }}. {{ end -}}
             Its pods are replaced on other nodes if there is capacity. Run `steer describe node {{ $labels.node }}`, and check
             the host and its steer-node log. If the host is permanently lost, run `steer node recover {{ $labels.node }}`.
 

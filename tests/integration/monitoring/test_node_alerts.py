@@ -12,7 +12,8 @@ from control.insight.health import cache
 from control.insight.state import Collector, HealthMetrics, health
 from control.registry import REGISTRY
 from steersman.document import Document
-from tests.integration.monitoring.promtool import Series, Test, check, expect, scenario
+from tests.integration.monitoring.cases import CASES, LEADER
+from tests.integration.monitoring.promtool import ALERTING_FILES, Series, Test, check, expect, scenario
 from tests.support.nodestates import generated_nodes, node_with
 from tests.unit.control.insight.why.world import Scene
 
@@ -104,3 +105,22 @@ async def test_labels_and_times_do_not_depend_on_the_export_of_health(
         query = f'sum without (alertname, alertstate) (ALERTS{{alertname="{name}", alertstate="firing"}})'
         expectations += [expect(query, f"{after_s - 15}s", {}), expect(query, f"{after_s}s", {f"{{{labels}}}": 1})]
     check(tmp_path, scenario(series, *expectations), every="15s")
+
+
+def test_the_alert_of_a_lost_node_names_its_applications(tmp_path: Path) -> None:
+    series = LEADER | CASES["KubeNodeNotReady"][0]
+    for name, node, kind in (("db", "n", "StatefulSet"), ("web", "m", "StatefulSet"), ("agent", "n", "DaemonSet")):
+        pod = f'namespace="shop",pod="{name}-0"'
+        series[f'kube_pod_info{{{pod},node="{node}",created_by_kind="{kind}",created_by_name="{name}"}}'] = "1x99"
+    labels = {"node": "n", "host": "n", "object": "node/n", "command": "steer why node/n", "condition": "Ready"}
+    expected = {
+        "exp_labels": labels | {"severity": "critical", "rank": "2", "status": "true", "job": "kube-state-metrics"},
+        "exp_annotations": {
+            "summary": "Node n is not Ready",
+            "description": "Affected: shop/db. Its pods are replaced on other nodes if there is capacity. Run `steer describe "
+            "node n`, and check the host and its steer-node log. If the host is permanently lost, run `steer node recover n`.",
+        },
+    }
+    test = scenario(series)
+    test["alert_rule_test"] = [{"alertname": "KubeNodeNotReady", "eval_time": "5m", "exp_alerts": [expected]}]
+    check(tmp_path, test, files=("kubernetes.yml", *ALERTING_FILES))
