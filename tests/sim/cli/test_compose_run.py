@@ -40,6 +40,12 @@ async def run(client, service, tagged):
     return pod["spec"]["containers"][0]["image"], bool(said)
 
 
+def test_run_does_not_call_the_keys_for_a_release_ignored():
+    service = SERVICES["web"] | {"deploy": {"update_config": {"failure_action": "rollback", "monitor": "30s"}}}
+    project = _oneoff.with_overrides(Project("p", {"services": {"web": service}}, ()), "web", {"volumes": []})
+    assert not convert(project, local=False, namespace="default").findings
+
+
 @simulated
 async def test_without_a_release_the_tag_decides(world):
     assert await run(world.client(), "web", tagged=2) == (f"shop@{digest(2)}", False)

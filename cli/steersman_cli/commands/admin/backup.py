@@ -206,8 +206,8 @@ def list_(session: Session, /, output: str, **repository: Any) -> None:
     A backup is Partial if it lacks something, or if a claim that does not accept live copies was copied while pods could
     write to it.
 
-    VERIFIED is the time since which all of a backup's data has been read back. Backups share data, and a schedule reads
-    it in turns, so that time can be before the backup was made.
+    OLDEST-CHECK is when the least recently verified part of a backup's data was read back. Backups share data, and a
+    schedule reads it in turns, so that time can be before the backup was made.
 
     \b
     Examples:

@@ -257,7 +257,9 @@ def _print(status: pb.BackupScheduleStatus, output: str) -> None:
             ("Keep:", str(Retention.of(status.schedule))),
             (
                 "Last backup:",
-                f"{status.last_backup}, verified at {status.last_success}" if status.last_backup else "none",
+                f"{status.last_backup}, its new data verified at {status.last_success}"
+                if status.last_backup
+                else "none",
             ),
             ("Next backup:", running if status.running_on else status.next_run or "suspended"),
         ]

@@ -30,7 +30,9 @@ def with_overrides(project: Project, name: str, keys: Document) -> Project:
     named_volumes: Document = {
         mount["source"]: {} for mount in keys["volumes"] if mount["type"] == "volume" and mount.get("source")
     }
-    project = project.with_service(name, **keys, restart="no")
+    deploy = dict(project.services[name].get("deploy") or {})
+    deploy.pop("update_config", None)  # it concerns the service's releases, so `run` must not report it as ignored
+    project = project.with_service(name, **keys, restart="no", deploy=deploy)
     return replace(
         project, document=project.document | {"volumes": named_volumes | (project.document.get("volumes") or {})}
     )

@@ -120,8 +120,9 @@ async def _delays(
         say(f"Warning: {url}: {latest['message']}")
         return []
     if latest.get("reason") == CERTIFICATE_FAILED:
+        # Only the event knows whether the CA has tried to reach the host, so it has the advice.
         raise NotServedError(
-            f"{url} has no certificate: {latest['message']}\nThe DNS record of {host} must point to "
-            f"{' or '.join(addresses)}, and port 80 must be open to the CA. The cluster tries again by itself: see `{why}`"
+            f"{url} has no certificate: {latest['message']}\n"
+            f"The cluster serves {host} at {' and '.join(addresses)}, and tries again by itself: see `{why}`"
         )
     return [(f"{url} waits for its certificate", why)]

@@ -13,7 +13,7 @@ from steersman_storage.backup.contents.catalog import DAMAGED
 from steersman_storage.backup.contents.savedcopies import Entry
 from steersman_storage.volumes.transfer import format_size
 
-HEADER: Final = ("ID", "CLUSTER", "TIME", "STATUS", "VOLUMES", "SIZE", "LIVE-COPIES", "VERIFIED")
+HEADER: Final = ("ID", "CLUSTER", "TIME", "STATUS", "VOLUMES", "SIZE", "LIVE-COPIES", "OLDEST-CHECK")
 MAX_NAMES: Final = 3  # the most claims that a row names
 
 

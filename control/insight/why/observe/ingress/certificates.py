@@ -58,7 +58,7 @@ def explain(view: View, namespace: str, fault: Fault) -> Explanation:
         return waiting(state, Cause("certificate-ordered")).behind(state, finding_of(fault.order))
     if fault.order is not None:
         state = f"cannot {'update' if view.get(Secret, namespace, name) else 'get'} the certificate in Secret {name}"
-        remedy = "make the host name resolve to the cluster and open port 80 to the CA (docs/guides/https.md)"
+        remedy = "correct what the order's error reports, and the cluster tries again by itself (docs/guides/https.md)"
         cause = Cause("certificate-order-failed", "the order fails for {message}", message=fault.order.message)
         return wrong(state, cause, remedy)
     stored = Certificate(f"{namespace}/{name}", exists=fault.case is not Case.MISSING)
