@@ -10,6 +10,7 @@ from bench.harness import Figure, noise_gauge, show
 PARTS = (
     "labs",
     "commands",
+    "compose",
     "pods",
     "sharing",
     "writes",
