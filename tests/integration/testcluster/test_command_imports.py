@@ -80,3 +80,10 @@ def test_reading_commands_import_only_the_reading_part_of_the_client(
 
     assert not modules & UNUSED_BY_READS
     check_counts(modules, own_limit=own_limit, total_limit=own_limit + 258)
+
+
+def test_compose_ps_imports_neither_the_loader_nor_the_conversion(kubeconfig: Path, tmp_path: Path) -> None:
+    modules = imports_of(f"--kubeconfig {kubeconfig} compose -p shop ps", tmp_path)
+
+    assert not modules & {"steersman.client", "steersman_cli.compose.loading.project"}
+    check_counts(modules, own_limit=102, total_limit=102 + 275)

@@ -50,6 +50,13 @@ def test_ps_needs_only_the_name_of_the_project(start, compose):
     assert "no such service: wbe; the project's services are db, web" in compose("ps wbe", 1)
 
 
+@pytest.mark.parametrize("command", ["ps", "logs", "releases"])
+def test_a_missing_env_file_or_variable_does_not_matter(steer, namespace, tmp_path, monkeypatch, command):
+    (tmp_path / "c.yaml").write_text(f"name: {namespace}\nservices: {{web: {{image: '${{TAG:?}}', env_file: gone}}}}")
+    monkeypatch.setenv("COMPOSE_FILE", "c.yaml")
+    assert f"in namespace {namespace}" in steer(f"compose {command}")
+
+
 def test_ps_names_the_namespace_of_a_project_without_services(compose, namespace):
     assert f"has no services in namespace {namespace}" in compose("ps")
 

@@ -10,11 +10,10 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from steersman.document import Document
-from steersman_cli.compose.conversion import _binds, _hosts, networking
+from steersman_cli.compose.conversion import _binds, _hosts, _portnames, networking
 
 MAX_NAMED_PORTS: Final = 32  # more come from a range, which would only bloat the pod
 HOSTS_PORT: Final = "x-ports"
-_BEFORE_NUMBER: Final = "-to-"  # in the name of a published port, for `ps` and `port`
 
 
 def name_targets(service: str, parts: Iterable[Document], hosts: Sequence[_hosts.Host]) -> list[Document]:
@@ -33,7 +32,7 @@ def name_targets(service: str, parts: Iterable[Document], hosts: Sequence[_hosts
             number = port.get("targetPort", port["port"])
             if part["metadata"]["name"] == networking.published_name(service):
                 name = f"{protocol.lower()}-{port['port']}"
-                port["name"] += f"{_BEFORE_NUMBER}{number}"
+                port["name"] += f"{_portnames.BEFORE_NUMBER}{number}"
             elif len(first_hosts) == 1:
                 name = HOSTS_PORT
             else:
@@ -41,9 +40,3 @@ def name_targets(service: str, parts: Iterable[Document], hosts: Sequence[_hosts
             container_ports.append({"name": name, "containerPort": number, "protocol": protocol})
             port["targetPort"] = name
     return container_ports
-
-
-def number_of(port: Document) -> int:
-    """Return the container port behind a port of the Service for published ports."""
-    target = port["targetPort"]
-    return target if isinstance(target, int) else int(port["name"].rpartition(_BEFORE_NUMBER)[2])

@@ -17,7 +17,8 @@ DEFAULT_FILE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yml"
 
 _NAME_VARIABLE: Final = "COMPOSE_PROJECT_NAME"
 # The variables that choose other files, which may have another name.
-_FILE_VARIABLES: Final = ("COMPOSE_FILE", "COMPOSE_ENV_FILES", "COMPOSE_DISABLE_ENV_FILE")
+_ENV_FILE_VARIABLES: Final = ("COMPOSE_ENV_FILES", "COMPOSE_DISABLE_ENV_FILE")
+_FILE_VARIABLES: Final = ("COMPOSE_FILE", *_ENV_FILE_VARIABLES)
 _VALID_NAME: Final = re.compile(r"[a-z0-9][a-z0-9_-]*")
 _NAME_SETTING: Final = re.compile(rf"(?:export )?{_NAME_VARIABLE}=(?P<quote>[\"']?)(?P<name>[a-z0-9_-]+)(?P=quote)")
 _MAX_BYTES: Final = 1 << 20  # a larger file is left to the loader, which has the limits and their errors
@@ -54,7 +55,7 @@ def literal_name(files: Sequence[Path], name: str, env_files: Sequence[Path]) ->
 
 def _from_files(files: Sequence[Path], env_files: Sequence[Path]) -> str:
     files = files or default_files()
-    if not files or any(variable in os.environ for variable in (_NAME_VARIABLE, *_FILE_VARIABLES)):
+    if not files or any(variable in os.environ for variable in (_NAME_VARIABLE, *_ENV_FILE_VARIABLES)):
         raise _UnclearError
     directory = Path(os.path.abspath(files[0])).parent  # noqa: PTH100 - docker-compose does not resolve links
     if not env_files:

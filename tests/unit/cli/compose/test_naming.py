@@ -33,6 +33,13 @@ CASES = {
         {"files": [Path("sub/c.yaml")]},
         True,
     ),
+    "file in a variable": ({"sub/c.yaml": SERVICES}, {"COMPOSE_FILE": "sub/c.yaml"}, {}, False),
+    "file in a variable with its .env": (
+        {"sub/c.yaml": SERVICES, "sub/.env": "COMPOSE_PROJECT_NAME=inner"},
+        {"COMPOSE_FILE": "sub/c.yaml"},
+        {},
+        False,
+    ),
     "interpolated": ({"compose.yaml": f"name: ${{STAGE:-shop}}\n{SERVICES}"}, {}, {}, True),
     "interpolated .env": ({".env": "A=b\nCOMPOSE_PROJECT_NAME=$A"}, {}, {}, True),
     "alias": ({"compose.yaml": f"x-name: &n shop\nname: *n\n{SERVICES}"}, {}, {}, True),

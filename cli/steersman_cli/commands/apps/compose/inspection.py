@@ -12,7 +12,7 @@ import click
 from steersman._client.reads import Reads
 from steersman_cli.commands.apps.compose.history import listing_format_option, releases_of
 from steersman_cli.commands.apps.compose.selection import Selection
-from steersman_cli.compose.conversion import _targetports
+from steersman_cli.compose.conversion import _portnames
 from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
 from steersman_cli.compose.releases import _states
 from steersman_cli.compose.releases._states import Container, Service
@@ -36,7 +36,7 @@ class PublishedPort(NamedTuple):
     """A container port of a service, and the address at which it is published."""
 
     service: str
-    target: int
+    target: int | None
     protocol: str
     address: str
 
@@ -61,7 +61,7 @@ async def published_ports(selection: Selection, client: Reads) -> list[Published
             ports += [
                 PublishedPort(
                     spec["selector"][SERVICE],
-                    _targetports.number_of(port),
+                    _portnames.number_of(port),
                     port["protocol"].lower(),
                     f"{host}:{port['port']}",
                 )
