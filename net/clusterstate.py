@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 from msgspec.structs import replace
 
 from net.dns.control import Names
-from net.dns.records import Client, entry_of
+from net.dns.entries import Client, entry_of
 from net.plan import (
     Peer,
     peer_of,

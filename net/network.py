@@ -21,8 +21,8 @@ from dataclasses import replace
 from net import apiconnections, metrics
 from net.clusterstate import ClusterState
 from net.diagnosis import HOOKS, Problem, Site, diagnose, diagnose_paths, has_own_fault, large_packets_lost
+from net.dns.entries import Client
 from net.dns.nameserver import Nameserver
-from net.dns.records import Client
 from net.encryption.keeper import Encryption, EncryptionStatus
 from net.familyrules import FamilyRules, host_ports_owner
 from net.firewall.keeper import Firewall

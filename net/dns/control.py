@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from net.dns.records import Client, Entry
+from net.dns.entries import Client, Entry
 from net.services.healthcheck import HealthCheck
 from steersman_common.network.proxyhealth import ProxyHealth
 

@@ -23,24 +23,11 @@ from typing import TYPE_CHECKING
 
 from dnslib import EDNS0, DNSError, DNSLabelError, DNSQuestion, DNSRecord
 
+from net.dns.entries import Client
 from net.dns.failures import REPORT_PREFIX, RecentResponses
 from net.dns.messages import EDNS_LIMIT, HEADER, fitted, pack, refusal, resource_records
 from net.dns.metrics import METRICS
-from net.dns.records import (
-    AAAA,
-    CNAME,
-    FORMERR,
-    NOERROR,
-    NOTIMP,
-    NXDOMAIN,
-    REFUSED,
-    SERVFAIL,
-    A,
-    Answer,
-    Client,
-    Record,
-    Zone,
-)
+from net.dns.records import AAAA, CNAME, FORMERR, NOERROR, NOTIMP, NXDOMAIN, REFUSED, SERVFAIL, A, Answer, Record, Zone
 from net.dns.upstream import MAX_IN_FLIGHT, Upstream
 from steersman.clock import Clock
 

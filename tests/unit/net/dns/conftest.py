@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from net.dns.records import Zone, entry_of
+from net.dns.entries import entry_of
+from net.dns.records import Zone
 from net.dns.server import DnsServer
 from net.dns.upstream import Upstream
 from steersman.clock import ManualClock

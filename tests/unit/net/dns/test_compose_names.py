@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from dnslib import QTYPE, RCODE, RR, A, DNSHeader, DNSQuestion, DNSRecord
 
-from net.dns.records import Client, entry_of
+from net.dns.entries import Client, entry_of
 from net.dns.server import Question
 from steersman.types import EndpointSlice, Service
 from steersman_common.annotations import DNS_ALIASES

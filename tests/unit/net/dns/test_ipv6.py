@@ -2,7 +2,8 @@
 
 from ipaddress import ip_address
 
-from net.dns.records import AAAA, NXDOMAIN, PTR, SRV, A, Zone, entry_of
+from net.dns.entries import entry_of
+from net.dns.records import AAAA, NXDOMAIN, PTR, SRV, A, Zone
 from steersman.types import EndpointSlice, Service
 
 NAME, POD = "web.default.svc.cluster.local", "fd00:10:244::5"

@@ -2,7 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from net.dns.records import AAAA, ANY, CNAME, NOERROR, NS, NXDOMAIN, PTR, SOA, SRV, TXT, A, Entry, Zone, entry_of
+from net.dns.entries import Entry, entry_of
+from net.dns.records import AAAA, ANY, CNAME, NOERROR, NS, NXDOMAIN, PTR, SOA, SRV, TXT, A, Zone
 from steersman.types import EndpointSlice, Service
 
 
