@@ -98,8 +98,10 @@ class RuleKeeper:
         """Replace the rules of some owners, such as a pod's host ports, for all families in one transaction."""
         changes = {}
         for family, rules in self._families.items():
-            by_owner = changed(rules)
-            changes[family] = rules.table.apply(by_owner | rules.for_compose_sources() if by_owner else {})
+            by_owner = dict(changed(rules))
+            if by_owner:
+                by_owner |= rules.for_compose_sources()
+            changes[family] = rules.table.apply(by_owner)
         commands = [command for change in changes.values() for command in change.commands]
         can_commit = self._cluster.informed or not self._needs_rewrite  # otherwise the first view writes everything
         if commands and can_commit:

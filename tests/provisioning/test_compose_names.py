@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from lab import images
+from steersman_common.pods.compose import COMPOSE_SERVICE
 from tests.e2e.compose.comparison import write_archive
 from tests.e2e.raised import eventually
 from tests.provisioning.commands import STEER, give, join, steer
@@ -95,7 +96,11 @@ def await_page(site: Site, path: str, name: str) -> None:
 
 
 def process_of(site: Site, service: str) -> list[tuple[str, int]]:
-    return [run for name, run in site.containers().items() if name.endswith(f"/{service}")]
+    """Return the ID and the restart count of a service's containers."""
+    pods = json.loads(steer(site, f"get pods -n shop -l {COMPOSE_SERVICE}={service} -o json"))["items"]
+    statuses = [status for pod in pods for status in pod["status"]["containerStatuses"]]
+    assert statuses
+    return [(status["containerID"], status["restartCount"]) for status in statuses]
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -126,6 +131,13 @@ def test_the_running_proxy_reaches_a_release_on_another_node(site: Site) -> None
     release(site, "two", site.topology.workers[0].name)
     await_page(site, "once", "two")
     assert process_of(site, "proxy") == proxy
+
+
+def test_the_running_proxy_reaches_a_service_that_was_stopped_and_started(site: Site) -> None:
+    compose(site, "stop web")
+    assert fetch(site, "proxy", "http://127.0.0.1/once") == "failed"
+    compose(site, "start web")
+    await_page(site, "once", "two")
 
 
 def test_the_running_server_trusts_the_proxys_replacement(site: Site) -> None:
