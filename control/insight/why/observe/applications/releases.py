@@ -60,14 +60,13 @@ def _history(view: View, namespace: str, project: str) -> list[Release]:
 def _of_last(view: View, namespace: str, history: list[Release]) -> Explanation | None:
     last = history[-1]
     state = _state_of(view, namespace, last)
-    repair = "run `compose up` again"
-    if composereleases.current(history) is not None:
-        repair += ", or go back with `compose rollback`"
+    or_back = ", or go back with `compose rollback`" if composereleases.current(history) else ""
     if state is State.INTERRUPTED:
         cause = Cause("compose-release-interrupted", "its command was killed, or another one took the project's lock")
-        return note(f"whose {_described(view, last)} was interrupted", cause, f"some services may run it: {repair}")
+        remedy = f"some services may run it, so repeat `compose up`{or_back}"
+        return note(f"whose {_described(view, last)} was interrupted", cause, remedy)
     if state is State.FAILED:
-        remedy = f"some services may run it: correct the cause and {repair}"
+        remedy = f"some services may run it, so correct the cause and repeat `compose up`{or_back}"
         return note(f"whose {_described(view, last)} failed", _failure(last), remedy)
     if state is not State.SUCCEEDED or last.restores is None:
         return None
