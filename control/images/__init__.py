@@ -4,7 +4,7 @@
     names.py       maps tags to digests, in the store, so that all members agree
     history.py     decides which replaced images of a tag are kept
     usage.py       finds the digests that workloads name
-    tags.py        looks up a tag as a pod would, for admission
+    tags.py        looks up a tag as a pod would, for `steer why`
     eviction.py    deletes replaced images when a push needs their space
     scopes.py      decides which namespace may use which images and blobs
     manifests.py   parses manifests and indexes
