@@ -68,6 +68,3 @@ class TagHistory(msgspec.Struct, frozen=True, rename="camel"):
         return shell_command(
             "steer image rollback {} --to {}", name.familiar, short_digest(digest), namespace=self.namespace
         )
-
-
-short = short_digest

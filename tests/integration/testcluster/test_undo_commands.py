@@ -212,7 +212,10 @@ def test_undo_restores_the_state_before_a_command(
         ([UP], "compose stop"),
         ([UP], "compose restart"),
         ([UP], "compose down"),
+        ([UP], "compose down web worker"),
         ([UP], UP_CHANGED),
+        ([UP], f"{UP_CHANGED} web"),
+        ([UP, UP_CHANGED], "compose rollback"),
         ([UP], f"{UP} --force-recreate"),
         ([UP, "compose stop"], "compose start"),
         ([], UP),
@@ -223,3 +226,14 @@ def test_undo_restores_a_project_of_several_services(
     cluster: Cluster, steer: Steer, preparations: list[str], command: str
 ) -> None:
     assert_undo_restores(cluster, steer, preparations, command)
+
+
+@pytest.mark.slow
+def test_a_release_can_be_repeated_after_its_undo(cluster: Cluster, steer: Steer) -> None:
+    steer(UP)
+    steer(UP_CHANGED)
+    released = settled_state(cluster)["pods"]
+    steer("-n shop undo deployment/web --yes")
+    assert settled_state(cluster)["pods"] != released
+    steer(UP_CHANGED)
+    assert settled_state(cluster)["pods"] == released

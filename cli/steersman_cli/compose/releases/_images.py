@@ -14,12 +14,11 @@ from steersman_cli.compose.conversion.convert import image_of
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _pinning
 from steersman_common.images.manifests import Manifest
-from steersman_common.images.reference import Reference, parse
+from steersman_common.images.reference import Reference, parse, short_digest
 from steersman_common.notfound import ignoring
 from steersman_common.pods.composereleases import Image, Release
 from steersman_storage.images import transfer
 from steersman_storage.images.cluster_registry import ClusterRegistry, StoredImage
-from steersman_storage.images.history import short
 
 
 def in_namespace(cluster: ClusterConfig) -> ClusterConfig:
@@ -127,7 +126,7 @@ def _release_tags(releases: Iterable[Release]) -> dict[Reference, Reference]:
 
 
 def _release_tag(project: str, digest: str) -> str:
-    return f"release.{project}.{short(digest)}"
+    return f"release.{project}.{short_digest(digest)}"
 
 
 def _by_digest(image: Image) -> Reference:

@@ -22,10 +22,10 @@ from steersman_cli.compose.releases._records import History, Record
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_common.backups.savedobjects import mappings
+from steersman_common.images.reference import short_digest
 from steersman_common.notfound import ignoring
 from steersman_common.pods.compose import CONFIG_HASH
 from steersman_common.pods.composereleases import Image, State
-from steersman_storage.images.history import short
 
 ERROR_LENGTH: Final = 2000  # of the message in a record
 _REVISIONS: Final = ("replicasets", "controllerrevisions")
@@ -87,7 +87,7 @@ class Releaser:
         digests = {image.name: image.digest or "" for image in images.values()}
         try:
             for name in await asyncio.to_thread(_images.point_tags, self._cluster, images):
-                self.target.say(f"image/{name} points to {short(digests[name])} again")
+                self.target.say(f"image/{name} points to {short_digest(digests[name])} again")
         except ApiError as error:
             self.target.say(f"Warning: cannot point the image tags at this release: {error.message}")
 
