@@ -15,15 +15,15 @@ from net.plan import (
 from net.services import external
 from net.services.endpointslicecache import EndpointSliceCache
 from net.services.healthcheck import HealthCheck, check_of
-from net.view import NetworkView, NodeEndpoint, PolicyView
-from steersman.types import Node, Pod, Service
+from net.view import NetworkView, NodeEndpoint
+from steersman.types import Node, Service
 from steersman_common import settings
 from steersman_common.annotations import ANNOUNCED_BY, DNS_GROUP
 from steersman_common.network import externaladdresses
 from steersman_common.network.mesh import API, STRICT
 from steersman_common.network.nodebalancer import condition_of
 from steersman_common.network.serviceaddresses import balancer_addresses
-from steersman_common.network.virtualaddresses import compose_service, is_virtual, resolves_like_docker
+from steersman_common.network.virtualaddresses import is_virtual
 from steersman_common.wellknown import ZONE_LABEL
 
 
@@ -39,6 +39,7 @@ class ClusterState:
         self.peers: dict[str, Peer] = {}
         self.pod_addresses: dict[str, tuple[str, ...]] = {}  # of this node's pods, by UID; `PodNetwork` writes it
         self.internal_addresses: frozenset[str] | None = None  # see `Names.internal_clients`; `PodNetwork` writes it
+        self.compose_clients: Mapping[str, Client] | None = None  # likewise; None until the first view is applied
         self.slices = EndpointSliceCache()
         self.virtual: dict[str, Service] = {}  # the Services of Compose services' virtual addresses, by key
         self.zone = ""  # this node's topology zone
@@ -52,7 +53,6 @@ class ClusterState:
         self._external_settings = (False, False)  # whether they are translated, and `NetworkView.reaches_members`
         self._dns_settings: Names | None = None  # as of the last `dns_update`
         self._node_name = node_name
-        self._policies = PolicyView()  # the newest, which `view` may not have yet
         self._nodes: dict[str, Node] = {}
 
     def refresh(self) -> set[str]:
@@ -137,26 +137,9 @@ class ClusterState:
         """Return the peers whose nodes are Ready."""
         return {name: peer for name, peer in peers.items() if name in self._nodes and self._nodes[name].ready}
 
-    def follow(self, policies: PolicyView) -> None:
-        """Use a view's pods from now on, unless a newer view is known."""
-        if policies.number >= self._policies.number:
-            self._policies = policies
-
-    def compose_pods(self) -> dict[str, Pod]:
-        """Return this node's pods that resolve names as under Docker, by UID."""
-        return {pod.uid: pod for pod in self._policies.pods.values() if resolves_like_docker(pod)}
-
-    def compose_clients(self) -> dict[str, Client]:
-        """Return the attached `compose_pods` by the address from which they ask the DNS server."""
-        return {
-            address: Client(address, pod.namespace, compose_service(pod.namespace, pod.metadata.labels))
-            for uid, pod in self.compose_pods().items()
-            for address in self.pod_addresses.get(uid, ())[:1]
-        }
-
     def all_dns_names(self) -> Names | None:
-        """Return the DNS entries of all Services, or None before the first view."""
-        return self.dns_names(self.slices.services, whole=True) if self.informed else None
+        """Return the DNS entries of all Services, or None before its clients are known."""
+        return self.dns_names(self.slices.services, whole=True) if self.compose_clients is not None else None
 
     def dns_update(self, changed: Collection[str]) -> Names | None:
         """Return the DNS server's update after a `refresh`, or None if it needs none."""
@@ -184,5 +167,5 @@ class ClusterState:
             groups,
             self.view.proxy_health,
             self.internal_addresses,
-            self.compose_clients(),
+            self.compose_clients or {},
         )

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from net import strictmesh
 from net.clusterstate import ClusterState
+from net.dns.entries import Client
 from net.ipam import gateway
 from net.kernel import mesh, sources
 from net.kernel.fixedrules import family_table
@@ -15,7 +16,9 @@ from net.services import virtual
 from net.services.modes import ServiceProxy
 from net.services.rules import host_port_rules
 from net.view import HostNetwork
+from steersman.types import Service
 from steersman.types.core import ContainerPort
+from steersman_common.network.virtualaddresses import compose_service
 
 
 class FamilyRules:
@@ -30,7 +33,10 @@ class FamilyRules:
         self.table = RuleTable(family=host.family)
         self.proxy = ServiceProxy(host)
         self.policies = NetworkPolicies(host.family)
+        self.compose_clients: dict[str, Client] = {}  # this node's Compose pods, by address
         self._cluster = cluster
+        self._virtual: dict[str, Service] = {}  # as of the last view
+        self._compose_changes: int | None = 0  # the policies' count that the rules reflect; None: they are outdated
         self._has_adopted = False
         self._sources: tuple[frozenset[str], tuple[str, ...]] | None = None  # nodes and ranges, as in the rules
 
@@ -56,6 +62,8 @@ class FamilyRules:
                 )
             elif virtual.owner(key) in self.table:
                 rules[virtual.owner(key)] = NO_RULES
+        if self._virtual != cluster.virtual:
+            self._virtual, self._compose_changes = dict(cluster.virtual), None
         takes_arrivals = bool(cluster.mesh) and cluster.view.mesh.listens
         if takes_arrivals != (mesh.OWNER in self.table):
             rules[mesh.OWNER] = mesh.arrivals(gateway(self.pod_cidr)) if takes_arrivals else NO_RULES
@@ -67,11 +75,18 @@ class FamilyRules:
         return rules | self.for_strict_mesh() | self.for_compose_sources()
 
     def for_compose_sources(self) -> dict[str, Rules]:
-        """Return the rules that give Compose pods their services' addresses as sources, if they may have changed."""
-        if not self._cluster.virtual and virtual.SOURCES_OWNER not in self.table:
+        """If Compose pods or addresses have changed, update `compose_clients` and return the rules for their sources."""
+        if self._compose_changes == self.policies.compose_changes:
             return {}
-        pods, local = self.policies.parties()
-        return {virtual.SOURCES_OWNER: virtual.source_rules(self._cluster.virtual, pods, local, self.family)}
+        self._compose_changes = self.policies.compose_changes
+        pods = self.policies.compose_pods.values()
+        local = {pod.pod for pod in pods if self.policies.is_local(pod)}
+        self.compose_clients = {
+            pod.address: Client(pod.address, pod.namespace, compose_service(pod.namespace, pod.labels))
+            for pod in pods
+            if pod.pod in local
+        }
+        return {virtual.SOURCES_OWNER: virtual.source_rules(self._virtual, pods, local, self.family)}
 
     def for_strict_mesh(self) -> dict[str, Rules]:
         """Return the rules that close the local pods of strict Services, if they may have changed."""

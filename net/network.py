@@ -21,7 +21,6 @@ from dataclasses import replace
 from net import apiconnections, metrics
 from net.clusterstate import ClusterState
 from net.diagnosis import HOOKS, Problem, Site, diagnose, diagnose_paths, has_own_fault, large_packets_lost
-from net.dns.entries import Client
 from net.dns.nameserver import Nameserver
 from net.encryption.keeper import Encryption, EncryptionStatus
 from net.familyrules import FamilyRules, host_ports_owner
@@ -66,7 +65,6 @@ class PodNetwork:
         self._lifecycle = asyncio.Lock()  # for starting, stopping and reconfiguring; taken before `_syncing`
         self._syncing = asyncio.Lock()  # for changing rules and routes
         self._running: NetworkResources | None = None
-        self._dns_clients: tuple[frozenset[str], dict[str, Client]] | None = None  # as the DNS server was last told
 
     # --- life cycle -----------------------------------------------------------------------------------------------
 
@@ -225,7 +223,7 @@ class PodNetwork:
             raise
         if rules_error:  # no container starts, and the next attempt writes all rules
             raise rules_error
-        if self.host.dns_ip and self.host.family is IPV4 and pod_uid in self._cluster.compose_pods():
+        if self.host.dns_ip and self.host.family is IPV4 and ip in self._rules.compose_clients():
             await running.links_thread.run(dockerresolver.install, running.links_thread, netns_path, self.host.dns_ip)
         if host_ports := [port for port in ports if port.host_port]:
             await self._publish(lambda rules: rules.for_host_ports(pod_uid, addresses, host_ports))
@@ -247,7 +245,6 @@ class PodNetwork:
             NetworkError: the kernel refused.
         """
         self._rules.source_check.follow(policies)
-        self._cluster.follow(policies)
         await self._publish(lambda rules: rules.policies.update(policies))
 
     async def _publish(self, changed: Callable[[FamilyRules], Mapping[str, Rules]]) -> None:
@@ -258,10 +255,10 @@ class PodNetwork:
 
     def _update_dns_clients(self) -> None:
         """Tell the DNS server which pods belong to Compose projects, and which may not resolve outside names."""
-        clients = self._rules.internal_addresses(), self._cluster.compose_clients()
-        if self._cluster.informed and clients != self._dns_clients:
-            self._dns_clients = clients
-            self._cluster.internal_addresses = clients[0]
+        cluster = self._cluster
+        clients = self._rules.internal_addresses(), self._rules.compose_clients()
+        if cluster.informed and clients != (cluster.internal_addresses, cluster.compose_clients):
+            cluster.internal_addresses, cluster.compose_clients = clients
             self._update_dns(())
 
     async def detach(self, pod_uid: str) -> None:
@@ -300,13 +297,14 @@ class PodNetwork:
         if not self._cluster.informed:  # the first view replaces the rules that protect an earlier run's pods
             self._cluster.pod_addresses = {**view.pod_addresses, **self._cluster.pod_addresses}
         self._cluster.view, self._cluster.informed = view, True
-        self._cluster.follow(view.policies)
         async with self._syncing:
             if self._running is None:
                 return
             began = self._clock.monotonic()
-            await self._rules.sync(self._refresh_cluster(), began)
-            self._update_dns_clients()
+            try:
+                await self._rules.sync(self._refresh_cluster(), began)
+            finally:  # DNS must start even if the kernel refuses the rules
+                self._update_dns_clients()
             await self._links.update_routes()
             self._update_firewall()
         await self._links.announce()

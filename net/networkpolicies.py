@@ -48,6 +48,7 @@ from steersman_common.network.networkpolicies import (
     evaluate,
     read,
 )
+from steersman_common.pods.compose import COMPOSE_PROJECT
 
 log = logging.getLogger(__name__)
 
@@ -71,6 +72,8 @@ class NetworkPolicies:
         self._proxies: dict[Element, str] = {}  # the addresses of the nodes' proxies in the sets
         self._local: set[str] = set()  # keys of the pods on this node
         self.internal: dict[str, str] = {}  # the addresses of this node's pods on internal Compose networks, by key
+        self.compose_pods: dict[str, Party] = {}  # the known pods of Compose projects, by key
+        self.compose_changes = 0  # increases when they change
 
     def attach(self, uid: str, address: str) -> dict[str, Rules]:
         """Record the address of a pod on this node."""
@@ -122,9 +125,8 @@ class NetworkPolicies:
         """Return this node's pods, as of the newest view."""
         return self._view.pods.values()
 
-    def parties(self) -> tuple[Collection[Party], Collection[str]]:
-        """Return the known pods that have an address, and the keys of those on this node."""
-        return self._parties.values(), self._local
+    def is_local(self, party: Party) -> bool:
+        return party.pod in self._local
 
     def snapshot(self) -> PolicySnapshot:
         """Return a snapshot from which another thread can work out which connections are forbidden now."""
@@ -180,6 +182,7 @@ class NetworkPolicies:
         for key in pods:
             self.internal.pop(key, None)
             party = self._party(key)
+            self._index_compose_pod(key, party)
             if party is None:
                 self._parties.pop(key, None)
                 changes[f"pod {key}"] = NO_RULES
@@ -187,6 +190,13 @@ class NetworkPolicies:
                 self._parties[key] = party
                 changes[f"pod {key}"] = self._pod_rules(party)
         return changes
+
+    def _index_compose_pod(self, key: str, party: Party | None) -> None:
+        before = self.compose_pods.pop(key, None)
+        if party is not None and COMPOSE_PROJECT in party.labels:
+            self.compose_pods[key] = party
+        if self.compose_pods.get(key) != before:
+            self.compose_changes += 1
 
     def _party(self, key: str) -> Party | None:
         """Return a pod's network identity. A local pod has the address that it was attached with."""

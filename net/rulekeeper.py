@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Mapping
 from net import metrics
 from net.clusterstate import ClusterState
 from net.diagnosis import Problem
+from net.dns.entries import Client
 from net.familyrules import FamilyRules
 from net.kernel import conntrack, guards
 from net.kernel.nft import NftError
@@ -94,14 +95,15 @@ class RuleKeeper:
         """Return the addresses of this node's pods on internal Compose networks."""
         return frozenset(address for rules in self._families.values() for address in rules.policies.internal.values())
 
+    def compose_clients(self) -> Mapping[str, Client]:
+        """Return this node's Compose pods, by the address from which they ask the DNS server."""
+        return self._families[self.host.family].compose_clients
+
     async def apply(self, changed: Callable[[FamilyRules], Mapping[str, Rules]]) -> None:
         """Replace the rules of some owners, such as a pod's host ports, for all families in one transaction."""
         changes = {}
         for family, rules in self._families.items():
-            by_owner = dict(changed(rules))
-            if by_owner:
-                by_owner |= rules.for_compose_sources()
-            changes[family] = rules.table.apply(by_owner)
+            changes[family] = rules.table.apply({**changed(rules), **rules.for_compose_sources()})
         commands = [command for change in changes.values() for command in change.commands]
         can_commit = self._cluster.informed or not self._needs_rewrite  # otherwise the first view writes everything
         if commands and can_commit:

@@ -107,9 +107,7 @@ class Zone:
         self._aliases: dict[str, set[str]] = {}  # keys of Services by "alias.namespace" or "group/alias"
         self._namespaces: frozenset[str] = frozenset()
         self._groups: Mapping[str, tuple[str, ...]] = {}
-        self._virtual: dict[
-            str, set[str]
-        ] = {}  # keys of the Services with a virtual address, by the headless one's key
+        self._virtual: dict[str, set[str]] = {}  # keys of virtual addresses' Services, by the headless one's key
         self.clients: Mapping[str, Client] = {}
 
     def set_clients(self, clients: Mapping[str, Client]) -> None:

@@ -34,7 +34,6 @@ from steersman.types.apps import EndpointConditions
 from steersman_common.network.ipfamilies import Family, family_of
 from steersman_common.network.networkpolicies import Party
 from steersman_common.network.virtualaddresses import compose_service
-from steersman_common.pods.compose import COMPOSE_PROJECT
 
 SOURCES_OWNER: Final = "sources of Compose services"
 
@@ -86,7 +85,7 @@ def source_rules(
 
     Args:
         services: the Services of virtual addresses, by key.
-        pods: this node's pods and their peers.
+        pods: the Compose pods on this node, and among its policies' peers.
         local: the keys of this node's pods.
         family: that of the pods' addresses.
     """
@@ -100,7 +99,7 @@ def source_rules(
     elements: dict[Element, str] = {}
     senders: dict[str, list[Party]] = defaultdict(list)
     for pod in pods:
-        if pod.pod in local and COMPOSE_PROJECT in pod.labels:
+        if pod.pod in local:
             elements["composepods", pod.address] = ""
         name = compose_service(pod.namespace, pod.labels)
         if name and name in addresses:
