@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from steersman_cli.compose.conversion._claims import SERVICE
 from steersman_cli.compose.releases._contents import selects
 from steersman_cli.compose.releases.running import UpOptions
 from tests.sim.cli.releases import AFTER_MIGRATION, HOST, Releases, migration, plain, service
@@ -114,10 +115,20 @@ async def test_a_renamed_service_never_writes_to_its_volume_beside_the_orphan(wo
     release = releases.up if version == "2" else releases.refused
     releasing = asyncio.create_task(release(WITHOUT_ORPHANS, postgres=service(version, **data)))
     while not releasing.done():
-        assert len((await releases.client.list("pods", "p")).items) <= 1
+        assert len((await releases.client.list("pods", "p", labels=SERVICE)).items) <= 1
         await asyncio.sleep(0.1)
     await releasing
     assert await releases.running() == outcome
+
+
+@simulated
+async def test_a_rollback_by_hand_starts_the_orphan_that_had_to_give_up_its_volume(world):
+    data = {"volumes": [{"type": "bind", "source": "/tmp", "target": "/state"}]}
+    releases = Releases(world, local=True)
+    await releases.up(db=plain(1, **data))
+    await releases.refused(WITHOUT_ORPHANS, postgres=plain("crash", **data))
+    await releases.roll_back()
+    assert await releases.running() == {"db": "1"}
 
 
 @simulated

@@ -7,9 +7,11 @@ import asyncio
 import base64
 import gzip
 import json
+from unittest.mock import AsyncMock
 
 import pytest
 
+from steersman_cli.compose.releases import _inspection
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_cli.compose.releases.running import UpOptions
 from steersman_common.pods.composereleases import OBJECTS_KEY, record_name
@@ -297,3 +299,27 @@ async def test_a_rollback_leaves_no_variable_of_a_release_that_failed_after_its_
     )
     (pod,) = await releases.pods()
     assert "env" not in pod["spec"]["containers"][0]
+
+
+@simulated
+async def test_an_interrupted_rollback_is_continued(world):
+    releases = Releases(world)
+    await releases.up(web=plain(1))
+    await releases.up(web=plain(2))
+    rolling_back = asyncio.create_task(releases.roll_back())
+    while 3 not in await releases.states():
+        await asyncio.sleep(0.01)
+    rolling_back.cancel()
+    await releases.roll_back()
+    assert await releases.running() == {"web": "1"}
+
+
+@simulated
+async def test_a_rollback_stops_nothing_if_its_image_cannot_be_pulled(world, monkeypatch):
+    releases = Releases(world)
+    await releases.up(web=plain(1, image="shop:1"))
+    await releases.up(web=plain(2, image="shop:2"))
+    monkeypatch.setattr(_inspection, "on_node", AsyncMock(side_effect=_inspection.PullError("not found")))
+    with pytest.raises(StartError, match="nothing was taken back: the image shop:1 of service web"):
+        await releases.roll_back()
+    assert await releases.running() == {"web": "2"}

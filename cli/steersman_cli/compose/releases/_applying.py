@@ -241,5 +241,5 @@ class Application:
                 continue
             if _workloads.competes(service.workload, self._contents.services[name].workload):
                 self._say(f"service/{other}: stopping, because {name} takes its place")
-                await self._remover.halt(service)
+                await self._remover.halt(service, restarting=True)  # so a rollback knows that no user has stopped it
                 await self._refresh()

@@ -67,7 +67,7 @@ class Objects:
         """Create or replace a Service, NetworkPolicy or Ingress, and say if a host becomes public."""
         key = key_of(manifest)
         live = self.live.get(key)
-        if live is not None and _ownership.applied(live) == manifest and _contains(live, manifest):
+        if live is not None and _is_applied(live, manifest):
             return
         self.live[key] = await self.write(manifest, live)
         if live is None and manifest["kind"] == "Ingress":
@@ -107,7 +107,7 @@ class Objects:
     async def add_claim(self, manifest: Document) -> None:
         """Create a claim, or merge a change into it. The cluster owns much of a claim's spec."""
         live = self.live.get(key_of(manifest))
-        if live is None or not _contains(live, manifest):
+        if live is None or not _is_applied(live, manifest):
             await self._client.apply([manifest], namespace=self._namespace, check=True)
 
     async def delete(self, document: Document) -> None:
@@ -137,6 +137,11 @@ def _replaced(live: Document | None, manifest: Document, annotations: Mapping[st
     metadata.pop("managedFields", None)
     spec = merged(live, previous, manifest, "spec")
     return manifest | {"metadata": metadata, "spec": spec}
+
+
+def _is_applied(live: Document, manifest: Document) -> bool:
+    previous = _ownership.applied(live)
+    return _contains(manifest, previous) and _contains(previous, manifest) and _contains(live, manifest)
 
 
 def _contains(live: object, manifest: object) -> bool:

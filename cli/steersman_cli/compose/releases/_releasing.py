@@ -91,7 +91,33 @@ class Releaser:
         except ApiError as error:
             self.target.say(f"Warning: cannot point the image tags at this release: {error.message}")
 
-    async def forget_revisions(self, existing: Mapping[str, Service], withdrawn: Collection[Record] = ()) -> None:
+    async def point_tags_back(self, contents: Contents, images: Mapping[str, Image], later: Collection[Record]) -> None:
+        """Point back the tags of those images that a `later` release has changed. Others may have a build that waits."""
+        changed = {}
+        for name in sorted(images, key=lambda name: not contents.services[name].is_job):  # the last one wins a tag
+            if any(record.summary.images.get(name, images[name]) != images[name] for record in later):
+                changed[name] = images[name]
+        await self.point_tags(changed)
+
+    async def finish(self, application: Application, timeout_s: float) -> None:
+        """Remove what a release that has succeeded lacks. Raises StartError."""
+        try:
+            await application.finish(timeout_s)
+        except (StartError, ApiError) as error:
+            raise StartError(
+                f"{self.history.current} runs, but not all of the one before is removed: {problem_of(error)}. "
+                "Repeat `up` to remove it"
+            ) from None
+
+    async def tidy(self, withdrawn: Collection[Record] = (), needed: Collection[_pinning.FileKey] = ()) -> None:
+        """Delete what no release needs any more. If that fails, the next release tries again."""
+        try:
+            await self._forget_revisions(await self.target.remover.services(), withdrawn)
+            await self._prune(needed)
+        except (StartError, ApiError) as error:
+            self.target.say(f"Warning: cannot delete the remains of old releases: {problem_of(error)}")
+
+    async def _forget_revisions(self, existing: Mapping[str, Service], withdrawn: Collection[Record]) -> None:
         """Delete the revisions that `rollout undo` must not start, or that have the environment's values in them."""
         hashes = {_states.config_hash(plan.workload) for each in withdrawn for plan in each.contents.services.values()}
         for record in self.history.succeeded:
@@ -106,7 +132,7 @@ class Releaser:
                     if service is not None and _is_obsolete(revision, service, hashes):
                         await target.remover.delete(kind, revision["metadata"]["name"])
 
-    async def prune(self, needed: Collection[_pinning.FileKey] = ()) -> None:
+    async def _prune(self, needed: Collection[_pinning.FileKey]) -> None:
         """Delete old records, and the images' tags and the files that nothing names any more."""
         target = self.target
         await self.history.prune()

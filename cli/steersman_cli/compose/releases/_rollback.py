@@ -10,18 +10,27 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from steersman.errors import ApiError
+from steersman.types.meta import ObjectMeta
 from steersman_cli import sleeping
 from steersman_cli.compose.conversion import scheduling
 from steersman_cli.compose.conversion._claims import object_name
 from steersman_cli.compose.conversion.convert import written_volumes
-from steersman_cli.compose.releases import _contents, _migrations, _ownership, _pinning, _removal, _takeover, _trials
+from steersman_cli.compose.releases import (
+    _contents,
+    _inspection,
+    _migrations,
+    _ownership,
+    _pinning,
+    _removal,
+    _takeover,
+)
 from steersman_cli.compose.releases._applying import Application, Scope, Target
 from steersman_cli.compose.releases._contents import Contents, Plan
 from steersman_cli.compose.releases._records import History, Record
-from steersman_cli.compose.releases._releasing import Releaser, images_of, problem_of, running_digest
+from steersman_cli.compose.releases._releasing import Releaser, images_of, running_digest
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._waiting import StartError
+from steersman_common import scaledtozero
 from steersman_common.notfound import or_none
 from steersman_common.pods.composereleases import Image, State
 from steersman_common.text.shell import shell_command
@@ -46,7 +55,8 @@ async def stopped_services(target: Target, existing: Mapping[str, Service]) -> s
     """Return the services that somebody has stopped. An autoscaler would take a return to zero for such a stop."""
     stopped = set()
     for name, service in existing.items():
-        if service.is_stopped and service.kind != "jobs":
+        is_restarting = scaledtozero.is_restarting(ObjectMeta.from_dict(service.workload["metadata"]))
+        if service.is_stopped and service.kind != "jobs" and not is_restarting:
             kind = service.workload["kind"]
             if not await sleeping.waking_autoscaler(target.client, kind, service.name, target.namespace):
                 stopped.add(name)
@@ -59,7 +69,7 @@ def choose(history: History, number: int | None, project: str) -> Record:
     if not numbers:
         raise StartError(f"project {project} has no release to go back to: `steer compose up` records the releases")
     if number is None:
-        record = history.current if history.unfinished else history.before_current()
+        record = _default(history)
         if record is None:
             raise StartError(f"project {project} has no release before the one that runs: see `steer compose releases`")
         return record
@@ -70,6 +80,17 @@ def choose(history: History, number: int | None, project: str) -> Record:
         )
         raise StartError(f"{problem}. Choose one of {numbers}")
     return record
+
+
+def _default(history: History) -> Record | None:
+    if not history.unfinished:
+        return history.before_current()
+    last = history.unfinished[-1].summary
+    if last.state is not State.FAILED:  # the user repeats an interrupted rollback
+        for record in history.succeeded:
+            if record.number == last.restores:
+                return record
+    return history.current
 
 
 async def roll_back(releaser: Releaser, destination: Destination, timeout_s: float, *, is_asked: bool) -> list[str]:
@@ -84,9 +105,11 @@ async def roll_back(releaser: Releaser, destination: Destination, timeout_s: flo
         contents = contents.with_others(running[name], [name])
     untouched = {*spared, *(_takeover.unrecorded(existing) if not is_asked or source.origin == 0 else ())}
     leaving = _leaving(contents, existing, running)
-    started = _to_start(contents, existing, untouched, destination.stopped)
+    started = to_start(contents, existing, untouched, destination.stopped)
     images = images_of(contents, {}, source.summary.images)
-    await _check_sources(releaser, source, {name: contents.services[name] for name in started}, images)
+    runnable = _with_pulled_digests(contents, started, images, existing)
+    plans = {name: runnable.services[name] for name in started if name not in destination.stopped}
+    await _check_sources(releaser, source, plans, existing, timeout_s)
 
     record = None
     current = history.current
@@ -107,15 +130,23 @@ async def roll_back(releaser: Releaser, destination: Destination, timeout_s: flo
         ignores_failed_dependencies=True,
         quiet=not is_asked,
     )
-    application = Application(target, _with_pulled_digests(contents, started, images, existing), scope, existing)
+    application = Application(target, runnable, scope, existing)
     # If the rollback fails too, the next `up` must still not start the withdrawn images.
-    await releaser.point_tags({name: images[name] for name in routed})
-    await releaser.apply(record, application, timeout_s)
+    later = [each for each in (current, *withdrawn) if each is not None]
+    await releaser.point_tags_back(contents, {name: images[name] for name in contents.services.keys() - spared}, later)
+    try:
+        await releaser.apply(record, application, timeout_s)
+    except StartError as error:
+        if not is_asked:
+            raise
+        raise StartError(
+            f"{error}\nThe project runs release {source.number} only in part: see `steer compose ps`. "
+            f"`{command(target)}` returns to {current}"
+        ) from None
     for each in withdrawn:
         await history.update(each, state=State.ROLLED_BACK)
-    await application.finish(timeout_s)
-    await releaser.forget_revisions(await target.remover.services(), withdrawn)
-    await releaser.prune()
+    await releaser.finish(application, timeout_s)
+    await releaser.tidy(withdrawn)
 
     lines = []
     for name in started:
@@ -124,63 +155,9 @@ async def roll_back(releaser: Releaser, destination: Destination, timeout_s: flo
     lines += [f"Service {name} was not rolled back, because {reason}" for name, reason in spared.items()]
     if spared:
         lines.append(f"To take back every service, run `{command(target, '--all', str(source.number))}`")
+    else:
+        lines.append(f"Release {source.number} {'runs again' if started else 'still runs'}")
     return lines
-
-
-async def after_failure(
-    releaser: Releaser,
-    failed: Record,
-    application: Application,
-    destination: Destination | None,
-    error: StartError | ApiError,
-    timeout_s: float,
-) -> list[str]:
-    """Take back a failed release if a service asks for that, or if it has replaced nothing. Returns the lines of the error."""
-    target, plans = releaser.target, failed.contents.services
-    existing = await target.remover.services()
-    blamed = failed.summary.failed_service
-    is_automatic = any(plan.rolls_back for plan in plans.values())
-    if is_automatic:
-        for name in existing.keys() & ([blamed] if blamed else application.trials):
-            await _trials.print_log(target.client, existing[name], target.say)
-    problem = error.message if isinstance(error, ApiError) else str(error)
-    if destination is None:
-        return [problem, "The project was not rolled back: it has no earlier release"] if is_automatic else [problem]
-    before, number = destination.contents, destination.record.number
-    untouched = _takeover.unrecorded(existing)
-    changed = _to_start(before, existing, untouched, destination.stopped)
-    jobs = [name for name in plans if plans[name].is_job and name in application.renewed]
-    not_undone = [f"What service {name} has done is not undone" for name in jobs if changed]
-    if is_automatic:
-        try:
-            outcome = await roll_back(releaser, destination, timeout_s, is_asked=False)
-        except (StartError, ApiError) as second:
-            advice = f"See `steer compose ps`, and try again with `{command(target)}`"
-            return [
-                problem,
-                f"The rollback to release {number} has failed too: {problem_of(second)}",
-                advice,
-                *not_undone,
-            ]
-        if blamed in changed and not plans[blamed].is_run_by((await target.remover.services())[blamed]):
-            label = f"{plans[blamed].workload['kind'].lower()}/{object_name(blamed)}"
-            logs = shell_command("steer logs {} --deleted", label, namespace=target.namespace)
-            problem, outcome = problem_of(error), [*outcome, f"The failed release's log stays readable: `{logs}`"]
-        return [problem, *(outcome or [f"Release {number} still runs"]), *not_undone]
-    added = [name for name in plans if name in existing.keys() - before.services.keys()]
-    if changed:
-        others = [name for name in before.services if name not in changed and not before.services[name].is_job]
-        rest = f", and left {', '.join(others)} as in release {number}" if others else ""
-        state = f"Release {failed.number} has changed {', '.join(changed)}{rest}"
-        return [problem, f"{state}. To go back to release {number}, run `{command(target)}`", *not_undone]
-    routed = before.services.keys() & existing.keys()
-    restoring = Application(target, before.with_others(failed.contents, added), Scope(routed=routed), existing)
-    await releaser.point_tags(images_of(before, {}))
-    await restoring.switch()
-    await restoring.finish(timeout_s)
-    if new := [name for name in added if not plans[name].is_job]:
-        return [problem, f"Release {number} still runs. `{command(target)}` removes the new {', '.join(new)}"]
-    return [problem, f"Release {number} still runs"]
 
 
 def command(target: Target, *arguments: str) -> str:
@@ -226,7 +203,7 @@ def _leaving(contents: Contents, existing: Mapping[str, Service], running: Mappi
     return sorted(added - set(migrating))
 
 
-def _to_start(
+def to_start(
     contents: Contents, existing: Mapping[str, Service], untouched: Collection[str], stopped: Collection[str]
 ) -> list[str]:
     """Return the long-running services that differ from a release, and those that restart with them."""
@@ -259,24 +236,28 @@ def _with_pulled_digests(
             continue
         containers = existing[name].containers if name in existing else ()
         if not any(each.state == "running" and each.status.image_id.endswith(digest) for each in containers):
-            has_moved = any(each.pod.spec.containers[0].image == plan.image.name for each in containers)
+            image_ids = [
+                each.status.image_id for each in containers if each.pod.spec.containers[0].image == plan.image.name
+            ]
+            has_moved = any(image_id and not image_id.endswith(digest) for image_id in image_ids)
             if has_moved or plan.template["spec"]["containers"][0].get("imagePullPolicy") == "Always":
                 services[name] = _contents.pinned(plan, digest)
     return Contents(services=services, policies=contents.policies, dns_groups=contents.dns_groups)
 
 
 async def _check_sources(
-    releaser: Releaser, source: Record, plans: Mapping[str, Plan], images: Mapping[str, Image]
+    releaser: Releaser, source: Record, plans: Mapping[str, Plan], existing: Mapping[str, Service], timeout_s: float
 ) -> None:
     """Raises StartError if a service could not start, because its image, a file or a claim is gone."""
     target = releaser.target
-    lost = await releaser.missing_images({name: images[name] for name in plans})
-    problems = [f"the image {images[name].name}@{images[name].digest} of service {name}" for name in lost]
+    lost = await releaser.missing_images({name: plan.image for name, plan in plans.items()})
+    problems = []
     for name, plan in plans.items():
+        if name in lost or not await _is_pullable(target, plan, existing.get(name), timeout_s):
+            problems.append(f"the image {plan.template['spec']['containers'][0]['image']} of service {name}")
         claims = {("PersistentVolumeClaim", claim) for claim in _removal.claims_of([plan.workload])}
-        for kind, source_name in sorted(
-            (_pinning.mounted_files(plan.template["spec"]) | claims) - target.objects.live.keys()
-        ):
+        needed = _pinning.mounted_files(plan.template["spec"]) | claims
+        for kind, source_name in sorted(needed - target.objects.live.keys()):
             if await or_none(target.client.get(f"v1/{kind}", source_name, target.namespace)) is None:
                 problems.append(f"the {kind} {source_name} of service {name}")
     if problems:
@@ -284,3 +265,17 @@ async def _check_sources(
             f"release {source.number} needs what the cluster no longer has, so nothing was taken back: "
             f"{'; '.join(problems)}. Choose another release, or run `steer compose up --build` with its files"
         )
+
+
+async def _is_pullable(target: Target, plan: Plan, service: Service | None, timeout_s: float) -> bool:
+    """Let a node get an image that the cluster's registry never had, unless a container has it now."""
+    spec = plan.template["spec"]
+    pods = [container.pod for container in service.containers if container.status.image_id] if service else []
+    if plan.is_in_registry or any(pod.spec.containers[0].image == spec["containers"][0]["image"] for pod in pods):
+        return True
+    node = pods[0].spec.node_name if pods else ""
+    try:
+        await _inspection.on_node(target.client, target.namespace, target.project, spec, node=node, timeout_s=timeout_s)
+    except _inspection.InspectionError as error:
+        return not isinstance(error, _inspection.PullError)  # anything else says nothing about the image
+    return True

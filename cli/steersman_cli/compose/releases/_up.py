@@ -16,6 +16,7 @@ from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import (
     _checks,
     _contents,
+    _failure,
     _namespace,
     _publication,
     _records,
@@ -175,7 +176,7 @@ class Up:
         except (StartError, ApiError) as error:
             if record is None:
                 raise
-            lines = await _rollback.after_failure(self._releaser, record, application, destination, error, timeout_s)
+            lines = await _failure.handle(self._releaser, record, application, destination, error, timeout_s)
             raise StartError("\n".join(lines)) from None
         except asyncio.CancelledError:
             if record is not None and destination is not None:
@@ -186,12 +187,11 @@ class Up:
             raise
         if record is not None:
             await self._releaser.point_tags({name: record.summary.images[name] for name in self._released})
-        await application.finish(timeout_s)
+        await self._releaser.finish(application, timeout_s)
         if taken_over:
             await _takeover.delete_finished(target, application.existing)
         if record is not None:
-            await self._releaser.forget_revisions(application.existing)
-            await self._releaser.prune(set(map(key_of, self._conversion.shared)))
+            await self._releaser.tidy(needed=set(map(key_of, self._conversion.shared)))
 
     def _scope(self) -> Scope:
         annotations = {_states.FILES: ",".join(str(file.absolute()) for file in self._project.files)}
