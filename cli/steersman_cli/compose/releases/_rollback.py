@@ -18,7 +18,7 @@ from steersman_cli.compose.conversion.convert import written_volumes
 from steersman_cli.compose.releases import (
     _contents,
     _inspection,
-    _migrations,
+    _jobs,
     _ownership,
     _pinning,
     _removal,
@@ -199,7 +199,7 @@ def _spared(
 def _leaving(contents: Contents, existing: Mapping[str, Service], running: Mapping[str, Contents]) -> list[str]:
     """Return the services that a later release has added. A migration is left to finish."""
     added = running.keys() - contents.services.keys()
-    migrating = _migrations.running(existing, [name for name in added if running[name].services[name].is_migration])
+    migrating = _jobs.running(existing, [name for name in added if running[name].services[name].is_migration])
     return sorted(added - set(migrating))
 
 

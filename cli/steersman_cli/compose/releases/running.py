@@ -10,7 +10,7 @@ from steersman.client import AsyncClient
 from steersman.config import ClusterConfig
 from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.loading.project import Project
-from steersman_cli.compose.releases import _checks, _contents, _migrations, _rollback
+from steersman_cli.compose.releases import _checks, _contents, _jobs, _rollback
 from steersman_cli.compose.releases._applying import Target
 from steersman_cli.compose.releases._objects import Objects
 from steersman_cli.compose.releases._records import History
@@ -98,7 +98,7 @@ class ProjectRunner:
     ) -> dict[str, Service]:
         """The file may have renamed or dropped the migration that an earlier command has started."""
         names: Collection[str] = _contents.migrations(project)
-        if _migrations.running(existing, existing):
+        if _jobs.running(existing, existing):
             plans = (item for record in history.records for item in record.contents.services.items())
             names = {*names, *(name for name, plan in plans if plan.is_migration)}
-        return await _migrations.wait(self._remover, existing, names, timeout_s, self._say)
+        return await _jobs.wait(self._remover, existing, names, timeout_s, self._say)
