@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import Any, Final
 
@@ -25,16 +26,30 @@ WRITE_OUTCOMES: Final = (
 )
 
 
+@dataclass(slots=True)
+class OpenChange:
+    """The change to which a command's writes belong. Several of its transports can share it."""
+
+    revision: int = 0  # of the first write; 0 until there is a write
+
+
 class CommandTransport(GrpcTransport):
     """A gRPC transport that sets a command's first write as the cause of its later writes."""
 
-    first_revision = 0  # the revision of the first write; 0 until there is a write
     warn: Callable[[Iterable[str]], None] = staticmethod(print_warnings)
+
+    @cached_property
+    def change(self) -> OpenChange:
+        return OpenChange()
+
+    @property
+    def first_revision(self) -> int:
+        return self.change.revision
 
     def end_change(self) -> int:
         """Return the revision that identifies the writes so far. The next write starts another change."""
         revision = self.first_revision
-        self.first_revision = 0
+        self.change.revision = 0
         return revision
 
     async def unary(
@@ -65,7 +80,7 @@ class CommandTransport(GrpcTransport):
         async with self._first_write:
             if not self.first_revision:
                 answer = await send()
-                self.first_revision = first_written_revision(answer)
+                self.change.revision = first_written_revision(answer)
                 return answer
         for options in writes:
             options.cause.revision = options.cause.revision or self.first_revision

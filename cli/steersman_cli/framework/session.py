@@ -17,7 +17,7 @@ from steersman._contexts import Login, kubectl_files
 from steersman._kinds import find_kind
 from steersman.transport import Transport
 from steersman.v1 import objects_pb2 as pb
-from steersman_cli.framework.onechange import CommandTransport
+from steersman_cli.framework.onechange import CommandTransport, OpenChange
 from steersman_cli.framework.process import program
 
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ class Session:
     has_connection_flags: bool = False  # whether the command line has --server, --token or a TLS flag
     explicit_namespace: bool = field(init=False)  # whether the command line sets the namespace
     _kinds: list[pb.KindInfo] = field(default_factory=list)
-    _change: int = 0  # the revision of the first write that a `run` has made
+    _change: OpenChange = field(default_factory=OpenChange)
 
     def __post_init__(self) -> None:
         self.explicit_namespace = bool(self.namespace)
@@ -57,16 +57,19 @@ class Session:
 
         async def with_client() -> R:
             async with self.connect() as client:
-                transport = client.transport
-                if not isinstance(transport, CommandTransport):
-                    return await work(client)
-                transport.first_revision = self._change
-                try:
-                    return await work(client)
-                finally:
-                    self._change = transport.first_revision
+                self.join_change(client)
+                return await work(client)
 
         return asyncio.run(with_client())
+
+    def join_change(self, client: AsyncClient) -> None:
+        """Make a client's writes part of the same change as those of `run`."""
+        if isinstance(client.transport, CommandTransport):
+            client.transport.change = self._change
+
+    def end_change(self) -> None:
+        """Let the next write start another change."""
+        self._change.revision = 0
 
     def read(self, work: Callable[[Reads], Awaitable[R]]) -> R:
         """Like `run`, with only the client's calls that read objects. The command then starts sooner."""

@@ -213,8 +213,7 @@ async def held(
 ) -> AsyncIterator[Lock]:
     """Hold a project's lock for a `command` such as "up". Change the project only inside `Lock.guard`.
 
-    With `force`, take the lock at once, and its holder fails. `client` should serve only the lock, or the Lease would
-    become the first write of the command's change in `steer history`. Raises LockError and ApiError.
+    With `force`, take the lock at once, and its holder fails. Raises LockError and ApiError.
     """
     review = await client.create({"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"})
     lock = Lock(client, project, namespace, command, review["status"]["userInfo"]["username"])

@@ -95,14 +95,17 @@ class Invocation(Selection):
     async def holding(
         self, command: str, *, force: bool = False, create_namespace: bool = False
     ) -> AsyncIterator[Lock]:
-        """Like `locked`, for code inside `run`, which must then use `Lock.guard` itself."""
-        async with (
-            self.session.connect() as client,
-            held(
+        """Like `locked`, for code inside `run`, which must then use `Lock.guard` itself.
+
+        Each lock starts a change for `steer undo`, so every round of `watch` is one. It includes a new namespace.
+        """
+        self.session.end_change()
+        async with self.session.connect() as client:
+            self.session.join_change(client)
+            async with held(
                 client, self.project_name, self.namespace, command, say, force=force, create_namespace=create_namespace
-            ) as lock,
-        ):
-            yield lock
+            ) as lock:
+                yield lock
 
     @cached_property
     def _may_publish(self) -> bool:

@@ -69,7 +69,9 @@ def test_an_incomplete_check_does_not_say_that_all_is_well() -> None:
     answer = overview.answer(world.view(), "", lambda: False)
     assert answer.state == "unknown"
     assert "pods" in answer.hidden
-    assert overview.answer(broken().view(), "other", lambda: False).state == "fine"
+    world = broken()
+    world.put("{apiVersion: v1, kind: Namespace, metadata: {name: other}}")
+    assert overview.answer(world.view(), "other", lambda: False).state == "fine"
 
 
 def with_two_services(address: str, second_target: int | str) -> Scene:
