@@ -232,3 +232,12 @@ async def test_a_project_of_an_earlier_version_stays_unpublished(world):
     await shop.up(2, **listed)
     await shop.up(3, **listed)
     assert await _publication.urls(shop.remover) == []
+
+
+@simulated
+async def test_the_takeover_leaves_one_salt_so_that_the_next_up_changes_nothing(world):
+    shop = Shop(world)
+    await shop.up(1, as_before=True, environment={"PASSWORD": "old"})
+    await shop.up(1, environment={"PASSWORD": "new"})
+    first, second = await shop.remover.objects("secrets")
+    assert first["data"]["salt"] == second["data"]["salt"]
