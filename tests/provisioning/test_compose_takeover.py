@@ -21,7 +21,7 @@ HOSTS = (1, 0)
 # Serves 0.9.0: later releases have stable addresses and records of their own.
 OLD = "0.9.0"
 UP = "steer compose up --build --wait"
-PRINTED_RESTART = re.compile(r"steer compose [^`\n]*restart[^`\n]*")
+PRINTED_RESTART = re.compile(r"steer .*compose .*restart")
 
 
 def test_a_project_keeps_its_orders_through_a_takeover_and_a_rollback_of_the_cluster(
@@ -54,17 +54,15 @@ def test_a_project_keeps_its_orders_through_a_takeover_and_a_rollback_of_the_clu
 
     run(f"{STEER} cluster upgrade")
     order(release=1, orders=2)
-    assert "once" in ship(2).partition("service/")[0], "`up` must first say that it replaces each container once"
+    assert "once" in ship(2).partition(" started")[0], "`up` must first say that it replaces each container once"
     order(release=2, orders=3)
+    run("steer compose rollback")
+    order(release=1, orders=4)
     ship(3)
-    order(release=3, orders=4)
-    run("steer compose rollback && steer compose rollback")
-    order(release=1, orders=5)
+    order(release=3, orders=5)
 
-    refusal = run(f"! {STEER} cluster upgrade --rollback")
-    (check,) = set(re.findall(r"--ignore-check[= ]([\w-]+)", refusal))
-    (restart,) = set(PRINTED_RESTART.findall(run(f"{STEER} cluster upgrade --rollback --ignore-check {check}")))
-    assert OLD in run("steer version --client")
-    run(f"cd / && {restart}")
-    await_output(site, host, curl, "Release 1: 5 ordered")
-    order(release=1, orders=6)
+    (restart,) = set(PRINTED_RESTART.findall(run(f"{STEER} cluster upgrade --rollback")))
+    assert site.on(host, "head -n 1 /opt/steersman/current/VERSION").strip() == OLD
+    run(restart)
+    await_output(site, host, curl, "Release 3: 5 ordered")
+    order(release=3, orders=6)

@@ -8,13 +8,16 @@ from __future__ import annotations
 
 import importlib.util
 import marshal
+import pickle
 import re
 import subprocess
 import sys
+import zlib
 from pathlib import Path
 from typing import Final
 
 from lab.images import BuiltImage, File, build, busybox_files, shared_libraries
+from steersman._files import write_atomically
 from tests.e2e.datahistories import database
 from tests.e2e.pythonimage import python_files
 from tests.e2e.raised import ROOT
@@ -61,13 +64,18 @@ def download() -> Debian:
 
 
 def stand_ins() -> dict[str, BuiltImage]:
+    """Return the images by name. They are kept until this file changes."""
     debian = download()
-    return {
-        "nginx:1.28-alpine": _nginx(debian),
-        "postgres:17-alpine": _postgres(),
-        "python:3.13-alpine": _python(),
-        "redis:7-alpine": _redis(debian),
-    }
+    kept = PACKAGES.with_name(f"{PACKAGES.name}-{zlib.crc32(Path(__file__).read_bytes())}.pickle")
+    if not kept.exists():
+        images = {
+            "nginx:1.28-alpine": _nginx(debian),
+            "postgres:17-alpine": _postgres(),
+            "python:3.13-alpine": _python(),
+            "redis:7-alpine": _redis(debian),
+        }
+        write_atomically(kept, pickle.dumps(images))
+    return pickle.loads(kept.read_bytes())
 
 
 def _nginx(debian: Debian) -> BuiltImage:
