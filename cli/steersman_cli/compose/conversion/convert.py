@@ -350,6 +350,8 @@ class _ServiceConverter:
         _sharing.colocate(template, project, sharing)
         if written_volumes(template):
             scheduling.protect_data(service, spec, selector, notes)
+        elif not self._is_job(name):
+            scheduling.delay_stop(service, spec)
         if digest := self.digests.get(name):
             metadata["annotations"][IMAGE_DIGEST_ANNOTATION] = digest
         metadata["annotations"][CONFIG_HASH] = self._config_hash(template)

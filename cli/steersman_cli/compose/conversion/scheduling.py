@@ -15,6 +15,7 @@ from steersman_common.wellknown import HOSTNAME, OS_LABEL
 ROLLBACK: Final = "rollback"  # values of `failure_action`
 CONTINUE: Final = "continue"
 DEFAULT_MONITOR: Final = "10s"
+STOP_DELAY_S: Final = 3  # nodes usually need milliseconds, and every release and `stop` waits this long
 _CONSTRAINT: Final = re.compile(r"\s*([\w.\-/]+)\s*(==|!=)\s*(\S(?:.*\S)?)\s*")
 
 
@@ -109,6 +110,17 @@ def protect_data(service: Document, pod: Document, selector: Document, notes: No
         # All nodes have the same value of this label, and in a lab they all see the same bind mounts.
         term = {"topologyKey": OS_LABEL, "labelSelector": {"matchLabels": selector}}
         pod.setdefault("affinity", {})["podAntiAffinity"] = {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
+
+
+def delay_stop(service: Document, pod: Document) -> None:
+    """Let a replaced container of a `start-first` service answer until all nodes send its traffic elsewhere.
+
+    Servers such as nginx close their port as soon as they get the stop signal. A `pre_stop` hook replaces the delay.
+    """
+    (container,) = pod["containers"]
+    if _update_config(service).get("order") == "start-first" and "preStop" not in container.get("lifecycle", {}):
+        container.setdefault("lifecycle", {})["preStop"] = {"sleep": {"seconds": STOP_DELAY_S}}
+        pod["terminationGracePeriodSeconds"] += STOP_DELAY_S
 
 
 def _update_config(service: Document) -> Document:

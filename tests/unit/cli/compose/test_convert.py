@@ -124,6 +124,22 @@ def test_two_containers_never_write_to_one_bind_mount(tmp_path, local, deploy):
     assert [path[-1] for path, _ in made.left_out] == (["order"] if deploy else [])
 
 
+@pytest.mark.parametrize(
+    ("service", "hook", "grace_s"),
+    [
+        ({}, {"sleep": {"seconds": 3}}, 13),
+        ({"pre_stop": [{"command": ["drain"]}]}, {"exec": {"command": ["drain"]}}, 10),
+        ({"restart": "no"}, None, 10),
+        ({"deploy": {"update_config": {"order": "stop-first"}}}, None, 10),
+    ],
+)
+def test_with_start_first_the_stop_signal_waits_until_the_nodes_know(service, hook, grace_s):
+    made = converted({"web": {"deploy": {"update_config": {"order": "start-first"}}} | service})
+    pod = made.services["web"][-1]["spec"]["template"]["spec"]
+    assert pod["containers"][0].get("lifecycle", {}).get("preStop") == hook
+    assert pod["terminationGracePeriodSeconds"] == grace_s
+
+
 def test_replicas_that_only_read_a_bind_mount_are_updated_without_downtime(tmp_path):
     bind = {"type": "bind", "source": str(tmp_path), "target": "/srv", "read_only": True}
     spec = one("Deployment", converted({"web": {"volumes": [bind], "scale": 2}}))["spec"]
