@@ -102,7 +102,7 @@ async def _found(target: Target, conversion: Conversion, project: Project, servi
     workload = {"apiVersion": live["apiVersion"], "kind": live["kind"], "metadata": metadata, "spec": spec}
     if is_unrecorded(service):
         files = target.objects.own(FILE_KINDS)
-        salt = _pinning.salt_of([*conversion.shared, *files], SystemEntropy())
+        salt = _pinning.salt_of(files, SystemEntropy())
         digest = service.image_digest if _is_pinned(conversion, project, service) else None
         workload, versions = _pinning.pinned_service(workload, files, salt, digest)
         for version in versions:
