@@ -56,7 +56,7 @@ def defaults(cluster: Cluster) -> Iterator[Affected]:
             yield Affected(f"{name} needs your choice: {choice}", breaks=True)
         else:
             effect, off = _HARMLESS_DEFAULTS[key]
-            yield Affected(f"{effect}. To keep it off: {_annotate(key, off)}")
+            yield Affected(f"{effect}. Only if you do not want that: {_annotate(key, off)}")
 
 
 async def missing_settings(client: AsyncClient) -> AsyncIterator[str]:
