@@ -101,6 +101,13 @@ def test_a_migration_must_end_before_the_next_one_begins(ended, faults, harms):
     assert kinds(journey(*faults, migrations=migrations)) == harms
 
 
+def test_the_shop_is_no_longer_excused_once_it_has_served_steadily():
+    successes = [Request("shop", "c", 161 + n / 5, 161 + n / 5) for n in range(excuses.STEADY_REQUESTS)]
+    stop = disruption(Kind.STOPPED, "shop")
+    assert kinds(journey(stop, requests=[*successes[1:], failure("shop", 170)])) == []
+    assert kinds(journey(stop, requests=[*successes, failure("shop", 170)])) == ["failed request"]
+
+
 def test_a_drain_excuses_the_shop_if_any_of_its_pods_was_on_that_node():
     record = journey(disruption(Kind.DRAINED), requests=[failure("shop", 110)])
     record.placements += [Placement(0, "shop", "b"), Placement(0, "shop-servers", "c")]

@@ -17,18 +17,20 @@ recovery that is due, and a node that hears no member keeps routing to the pods 
 kube-proxy.
 
 Every time limit gets some slack, which grows with the measured slowness of the machine.
-Slack never excuses an untouched application.
+Slack never excuses an untouched application, nor the shop once it serves again.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from math import inf
 from statistics import fmean
 from typing import Final, NamedTuple
 
 from tests.e2e.journey.record import (
     APPLICATIONS,
     HOLD_S,
+    SHOP,
     Application,
     Disruption,
     Kind,
@@ -45,6 +47,7 @@ SLACK_S: Final = 20  # on a machine that has a core for every process
 MAX_SLOWNESS: Final = 6
 SLOWNESS_PERIOD_S: Final = 90  # the slowness at a time is the mean of the samples within this distance
 EVICTION_S: Final = 10  # from the end of an evicted container until its pod is seen as failed
+STEADY_REQUESTS: Final = 15  # after so many successes in a row, the shop has recovered
 OBSERVATION_S: Final = 3  # a placement may have begun this long before it was seen
 
 
@@ -98,9 +101,22 @@ def _excuses_of_part(record: Record, app: Application) -> list[Excuse]:
             if other is not cause and other.overlaps(began, ended) and _delays(record, other, app, cause):
                 ended = max(ended, other.ended + BOOT_S + app.start_s + FAILOVER_S + slack(record, other.ended))
                 held_s = 0
+        if app.namespace == SHOP.namespace:
+            ended = min(ended, _recovery_of_shop(record, cause.ended))
         if began + held_s <= ended:
             periods.append(Excuse(began + held_s, ended, cause))
     return periods
+
+
+def _recovery_of_shop(record: Record, since: float) -> float:
+    """When the shop has served steadily again. The slack of a slow machine would otherwise excuse several releases."""
+    successes = 0
+    for request in record.requests:
+        if request.app == SHOP.name and request.began > since:
+            successes = 0 if request.error else successes + 1
+            if successes == STEADY_REQUESTS:
+                return request.ended
+    return inf
 
 
 def _held_s(cause: Disruption) -> float:
