@@ -276,6 +276,7 @@ class Zone:
         """Answer for a name that these Services have."""
         own: list[_Target] = []
         targets: list[_Target] = []
+        idle: list[_Target] = []  # virtual addresses without pods, which a shared alias leaves out
         for key in sorted(keys):
             entry = self._entries[key]
             pods = self._targets(entry, [])
@@ -285,14 +286,20 @@ class Zone:
                 # A pod is listed only after it has started, which is too late for binding.
                 own = [_Target(name, client.address, 0)]
                 targets += pods
-            elif key in self._virtual and not (kind == SRV and pods):
-                addresses = self._entries[min(self._virtual[key])].addresses
-                targets += [_Target(name, address, 0) for address in addresses]
+            elif (addresses := self._virtual_addresses(key)) and not (kind == SRV and pods):
+                (targets if pods else idle).extend(_Target(name, address, 0) for address in addresses)
             else:
                 targets += pods
         if own and kind != SRV:
             return replace(_answer(name, kind, own + targets), ordered=True)
-        return _answer(name, kind, targets or own)
+        return _answer(name, kind, targets or own or idle)
+
+    def _virtual_addresses(self, key: str) -> tuple[str, ...]:
+        """Return a headless Service's virtual address. While a name moves to another service, two Services claim it."""
+        for other in sorted(self._virtual.get(key, ())):
+            if self._entries[other].compose_service == self._entries[key].compose_service:
+                return self._entries[other].addresses
+        return ()
 
     def _tasks(self, name: str, kind: int, service: str) -> Answer:
         """Answer with the containers behind "name.namespace"."""

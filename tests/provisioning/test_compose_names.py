@@ -37,6 +37,7 @@ services:
   proxy:
     <<: *nginx
     configs: [{source: proxy, target: /nginx.conf}]
+    depends_on: [web]
     deploy: {placement: {constraints: ["node.hostname == ${FIRST_NODE}"]}}
   stranger: {image: nginx, command: [sleep, infinity], stop_grace_period: 1s, networks: [other]}
 networks: {other: {}}

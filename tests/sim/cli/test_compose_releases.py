@@ -241,3 +241,13 @@ async def test_the_takeover_leaves_one_salt_so_that_the_next_up_changes_nothing(
     await shop.up(1, environment={"PASSWORD": "new"})
     first, second = await shop.remover.objects("secrets")
     assert first["data"]["salt"] == second["data"]["salt"]
+
+
+@simulated
+async def test_a_service_has_its_name_and_address_while_its_dependency_starts(world):
+    shop = Shop(world, deploy={})
+    with pytest.raises(StartError):
+        await shop.up(1, "migration")
+    assert not (await shop.client.list("deployments", "p")).items
+    names = {service["metadata"]["name"] for service in (await shop.client.list("services", "p")).items}
+    assert {"web", address_name("web")} <= names

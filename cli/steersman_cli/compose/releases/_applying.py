@@ -1,6 +1,6 @@
 """The one procedure that brings a project to a release, for `up` and for rollbacks. It adds first, and deletes last.
 
-1. Add the networks beside the old ones.
+1. Add the networks beside the old ones, and the names of new services.
 2. In dependency order, add each service's names and ports, and replace its workload.
 3. Wait for the services, and watch those on trial.
 4. Move hosts and published ports. The release has now succeeded.
@@ -103,6 +103,9 @@ class Application:
         dependencies = {name: plans[name].dependencies for name in scope.started}
         conditions = {name: COMPLETED if plans[name].is_migration else HEALTHY for name in scope.awaited}
         overlap_s = sum(_workloads.overlap_s(plans[name].workload) for name in scope.started)
+        for name in scope.started:
+            if name not in self.existing:
+                await self._routing.add_names(plans[name])
         async with self._waiter.deadline(timeout_s + overlap_s):
             await self._in_order(scope.started, dependencies if scope.order is None else scope.order, self._start)
             if scope.order is not None:

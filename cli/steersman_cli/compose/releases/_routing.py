@@ -18,6 +18,7 @@ from steersman_cli.compose.releases._objects import PART_KINDS, Objects
 from steersman_cli.compose.releases._pinning import key_of
 from steersman_cli.compose.releases._states import Service, config_hash
 from steersman_common.annotations import DNS_GROUP
+from steersman_common.network.virtualaddresses import ADDRESS_OF
 from steersman_common.pods.compose import CONFIG_HASH
 from steersman_common.text.shell import shell_command
 
@@ -49,6 +50,12 @@ class Routing:
         """Return the manifests of the policies that belong to the whole project."""
         policies = self._objects.own(["NetworkPolicy"])
         return [_ownership.applied(policy) for policy in policies if _ownership.service_of(policy) is None]
+
+    async def add_names(self, plan: Plan) -> None:
+        """Create a new service's address and its free names, so that its dependencies can trust it by name."""
+        for part in plan.parts:
+            if _is_name(part) and self._objects.applied(part) is None:
+                await self._objects.put(part)
 
     async def add(self, plan: Plan, old: Service | None) -> None:
         """Prepare a service's parts for its new containers. Only a new service gets published ports and hosts now."""
@@ -124,6 +131,12 @@ class Routing:
 
 def _parts(contents: Contents, names: Iterable[str]) -> list[Document]:
     return [part for name in names for part in contents.services[name].parts]
+
+
+def _is_name(part: Document) -> bool:
+    if part["kind"] != "Service":
+        return False
+    return part["spec"].get("clusterIP") == "None" or ADDRESS_OF in part["metadata"].get("annotations", {})
 
 
 def _is_public(part: Document) -> bool:

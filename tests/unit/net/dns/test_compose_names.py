@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from dnslib import QTYPE, RCODE, RR, A, DNSHeader, DNSQuestion, DNSRecord
 
@@ -74,6 +76,16 @@ async def test_a_service_has_its_virtual_address_under_every_name(node, name):
 
 async def test_a_stopped_service_keeps_its_address(node):
     add_service(node.zone, "shop", "web", WEB, [])
+    assert await node.ask(PROXY_POD, "web") == [WEB]
+
+
+async def test_a_shared_alias_leaves_out_a_stopped_service(node):
+    add_service(node.zone, "shop", "blue", "10.96.1.3", [], aliases="my_web")
+    assert await node.ask(PROXY_POD, "my_web") == [WEB]
+
+
+async def test_a_name_that_two_addresses_claim_follows_its_selector(node):
+    node.zone.update("shop/app-vip", replace(node.zone._entries["dev/api-vip"], namespace="shop", address_of=("web",)))
     assert await node.ask(PROXY_POD, "web") == [WEB]
 
 
